@@ -77,7 +77,7 @@ pub(crate) enum Body {
     /// Since version 3.
     Credentials(Arc<CredentialLeaf>),
     /// Since version 4.
-    Classes(Arc<ClassLeaf>),
+    Classes(Arc<ClassLeafPage>),
 }
 
 /// The number of records per page in each table, chosen so that a page of typical records is below 16 KiB.
@@ -106,7 +106,7 @@ pub(crate) type EndedAllocationLeaf =
 pub(crate) type ScopeLeaf = LeafPage<ReconcileScopeRecord, { size::SCOPES_PER_PAGE }>;
 pub(crate) type SuspectLeaf = LeafPage<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>;
 pub(crate) type CredentialLeaf = LeafPage<Credential, { size::CREDENTIALS_PER_PAGE }>;
-pub(crate) type ClassLeaf = LeafPage<Class, { size::CLASSES_PER_PAGE }>;
+pub(crate) type ClassLeafPage = LeafPage<Class, { size::CLASSES_PER_PAGE }>;
 
 impl<T: Serialize, const N: usize> Serialize for LeafPage<T, N> {
     /// Writes the records with their slots, and omits vacant slots.

@@ -42,16 +42,16 @@ fn explain_confusable(text: &str, span: &Range<usize>) -> Option<String> {
 }
 
 fn describe_lookalike(character: char) -> Option<(&'static str, &'static str)> {
-    const SPACE_FIX_HINT: &str = "delete it, or type an ordinary space";
+    const WHITESPACE_FIX_HINT: &str = "delete it, or type an ordinary space";
     Some(match character {
-        '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", SPACE_FIX_HINT),
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", WHITESPACE_FIX_HINT),
         '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
             ("an invisible character", "delete it")
         }
         '\u{2018}'..='\u{201f}' | '«' | '»' => ("a typographic quote", "replace it with \""),
         '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "replace it with -"),
         _ if character.is_whitespace() && !character.is_ascii() => {
-            ("a typographic space", SPACE_FIX_HINT)
+            ("a typographic space", WHITESPACE_FIX_HINT)
         }
         _ => return None,
     })

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::diff::{MergeStrategy, PatchableField};
 use crate::parse;
-use crate::validation::{Checked, RequestValidator, validate_each};
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 /// A route that the holder adds. Omitted fields get the defaults of the holder's system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -99,7 +99,7 @@ pub(crate) fn routes_for_response(network_config: &NetworkConfig) -> Option<Vec<
 pub(crate) fn parse_routes(
     check: &mut RequestValidator,
     routes: &[Route],
-) -> Checked<Vec<network_config::Route>> {
+) -> ValidationResult<Vec<network_config::Route>> {
     validate_each(routes, |index, route| {
         let below = |field: &str| format!("routes[{index}].{field}");
         let dst = check.parse_field(&below("dst"), &route.dst, parse::cidr);
@@ -116,7 +116,10 @@ pub(crate) fn parse_routes(
     })
 }
 
-pub(crate) fn parse_dns(check: &mut RequestValidator, dns: &Dns) -> Checked<network_config::Dns> {
+pub(crate) fn parse_dns(
+    check: &mut RequestValidator,
+    dns: &Dns,
+) -> ValidationResult<network_config::Dns> {
     let texts = |texts: &Option<Vec<String>>| {
         let texts = texts.iter().flatten();
         texts.map(|text| text.as_str().into()).collect()

@@ -14,7 +14,7 @@ use crate::fields::Labels;
 use crate::parse::{self, quote_truncated};
 use crate::problem::Problem;
 use crate::selector::{self, LABEL_REQUIREMENTS_MAX};
-use crate::validation::{Checked, RequestValidator, validate_each};
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 /// Selects the pools that may serve a claim. They are tried by `priority`, then by name, skipping those that cannot serve it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -126,7 +126,7 @@ impl PoolSelector {
     pub(crate) fn parse_selector(
         &self,
         check: &mut RequestValidator,
-    ) -> Checked<Box<command::PoolSelector>> {
+    ) -> ValidationResult<Box<command::PoolSelector>> {
         let tenant = self.tenant.as_deref();
         let tenant = check.parse_optional_field("poolSelector.tenant", tenant, parse::name);
         let labels = check.validate_labels("poolSelector.matchLabels", &self.match_labels);
@@ -153,7 +153,7 @@ impl MatchExpression {
         &self,
         check: &mut RequestValidator,
         field: &str,
-    ) -> Checked<LabelRequirement> {
+    ) -> ValidationResult<LabelRequirement> {
         let key = &self.key;
         if key.is_empty() || key.len() > LABEL_KEY_BYTES_MAX {
             let problem = format!("is {}", quote_truncated(key));

@@ -19,7 +19,7 @@ use crate::problem::Problem;
 const PROBLEMS_SHOWN_MAX: usize = 100;
 
 /// A valid value, or `ErrorReported` if a problem was recorded.
-pub(crate) type Checked<T> = Result<T, ErrorReported>;
+pub(crate) type ValidationResult<T> = Result<T, ErrorReported>;
 
 /// A problem was recorded in the [`RequestValidator`].
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +59,7 @@ impl RequestValidator {
     }
 
     /// The value, unless a problem was recorded.
-    pub(crate) fn finish<T>(self, value: Checked<T>) -> Result<T, Problem> {
+    pub(crate) fn finish<T>(self, value: ValidationResult<T>) -> Result<T, Problem> {
         match value {
             Ok(value) if self.problems.is_empty() => Ok(value),
             Ok(_) | Err(ErrorReported(())) => Err(Problem::invalid_fields_with_total(
@@ -102,7 +102,7 @@ impl RequestValidator {
         field: &str,
         problem: impl Display,
         allowed: impl Display,
-    ) -> Checked<T> {
+    ) -> ValidationResult<T> {
         self.record_problem(field, problem, allowed);
         Err(ErrorReported(()))
     }
@@ -113,7 +113,7 @@ impl RequestValidator {
         field: &str,
         text: &str,
         parse: impl FnOnce(&str) -> Result<T, ParseError>,
-    ) -> Checked<T> {
+    ) -> ValidationResult<T> {
         parse(text).or_else(|wrong| self.reject_field(field, wrong.problem, wrong.allowed))
     }
 
@@ -123,7 +123,7 @@ impl RequestValidator {
         field: &str,
         text: Option<&str>,
         parse: impl FnOnce(&str) -> Result<T, ParseError>,
-    ) -> Checked<Option<T>> {
+    ) -> ValidationResult<Option<T>> {
         text.map(|text| self.parse_field(field, text, parse))
             .transpose()
     }
@@ -134,7 +134,7 @@ impl RequestValidator {
         field: &str,
         texts: &[String],
         parse: impl Fn(&str) -> Result<T, ParseError>,
-    ) -> Checked<Vec<T>> {
+    ) -> ValidationResult<Vec<T>> {
         validate_each(texts, |index, text| {
             self.parse_field(&format!("{field}[{index}]"), text, &parse)
         })
@@ -146,7 +146,7 @@ impl RequestValidator {
         field: &str,
         number: Option<T>,
         allowed: RangeInclusive<T>,
-    ) -> Checked<Option<T>> {
+    ) -> ValidationResult<Option<T>> {
         match number {
             Some(number) if !allowed.contains(&number) => self.reject_field(
                 field,
@@ -163,7 +163,7 @@ impl RequestValidator {
         field: &str,
         count: usize,
         max: usize,
-    ) -> Checked<()> {
+    ) -> ValidationResult<()> {
         if count <= max {
             return Ok(());
         }
@@ -175,7 +175,7 @@ impl RequestValidator {
         &mut self,
         field: &str,
         pool: &fields::PoolRef,
-    ) -> Checked<command::PoolRef> {
+    ) -> ValidationResult<command::PoolRef> {
         let Some(tenant) = &pool.tenant else {
             let name = self.parse_field(field, &pool.name, parse::name)?;
             return Ok(command::PoolRef { tenant: None, name });
@@ -192,7 +192,7 @@ impl RequestValidator {
         &mut self,
         field: &str,
         labels: &fields::Labels,
-    ) -> Checked<name::Labels> {
+    ) -> ValidationResult<name::Labels> {
         let before = self.problem_count();
         // Continue, so that each label is checked too.
         let _noted = self.validate_list_length(field, labels.0.len(), LABELS_MAX);
@@ -225,7 +225,11 @@ impl RequestValidator {
         Ok(labels.into())
     }
 
-    pub(crate) fn validate_description(&mut self, field: &str, text: &str) -> Checked<Box<str>> {
+    pub(crate) fn validate_description(
+        &mut self,
+        field: &str,
+        text: &str,
+    ) -> ValidationResult<Box<str>> {
         if text.len() > DESCRIPTION_BYTES_MAX {
             let problem = format!("has {} bytes", text.len());
             let allowed = format!("at most {DESCRIPTION_BYTES_MAX} bytes");
@@ -238,10 +242,10 @@ impl RequestValidator {
 /// Checks every item, also after the first that fails.
 pub(crate) fn validate_each<T, U>(
     items: &[T],
-    mut check: impl FnMut(usize, &T) -> Checked<U>,
-) -> Checked<Vec<U>> {
+    mut check: impl FnMut(usize, &T) -> ValidationResult<U>,
+) -> ValidationResult<Vec<U>> {
     let items = items.iter().enumerate();
-    let checked: Vec<Checked<U>> = items.map(|(index, item)| check(index, item)).collect();
+    let checked: Vec<ValidationResult<U>> = items.map(|(index, item)| check(index, item)).collect();
     checked.into_iter().collect()
 }
 

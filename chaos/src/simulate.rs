@@ -108,7 +108,7 @@ pub(super) fn run_sim_command(arguments: &SimulateArgs) -> Result<()> {
                         Err(failure) => {
                             print_result_line(&format!(
                                 "{}\nFAILED {:#}",
-                                repro_command(seed, arguments),
+                                format_seed_and_repro_command(seed, arguments),
                                 failure.error
                             ));
                             total.failed.push(seed);
@@ -174,7 +174,7 @@ impl SimulationTotals {
 }
 
 fn simulate_seed_and_print(seed: u64, arguments: &SimulateArgs) -> Result<()> {
-    print_result_line(&repro_command(seed, arguments));
+    print_result_line(&format_seed_and_repro_command(seed, arguments));
     match simulate_seed(seed, arguments) {
         Ok(outcome) => {
             if arguments.trace {
@@ -241,7 +241,7 @@ fn scenario_for_seed(seed: u64, arguments: &SimulateArgs) -> Scenario {
     }
 }
 
-fn repro_command(seed: u64, arguments: &SimulateArgs) -> String {
+fn format_seed_and_repro_command(seed: u64, arguments: &SimulateArgs) -> String {
     let calm = if arguments.calm { " --calm" } else { "" };
     format!(
         "seed {seed} (again with: ipam-chaos sim --seed {seed} --seconds {}{calm})",

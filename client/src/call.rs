@@ -192,7 +192,7 @@ impl Client {
         &self,
         request: Request,
     ) -> Result<Answer<T>, Error> {
-        self.call(self.apply_dry_run(request)).await
+        self.call(self.with_dry_run_if_enabled(request)).await
     }
 
     /// Like `mutate`, but a failure also reports whether an earlier attempt may have been applied.
@@ -200,11 +200,11 @@ impl Client {
         &self,
         request: Request,
     ) -> Result<Answer<T>, CallFailure> {
-        self.call_tracking_maybe_applied(self.apply_dry_run(request))
+        self.call_tracking_maybe_applied(self.with_dry_run_if_enabled(request))
             .await
     }
 
-    fn apply_dry_run(&self, mut request: Request) -> Request {
+    fn with_dry_run_if_enabled(&self, mut request: Request) -> Request {
         if self.dry_run {
             request = request.query("dryRun", Some(true));
             request.safety = RetrySafety::Read;

@@ -37,14 +37,14 @@ pub(crate) enum RetryDecision {
     /// A response that is not from this API.
     Unexpected(u16, String),
     /// Retry, on another endpoint first.
-    Retry(RetryDetails),
+    Retry(PlannedRetry),
     /// A write that is unsafe to retry may have been applied.
     Unknown(AttemptFailure),
 }
 
 /// The details of a retry.
 #[derive(Debug)]
-pub(crate) struct RetryDetails {
+pub(crate) struct PlannedRetry {
     /// The failed attempt may have been applied.
     pub(crate) maybe_applied: bool,
     /// Minimum wait before this endpoint is tried again.
@@ -56,7 +56,7 @@ pub(crate) struct RetryDetails {
 /// Classifies one attempt, given whether the request is safe to retry.
 pub(crate) fn decide_retry(attempt: AttemptResult, safety: RetrySafety) -> RetryDecision {
     match attempt {
-        AttemptResult::NotSent(error) => RetryDecision::Retry(RetryDetails {
+        AttemptResult::NotSent(error) => RetryDecision::Retry(PlannedRetry {
             maybe_applied: false,
             wait: None,
             cause: AttemptFailure::Connection(error),
@@ -91,7 +91,7 @@ fn decide_retry_for_problem(
     match problem.known_code() {
         Some(
             Code::NoLeader | Code::Stale | Code::Stopping | Code::TooBusy | Code::RequestTimeout,
-        ) => RetryDecision::Retry(RetryDetails {
+        ) => RetryDecision::Retry(PlannedRetry {
             maybe_applied: false,
             wait,
             cause: AttemptFailure::Problem(Box::new(problem)),
@@ -113,12 +113,12 @@ fn decide_retry_if_maybe_applied(
     cause: AttemptFailure,
 ) -> RetryDecision {
     match safety {
-        RetrySafety::Read => RetryDecision::Retry(RetryDetails {
+        RetrySafety::Read => RetryDecision::Retry(PlannedRetry {
             maybe_applied: false,
             wait,
             cause,
         }),
-        RetrySafety::Repeatable => RetryDecision::Retry(RetryDetails {
+        RetrySafety::Repeatable => RetryDecision::Retry(PlannedRetry {
             maybe_applied: true,
             wait,
             cause,
@@ -149,11 +149,11 @@ mod tests {
             RetryDecision::Success(..) => "good",
             RetryDecision::Refused(_) => "refused",
             RetryDecision::Unexpected(..) => "unexpected",
-            RetryDecision::Retry(RetryDetails {
+            RetryDecision::Retry(PlannedRetry {
                 maybe_applied: false,
                 ..
             }) => "again",
-            RetryDecision::Retry(RetryDetails {
+            RetryDecision::Retry(PlannedRetry {
                 maybe_applied: true,
                 ..
             }) => "again, perhaps done",

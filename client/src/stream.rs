@@ -9,7 +9,7 @@ use crate::call::{parse_retry_after, sleep_until_if_future};
 use crate::endpoints::EndpointSchedule;
 use crate::error::{AttemptFailure, unexpected_response_error, unknown_outcome_error};
 use crate::request::{Request, RetrySafety};
-use crate::retry::{AttemptResult, RetryDecision, RetryDetails, decide_retry};
+use crate::retry::{AttemptResult, PlannedRetry, RetryDecision, decide_retry};
 use crate::timeout_error::AttemptFailureTracker;
 use crate::{Client, Error};
 
@@ -52,7 +52,7 @@ impl Client {
                     return Ok((index, response));
                 }
                 Some(StreamOpenResult::Other(attempt)) => decide_retry(attempt, RetrySafety::Read),
-                None => RetryDecision::Retry(RetryDetails {
+                None => RetryDecision::Retry(PlannedRetry {
                     maybe_applied: false,
                     wait: None,
                     cause: AttemptFailure::ProxyError(

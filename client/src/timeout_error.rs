@@ -12,7 +12,7 @@ use crate::Error;
 use crate::error::{AttemptFailure, deadline_error};
 
 /// An attempt with less time than this may time out even on a healthy endpoint.
-const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+const CONCLUSIVE_ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The failures of a call's attempts so far, with their endpoints.
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ impl<'a> AttemptFailureTracker<'a> {
         timeout: Duration,
     ) -> Error {
         self.forget_outdated_refusal(endpoint, &cause);
-        let is_cut_short = timeout < ATTEMPT_TIMEOUT_MIN
+        let is_cut_short = timeout < CONCLUSIVE_ATTEMPT_TIMEOUT_MIN
             && matches!(&cause, AttemptFailure::Connection(error) if error.is_timeout());
         match (self.refusal, self.not_connected) {
             (Some((_, problem)), _) => Error::Refused(problem),
@@ -87,8 +87,8 @@ mod tests {
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let closed_url = format!("http://{}", closed.local_addr().unwrap());
         for (time_left, expected) in [
-            (ATTEMPT_TIMEOUT_MIN / 2, "closed"),
-            (ATTEMPT_TIMEOUT_MIN, "silent"),
+            (CONCLUSIVE_ATTEMPT_TIMEOUT_MIN / 2, "closed"),
+            (CONCLUSIVE_ATTEMPT_TIMEOUT_MIN, "silent"),
         ] {
             let mut timeout_cause = AttemptFailureTracker::default();
             timeout_cause.record(

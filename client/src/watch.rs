@@ -87,7 +87,7 @@ impl Watch {
             if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, stream.response.chunk()).await {
                 let endpoint = stream.endpoint;
                 stream.buffer.extend_from_slice(&bytes);
-                let events = take_events(&mut stream.buffer);
+                let events = take_complete_events(&mut stream.buffer);
                 let events =
                     events.map_err(|reason| self.unexpected_response_error(endpoint, reason))?;
                 if !events.is_empty() {
@@ -114,7 +114,7 @@ impl Watch {
 }
 
 /// Removes the complete events from the front of the buffer, and returns them with their ids.
-fn take_events(buffer: &mut Vec<u8>) -> Result<Vec<(Option<String>, WatchEvent)>, String> {
+fn take_complete_events(buffer: &mut Vec<u8>) -> Result<Vec<(Option<String>, WatchEvent)>, String> {
     let mut events = Vec::new();
     let mut taken = 0;
     while let Some(length) = find_sse_event_end(&buffer[taken..]) {

@@ -114,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    const DELAY: Duration = Duration::from_millis(40);
+    const TEST_LINE_DELAY: Duration = Duration::from_millis(40);
 
     #[tokio::test]
     async fn delays_of_consecutive_chunks_do_not_add_up() {
@@ -131,7 +131,7 @@ mod tests {
                 }
                 sent
             },
-            input.fill(read, || DELAY),
+            input.fill(read, || TEST_LINE_DELAY),
             async {
                 let mut arrived = Vec::new();
                 while let Some(bytes) = exit.next().await {
@@ -143,16 +143,16 @@ mod tests {
         let numbers: Vec<u8> = arrived.iter().map(|(number, _)| *number).collect();
         assert_eq!(numbers, (0..20).collect::<Vec<u8>>());
         let took = |index: usize| arrived[index].1.saturating_sub(sent[index]);
-        assert!((0..20).all(|index| took(index) >= DELAY));
+        assert!((0..20).all(|index| took(index) >= TEST_LINE_DELAY));
         // If the delays added up, the last byte would have waited twenty times as long.
-        assert!(took(19) < DELAY * 10, "{:?}", took(19));
+        assert!(took(19) < TEST_LINE_DELAY * 10, "{:?}", took(19));
     }
 
     #[tokio::test]
     async fn chunks_keep_their_order_when_delays_differ() {
         let (mut write, read) = tokio::io::duplex(1 << 10);
         let (input, mut exit) = delay_line().unwrap();
-        let mut delays = [DELAY, Duration::ZERO].into_iter();
+        let mut delays = [TEST_LINE_DELAY, Duration::ZERO].into_iter();
         let ((), (), first) = tokio::join!(
             async move {
                 write.write_all(b"a").await.unwrap();

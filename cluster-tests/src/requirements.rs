@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Result, bail};
 
 /// Commands that probe for kernel features, in temporary namespaces.
-const NAMESPACE_PROBE_SCRIPT: &str = "ip link add one type bridge && ip link add two type veth peer name three \
+const KERNEL_FEATURE_PROBE_SCRIPT: &str = "ip link add one type bridge && ip link add two type veth peer name three \
      && nft add table ip t && nft 'add chain ip t c { type nat hook output priority -100; }'";
 
 /// Something that a test needs from its host.
@@ -48,7 +48,7 @@ impl Requirement {
                 "--mount-proc",
                 "sh",
                 "-c",
-                NAMESPACE_PROBE_SCRIPT,
+                KERNEL_FEATURE_PROBE_SCRIPT,
             ])))
             .then(|| "needs the right to make namespaces, bridges and rules of nft".to_owned()),
             Self::Ptrace => {

@@ -13,10 +13,10 @@ use client::{Consistency, Filter};
 use crate::claim_batch::{AddressSlot, ClaimBatch, ClaimTarget, MIGRATE_HINT};
 use crate::config::addresses::{AddressConfig, AddressOrigin, AddressSources, NodeBlock};
 use crate::config::range;
-use crate::config::subnet::WhereaboutsLayout;
+use crate::config::subnet::WhereaboutsPoolSettings;
 use crate::failure::{CniError, CniErrorCode, POOL_CLOSED_HINT, POOL_FULL_HINT};
-use crate::host::{HostContext, claim_record, conflicting_allocation};
-use crate::range_pools::NetworkPools;
+use crate::host::{HostNetworkContext, claim_record, conflicting_allocation};
+use crate::range_pools::NetworkPoolProvisioner;
 use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
 
@@ -36,14 +36,15 @@ pub(crate) struct AllocatedAddress {
 /// Claims an address from each source. `holder` has the name, owner and labels of each claim; `is_repeat` is true if an
 /// earlier ADD has returned addresses for this attachment.
 pub(crate) async fn allocate_addresses(
-    host: &HostContext,
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
     holder: &[ClaimCreate],
     is_repeat: bool,
 ) -> Result<Vec<AllocatedAddress>, CniError> {
     let mut pending = ClaimBatch::new(host, addresses)?;
     let has_ranges = !addresses.range_sets().is_empty();
-    let mut is_resolved = host.server.sticky || addresses.layout != WhereaboutsLayout::default();
+    let mut is_resolved =
+        host.server.sticky || addresses.layout != WhereaboutsPoolSettings::default();
     if has_ranges && is_resolved {
         pending.find_or_create_pools().await?;
     }
@@ -58,7 +59,7 @@ pub(crate) async fn allocate_addresses(
             .await?
         {
             Ok(claims) => {
-                match skip_forbidden_addresses(host, addresses, &mut pending, &claims, is_repeat)
+                match release_and_skip_excluded(host, addresses, &mut pending, &claims, is_repeat)
                     .await
                 {
                     Ok(true) => continue,
@@ -164,7 +165,7 @@ fn is_pool_unavailable_error(problem: &Problem) -> bool {
 }
 
 /// Releases the claims that this call created.
-pub(crate) async fn release_created_claims(host: &HostContext, claims: &[AllocatedAddress]) {
+pub(crate) async fn release_created_claims(host: &HostNetworkContext, claims: &[AllocatedAddress]) {
     let new = claims.iter().filter(|one| one.is_new);
     let new: Vec<ClaimRecord> = new.map(|one| claim_record(&one.claim)).collect();
     // If this fails, the agent releases them.
@@ -174,7 +175,7 @@ pub(crate) async fn release_created_claims(host: &HostContext, claims: &[Allocat
 /// The pools that keep an address for a sticky pod. Fails while an earlier container of the pod still holds one: the new
 /// container would get another address, and keep it.
 async fn find_sticky_pod_pools(
-    host: &HostContext,
+    host: &HostNetworkContext,
     holder: &[ClaimCreate],
 ) -> Result<Vec<PoolRef>, CniError> {
     let owner = holder.first().and_then(|claim| claim.owner.as_deref());
@@ -206,8 +207,8 @@ async fn find_sticky_pod_pools(
 /// Handles addresses that the pod must not get: excluded ones, since a claim from a host's blocks or from a named pool
 /// is sent without bounds, and those that other networks use. It then releases the claims, narrows the batch, and
 /// returns true.
-async fn skip_forbidden_addresses(
-    host: &HostContext,
+async fn release_and_skip_excluded(
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
     pending: &mut ClaimBatch<'_>,
     claims: &[AllocatedAddress],
@@ -224,7 +225,8 @@ async fn skip_forbidden_addresses(
             slot.exclude_address(&status.pool, address);
         }
         let set = addresses.range_sets().get(index).cloned();
-        let mut set = set.unwrap_or_else(|| vec![addresses.limits.allowed_range(address)]);
+        let mut set =
+            set.unwrap_or_else(|| vec![addresses.limits.allowed_range_for_named_pool(address)]);
         for range in &mut set {
             let skipped = slot.skipped.iter().map(|(_, first, last)| (*first, *last));
             range.exclude.extend(skipped);
@@ -262,14 +264,14 @@ async fn skip_forbidden_addresses(
 /// Whether another network with the same `network_name` uses the address; an error if the pod requested it. Also warns of
 /// networks that are not migrated yet.
 async fn is_used_by_other_network(
-    host: &HostContext,
+    host: &HostNetworkContext,
     slot: &AddressSlot,
     address: Address,
 ) -> Result<bool, CniError> {
     let Some(name) = &slot.shared_space else {
         return Ok(false);
     };
-    let pools = &NetworkPools::for_host(host);
+    let pools = &NetworkPoolProvisioner::for_host(host);
     let shared = SharedSpace { pools, name };
     let Some(overlaps) = shared.list_pools_containing(address).await? else {
         return Ok(false);
@@ -315,7 +317,7 @@ async fn is_used_by_other_network(
 /// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when
 /// one is full, so this claims the excluded addresses for a moment.
 async fn find_usable_node_block(
-    host: &HostContext,
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
     holder: &[ClaimCreate],
     index: usize,
@@ -346,7 +348,7 @@ async fn find_usable_node_block(
         let address = status.allocated_cidr.0.first();
         found = addresses
             .limits
-            .allowed_range(address)
+            .allowed_range_for_named_pool(address)
             .allows(address)
             .then(|| status.pool.clone());
         probes.push(claim_record(&claim.body));
@@ -382,7 +384,7 @@ fn with_address_origin(
 }
 
 /// This host's slice, if a requested address was refused because it lies in there.
-fn own_slice_from_problem(host: &HostContext, problem: &Problem) -> Option<PoolRef> {
+fn own_slice_from_problem(host: &HostNetworkContext, problem: &Problem) -> Option<PoolRef> {
     let held = conflicting_allocation(problem)?;
     let is_own = held.owner?.as_str() == host.node;
     let slice = held.child.filter(|_| is_own)?;
@@ -406,7 +408,7 @@ fn node_blocks_full_error(problem: &Problem, (parent, block): &(PoolRef, NodeBlo
 }
 
 /// Converts a rejection to a CNI error. For a full pool it adds the pool's usage.
-async fn problem_to_cni_error(host: &HostContext, problem: &Problem) -> CniError {
+async fn problem_to_cni_error(host: &HostNetworkContext, problem: &Problem) -> CniError {
     let failure = CniError::from_problem(problem);
     let fact = |key: &str| {
         let text = problem.facts.get(key).and_then(serde_json::Value::as_str);
@@ -434,7 +436,7 @@ async fn problem_to_cni_error(host: &HostContext, problem: &Problem) -> CniError
 
 /// Sends the batch. A refusal comes with the index of the claim that caused it.
 async fn send_claim_batch(
-    host: &HostContext,
+    host: &HostNetworkContext,
     request: &Batch,
 ) -> Result<Result<Vec<AllocatedAddress>, (usize, Problem)>, client::Error> {
     match host.client.batch_apply(&host.tenant, request).await {
@@ -465,7 +467,7 @@ pub(crate) fn failed_batch_operation(whole: Problem) -> (usize, Problem) {
 
 /// The claims of an earlier ADD, which the attachment keeps although the request differs.
 async fn fetch_existing_claims(
-    host: &HostContext,
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
     holder: &[ClaimCreate],
     mismatch: &Problem,
@@ -479,7 +481,9 @@ async fn fetch_existing_claims(
         let claim = shown.map_err(|_| CniError::from_problem(mismatch))?.body;
         // In a closed pool the claim is from the backup, and its address may have changed hands.
         let pool = &claim.status.pool;
-        let shown = NetworkPools::for_host(host).find_pool(&pool.name).await?;
+        let shown = NetworkPoolProvisioner::for_host(host)
+            .find_pool(&pool.name)
+            .await?;
         if pool.tenant.is_none() && shown.is_some_and(|shown| shown.is_closed()) {
             let message = format!("the pool {pool} is closed after a restore");
             return Err(

@@ -12,9 +12,9 @@ use crate::config::addresses::{AddressConfig, AddressSources, NodeBlock};
 use crate::config::range::{self, SubnetRange, describe_range_set};
 use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;
-use crate::host::HostContext;
+use crate::host::HostNetworkContext;
 use crate::range_pools::{
-    self, NETWORK_LABEL, NetworkPools, SUBNET_LABEL, network_space_name, subnet_pool_name,
+    self, NETWORK_LABEL, NetworkPoolProvisioner, SUBNET_LABEL, network_space_name, subnet_pool_name,
 };
 use crate::shared_space::{SharedSpace, UNSHARED_POOL_LABEL};
 
@@ -82,7 +82,7 @@ impl AddressSlot {
 /// The claims of an attachment.
 #[derive(Debug)]
 pub(crate) struct ClaimBatch<'a> {
-    host: &'a HostContext,
+    host: &'a HostNetworkContext,
     addresses: &'a AddressConfig,
     pub(crate) slots: Vec<AddressSlot>,
     /// Requested addresses that a slot's pool has turned out not to contain.
@@ -94,7 +94,7 @@ pub(crate) struct ClaimBatch<'a> {
 impl<'a> ClaimBatch<'a> {
     /// Assumes that each range has its pool in the network's own space. Sends no request.
     pub(crate) fn new(
-        host: &'a HostContext,
+        host: &'a HostNetworkContext,
         addresses: &'a AddressConfig,
     ) -> Result<Self, CniError> {
         let slot = |target| AddressSlot {
@@ -140,7 +140,7 @@ impl<'a> ClaimBatch<'a> {
 
     /// Looks up the pools of the ranges, and creates those that are missing.
     pub(crate) async fn find_or_create_pools(&mut self) -> Result<(), CniError> {
-        let mut pools = NetworkPools::for_host(self.host);
+        let mut pools = NetworkPoolProvisioner::for_host(self.host);
         if self.addresses.layout.shared_space.is_none() {
             pools.template.labels = Labels::from([(UNSHARED_POOL_LABEL, "true")]);
         }
@@ -293,7 +293,7 @@ fn default_claim_target(network: &str, subnets: &[SubnetPoolSpec]) -> ClaimTarge
 }
 
 /// Warns of keys that have no effect on an existing pool until an operator acts.
-fn warn_of_unapplied_settings(host: &HostContext, subnet: &SubnetPoolSpec, pool: &Pool) {
+fn warn_of_unapplied_settings(host: &HostNetworkContext, subnet: &SubnetPoolSpec, pool: &Pool) {
     let (network, name, space) = (&host.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
         crate::log_to_stderr(&format!(

@@ -17,7 +17,9 @@ use crate::failure::CniError;
 use crate::identity::{
     CLAIM_NETWORK_LABEL, CONTAINER_LABEL, HOST_ID_LABEL, INTERFACE_LABEL, STICKY_OWNER_PREFIX,
 };
-use crate::state::{AttachmentRecord, ClaimRecord, NetworkStateDir, host_id, node_name_file_path};
+use crate::state::{
+    AttachmentRecord, ClaimRecord, NetworkStateDir, load_or_create_host_id, node_name_file_path,
+};
 use crate::token;
 
 /// The timeout per ipamd node. It is shortened so that every node can be tried within the call's deadline.
@@ -29,7 +31,7 @@ const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
 /// This host, in one network.
 #[derive(Debug)]
-pub(crate) struct HostContext {
+pub(crate) struct HostNetworkContext {
     pub(crate) network: String,
     pub(crate) state: NetworkStateDir,
     pub(crate) server: ConnectionConfig,
@@ -43,7 +45,7 @@ pub(crate) struct HostContext {
     first_endpoint: String,
 }
 
-impl HostContext {
+impl HostNetworkContext {
     /// Sends no request. Each later client call times out after `deadline`.
     pub(crate) fn new(
         state_dir: &Path,
@@ -69,7 +71,7 @@ impl HostContext {
         let client = build_client(&endpoints, token, server.ca_file.as_deref(), deadline)?;
         Ok(Self {
             network: network.to_owned(),
-            host_id: host_id(state_dir)?,
+            host_id: load_or_create_host_id(state_dir)?,
             first_endpoint: endpoints.into_iter().next().unwrap_or_default(),
             state,
             server,
@@ -80,7 +82,7 @@ impl HostContext {
     }
 
     /// Saves the endpoint that responded, so that the next call does not start with one that is down.
-    pub(crate) fn save_last_endpoint(&self) {
+    pub(crate) fn save_responding_endpoint(&self) {
         let answering = self.client.endpoint_answering();
         if answering.trim_end_matches('/') != self.first_endpoint.trim_end_matches('/') {
             let stated = self.server.endpoints.iter();
@@ -198,13 +200,13 @@ impl HostContext {
             .next()
         {
             Some(failure) => Ok(Some(failure)),
-            None => self.release_unrecorded_claims(record).await,
+            None => self.release_claims_found_by_lookup(record).await,
         }
     }
 
     /// Releases the attachment's claims whose generations the record lacks. A restore and a migration change generations,
     /// and a release with the old one succeeds without effect.
-    pub(crate) async fn release_unrecorded_claims(
+    pub(crate) async fn release_claims_found_by_lookup(
         &self,
         record: &AttachmentRecord,
     ) -> Result<Option<CniError>, client::Error> {

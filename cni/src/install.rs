@@ -17,7 +17,7 @@ use crate::state::{node_name_file_path, write_atomically_with_mode};
 const PLUGIN_NAME: &str = "ipam-cni";
 
 pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
-    let configuration = prepare_network_config(install)?;
+    let configuration = render_network_config_file(install)?;
     copy_credentials(&install.paths)?;
     if let Some(name) = &install.node_name {
         write_if_changed(
@@ -28,7 +28,7 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     }
     if !install.endpoints.is_empty() {
         let mut ipam = Map::new();
-        fill_ipam_section(&mut ipam, install);
+        fill_ipam_section_from_flags(&mut ipam, install);
         ipam.retain(|key, _| defaults::INSTALLED_DEFAULT_KEYS.contains(&key.as_str()));
         let path = defaults::defaults_file_path(&install.paths.state_dir);
         write_if_changed(&path, Value::Object(ipam).to_string().as_bytes(), 0o644)?;
@@ -69,7 +69,7 @@ fn write_if_changed(path: &Path, bytes: &[u8], mode: u32) -> Result<(), CniError
 }
 
 /// The path and content of the configuration to write. It is validated before any file is written.
-fn prepare_network_config(
+fn render_network_config_file(
     install: &InstallArgs,
 ) -> Result<Option<(std::path::PathBuf, String)>, CniError> {
     let (from, to) = match (&install.conflist, &install.into) {
@@ -84,7 +84,9 @@ fn prepare_network_config(
     let mut document: Value = serde_json::from_slice(&text).map_err(|error| {
         CniError::invalid_config(format!("{} is not JSON: {error}", from.display()))
     })?;
-    let count = edit_ipam_sections(&mut document, &mut |ipam| fill_ipam_section(ipam, install));
+    let count = edit_ipam_sections(&mut document, &mut |ipam| {
+        fill_ipam_section_from_flags(ipam, install);
+    });
     if count == 0 {
         let message = format!("{} has no plugin with an `ipam` section", from.display());
         return Err(CniError::invalid_config(message));
@@ -138,7 +140,7 @@ fn edit_ipam_sections(
     count
 }
 
-fn fill_ipam_section(ipam: &mut Map<String, Value>, install: &InstallArgs) {
+fn fill_ipam_section_from_flags(ipam: &mut Map<String, Value>, install: &InstallArgs) {
     let state_dir = &install.paths.state_dir;
     let file = |stated: bool, name| stated.then(|| json!(state_dir.join(name)));
     let stated = [

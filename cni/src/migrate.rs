@@ -25,14 +25,15 @@ use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{build_client, conflicting_allocation, fetch_all_pages};
 use crate::range_pools::{
-    self, MOVED_TO_SPACE_LABEL, NODE_SLICES_LABEL, NetworkPools, marker_pool_exclusion,
+    self, MOVED_TO_SPACE_LABEL, NODE_SLICES_LABEL, NetworkPoolProvisioner,
+    whole_marker_pool_exclusion,
 };
 use crate::shared_space::{self, SharedSpace, UNSHARED_POOL_LABEL};
 use crate::{build_async_runtime, identity, log_to_stderr, token};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Label of a marker pool: the shared space that the network used before.
-const MOVED_FROM_LABEL: &str = "cni.moved-from";
+const MOVED_FROM_SPACE_LABEL: &str = "cni.moved-from";
 /// Reservations that a pool derives from its subnet. The shared pool derives its own.
 const DERIVED_RESERVATION_KINDS: [&str; 4] = [
     "Gateway",
@@ -73,7 +74,7 @@ pub(crate) fn run_migrate(arguments: &MigrateArgs) -> Result<(), CniError> {
     let tenant = Name::new(&server.tenant).map_err(|error| {
         CniError::invalid_config(format!("ipam.tenant is {:?}: {error}", server.tenant))
     })?;
-    let pools = NetworkPools {
+    let pools = NetworkPoolProvisioner {
         client: &client.with_consistency(Consistency::Linearizable),
         tenant: &tenant,
         network: &network,
@@ -85,7 +86,7 @@ pub(crate) fn run_migrate(arguments: &MigrateArgs) -> Result<(), CniError> {
 }
 
 async fn migrate_network(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
 ) -> Result<(), CniError> {
     let own = range_pools::network_space_name(pools.network);
@@ -127,7 +128,10 @@ async fn protect_gateways(
 }
 
 /// Names the pools of other networks that overlap the shared space and may still need a migration.
-async fn warn_of_unmigrated_pools(pools: &NetworkPools<'_>, shared: &str) -> Result<(), CniError> {
+async fn warn_of_unmigrated_pools(
+    pools: &NetworkPoolProvisioner<'_>,
+    shared: &str,
+) -> Result<(), CniError> {
     let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
     let mut all = fetch_all_pages(Filter::new(), list).await?;
     all.retain(|pool| pool.parent.is_none());
@@ -155,7 +159,7 @@ async fn warn_of_unmigrated_pools(pools: &NetworkPools<'_>, shared: &str) -> Res
 
 /// Moves the network to the shared space. Returns the number of addresses that could not be moved.
 async fn move_to_shared_space(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
     own: &str,
     shared: &str,
@@ -183,7 +187,7 @@ async fn move_to_shared_space(
         copy_exclusions(pools, &targets, root).await?;
         let cidrs = root.status.allocated_cidrs.iter();
         let exclude: Vec<_> = cidrs
-            .map(|cidr| marker_pool_exclusion(cidr.0, shared))
+            .map(|cidr| whole_marker_pool_exclusion(cidr.0, shared))
             .collect();
         let marker = json!({ "labels": { MOVED_TO_SPACE_LABEL: shared }, "exclude": exclude });
         patch_pool(pools, root, &marker).await?;
@@ -193,7 +197,7 @@ async fn move_to_shared_space(
 
 /// Moves the network out of another shared space. The claims of other networks stay there.
 async fn move_between_shared_spaces(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
     own: &str,
     shared: &str,
@@ -201,7 +205,7 @@ async fn move_between_shared_spaces(
     let markers = list_pools_in_space(pools, own).await?;
     let mut spaces: BTreeSet<String> = BTreeSet::new();
     for marker in &markers {
-        for key in [MOVED_TO_SPACE_LABEL, MOVED_FROM_LABEL] {
+        for key in [MOVED_TO_SPACE_LABEL, MOVED_FROM_SPACE_LABEL] {
             spaces.extend(marker.labels.0.get(key).cloned());
         }
     }
@@ -236,8 +240,7 @@ async fn move_between_shared_spaces(
             move_claims(pools, &targets, filter(), space).await?;
         }
         for marker in markers.iter().filter(points_to_space) {
-            let labels =
-                json!({ "labels": { MOVED_TO_SPACE_LABEL: shared, MOVED_FROM_LABEL: space } });
+            let labels = json!({ "labels": { MOVED_TO_SPACE_LABEL: shared, MOVED_FROM_SPACE_LABEL: space } });
             patch_pool(pools, marker, &labels).await?;
         }
         conflicts += move_claims(pools, &targets, filter(), space).await?;
@@ -247,7 +250,7 @@ async fn move_between_shared_spaces(
 
 /// Moves the claims that a filter selects. Returns the number of those that could not be moved.
 async fn move_claims(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
     filter: Filter,
     from: &str,
@@ -282,12 +285,12 @@ async fn move_claims(
 
 /// The pools of the shared space for an old pool's addresses. New ones get its settings.
 async fn resolve_target_pools(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
     old: &Pool,
     shared: &str,
 ) -> Result<Vec<Pool>, CniError> {
-    let pools = NetworkPools {
+    let pools = NetworkPoolProvisioner {
         template: PoolCreate {
             grace_seconds: old.grace_seconds,
             reclaim_policy: old.reclaim_policy,
@@ -318,7 +321,7 @@ async fn resolve_target_pools(
 
 /// Releases a claim and creates it in the shared space, atomically. Returns the reason if it cannot move.
 async fn move_claim(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
     claim: &Claim,
 ) -> Result<Option<String>, CniError> {
@@ -352,7 +355,7 @@ async fn move_claim(
 
 /// Reserves in the shared space what an operator has excluded from an old pool.
 async fn copy_exclusions(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
     old: &Pool,
 ) -> Result<(), CniError> {
@@ -382,7 +385,7 @@ async fn copy_exclusions(
 
 /// Reserves the free parts of a block.
 async fn reserve_free_parts(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
     block: Prefix,
     reservation: &ClaimCreate,
@@ -412,7 +415,7 @@ async fn reserve_free_parts(
 
 /// Claims a block in the target that has it, or in the slice around it. Returns the refusal, if there is one.
 async fn claim_in_target_pool(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
     block: Prefix,
     release: Option<BatchOperation>,
@@ -452,7 +455,7 @@ async fn claim_in_target_pool(
 
 /// Lets hosts take slices of an existing pool. A slice is available once no pod has an address in it.
 async fn enable_node_slices(
-    pools: &NetworkPools<'_>,
+    pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
     pool: &Pool,
 ) -> Result<(), CniError> {
@@ -492,12 +495,19 @@ async fn enable_node_slices(
     Ok(())
 }
 
-async fn list_pools_in_space(pools: &NetworkPools<'_>, space: &str) -> Result<Vec<Pool>, CniError> {
+async fn list_pools_in_space(
+    pools: &NetworkPoolProvisioner<'_>,
+    space: &str,
+) -> Result<Vec<Pool>, CniError> {
     let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
     Ok(fetch_all_pages(Filter::new().by("space", space), list).await?)
 }
 
-async fn patch_pool(pools: &NetworkPools<'_>, pool: &Pool, patch: &Value) -> Result<(), CniError> {
+async fn patch_pool(
+    pools: &NetworkPoolProvisioner<'_>,
+    pool: &Pool,
+    patch: &Value,
+) -> Result<(), CniError> {
     match pools
         .client
         .pool_edit(pools.tenant, &pool.name, patch, None)

@@ -5,13 +5,13 @@
 
 use crate::call::Attachment;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::HostContext;
+use crate::host::HostNetworkContext;
 use crate::state::{AttachmentRecord, ClaimRecord};
 
 /// Releases the claims of all queued DELs. Fails if ipamd is unreachable, or if the DEL of `own` is still queued
 /// afterwards. Other DELs that fail temporarily stay queued.
 pub(crate) async fn flush_pending_deletes(
-    host: &HostContext,
+    host: &HostNetworkContext,
     own: Option<&Attachment>,
 ) -> Result<(), CniError> {
     let is_own = |record: &AttachmentRecord| own.is_some_and(|own| record.attachment() == *own);
@@ -35,7 +35,7 @@ pub(crate) async fn flush_pending_deletes(
 
 /// Releases the claims with known generations in one request, then looks up the rest.
 async fn release_queued_claims(
-    host: &HostContext,
+    host: &HostNetworkContext,
     waiting: &[AttachmentRecord],
 ) -> Result<(), CniError> {
     let claims: Vec<&ClaimRecord> = waiting.iter().flat_map(|record| &record.claims).collect();
@@ -45,7 +45,7 @@ async fn release_queued_claims(
         let refusal = refusals.next();
         refusals.for_each(drop);
         let refusal = match refusal {
-            None => host.release_unrecorded_claims(record).await?,
+            None => host.release_claims_found_by_lookup(record).await?,
             refusal @ Some(_) => refusal,
         };
         match refusal {

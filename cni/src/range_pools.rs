@@ -20,7 +20,7 @@ use client::{Client, Consistency};
 
 use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;
-use crate::host::{HostContext, is_tenant_missing};
+use crate::host::{HostNetworkContext, is_tenant_missing};
 
 /// Label: the network for which the pool was created.
 pub(crate) const NETWORK_LABEL: &str = "cni.network";
@@ -67,7 +67,7 @@ pub(crate) fn pool_contains_address(pool: &Pool, address: Address) -> bool {
 }
 
 /// Excludes all addresses of a marker pool.
-pub(crate) fn marker_pool_exclusion(cidr: Prefix, space: &str) -> Exclusion {
+pub(crate) fn whole_marker_pool_exclusion(cidr: Prefix, space: &str) -> Exclusion {
     Exclusion {
         addresses: cidr.to_string(),
         reason: Some(format!("the network uses the space {space}")),
@@ -76,7 +76,7 @@ pub(crate) fn marker_pool_exclusion(cidr: Prefix, space: &str) -> Exclusion {
 
 /// The pools of one network.
 #[derive(Debug)]
-pub(crate) struct NetworkPools<'a> {
+pub(crate) struct NetworkPoolProvisioner<'a> {
     pub(crate) client: &'a Client,
     pub(crate) tenant: &'a Name,
     pub(crate) network: &'a str,
@@ -93,8 +93,8 @@ enum PoolCreateOutcome {
     Forbidden(CniError),
 }
 
-impl<'a> NetworkPools<'a> {
-    pub(crate) fn for_host(host: &'a HostContext) -> Self {
+impl<'a> NetworkPoolProvisioner<'a> {
+    pub(crate) fn for_host(host: &'a HostNetworkContext) -> Self {
         Self {
             client: &host.client,
             tenant: &host.tenant,
@@ -133,7 +133,7 @@ impl<'a> NetworkPools<'a> {
     ) -> Result<Option<String>, CniError> {
         let cidr = subnet.cidr.0;
         let mut marker = PoolCreate {
-            exclude: vec![marker_pool_exclusion(cidr, shared)],
+            exclude: vec![whole_marker_pool_exclusion(cidr, shared)],
             // The exhaustion alert ignores pools that consist of a single block.
             default_prefix_length: Some(cidr.length()),
             usable_only: false,

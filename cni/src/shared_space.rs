@@ -22,7 +22,7 @@ use crate::failure::{CniError, CniErrorCode};
 use crate::host::{conflicting_allocation, fetch_all_pages};
 use crate::identity::{CLAIM_NAME_PREFIX, truncated_sha256_hex};
 use crate::range_pools::{
-    NetworkPools, has_node_slices, migration_target_space, network_space_name,
+    NetworkPoolProvisioner, has_node_slices, migration_target_space, network_space_name,
     pool_contains_address, subnet_pool_name,
 };
 
@@ -31,14 +31,14 @@ pub(crate) const NOTICE_FOR_SPACE_LABEL: &str = "cni.notice-for";
 /// Label of a gateway's notice: the first network that used the gateway.
 const GATEWAY_OF_NETWORK_LABEL: &str = "cni.gateway-of";
 /// Label of a pending migration's notice: the network.
-const UNMIGRATED_LABEL: &str = "cni.unmigrated";
+const UNMIGRATED_NETWORK_LABEL: &str = "cni.unmigrated";
 /// Label of a pool whose network shares no space.
 pub(crate) const UNSHARED_POOL_LABEL: &str = "cni.independent";
 
 /// A shared space, as one network sees it.
 #[derive(Debug)]
 pub(crate) struct SharedSpace<'a> {
-    pub(crate) pools: &'a NetworkPools<'a>,
+    pub(crate) pools: &'a NetworkPoolProvisioner<'a>,
     pub(crate) name: &'a str,
 }
 
@@ -58,7 +58,7 @@ impl PoolsContainingAddress<'_> {
 
     /// The networks that have announced that they are not migrated yet.
     pub(crate) fn unmigrated_networks(&self) -> impl Iterator<Item = &str> {
-        self.notice_label_values(UNMIGRATED_LABEL)
+        self.notice_label_values(UNMIGRATED_NETWORK_LABEL)
     }
 
     /// The root pools of other spaces in which the address may be in use on the same link. `current` is the space in which
@@ -92,7 +92,10 @@ impl PoolsContainingAddress<'_> {
 
 impl<'a> SharedSpace<'a> {
     /// The space of the pools `roots`, if the network shares it with others.
-    pub(crate) fn from_root_pools(pools: &'a NetworkPools<'a>, roots: &'a [Pool]) -> Option<Self> {
+    pub(crate) fn from_root_pools(
+        pools: &'a NetworkPoolProvisioner<'a>,
+        roots: &'a [Pool],
+    ) -> Option<Self> {
         let name = roots.first()?.status.space.as_str();
         (name != network_space_name(pools.network)).then_some(Self { pools, name })
     }
@@ -132,7 +135,7 @@ impl<'a> SharedSpace<'a> {
             let is_live =
                 |held: Allocation| held.purpose == Purpose::Claim && held.phase != Phase::Released;
             if is_gateway
-                || probe_address_allocation(self.pools, pool.name.as_str(), address, owner)
+                || find_allocation_by_dry_run(self.pools, pool.name.as_str(), address, owner)
                     .await?
                     .is_some_and(is_live)
             {
@@ -176,7 +179,7 @@ impl<'a> SharedSpace<'a> {
             None => false,
         };
         let Some(root) = root else { return Ok(()) };
-        match probe_address_allocation(self.pools, root.name.as_str(), gateway, owner).await? {
+        match find_allocation_by_dry_run(self.pools, root.name.as_str(), gateway, owner).await? {
             Some(held) if is_live_pod_allocation(&held) => Err(gateway_taken_error(network, &held)),
             Some(held) if held.phase != Phase::Released => Ok(()),
             _ if is_published => Ok(()),
@@ -196,7 +199,7 @@ impl<'a> SharedSpace<'a> {
         let (network, space) = (self.pools.network, self.name);
         let reason = format!("network {network} has not been migrated to the space {space}");
         let key = format!("{space}/{network}");
-        let notice = self.notice_pool_request(UNMIGRATED_LABEL, &key, subnet, &reason);
+        let notice = self.notice_pool_request(UNMIGRATED_NETWORK_LABEL, &key, subnet, &reason);
         if self.pools.find_pool(&notice.name).await?.is_none() {
             self.pools.ensure_pool_exists(&notice).await?;
         }
@@ -233,8 +236,8 @@ impl<'a> SharedSpace<'a> {
 }
 
 /// The allocation of an address. It uses a dry run of a claim, because the role `node` cannot look up addresses.
-pub(crate) async fn probe_address_allocation(
-    pools: &NetworkPools<'_>,
+pub(crate) async fn find_allocation_by_dry_run(
+    pools: &NetworkPoolProvisioner<'_>,
     pool: &str,
     address: Address,
     owner: &str,
@@ -286,8 +289,10 @@ pub(crate) fn may_need_migration(pool: &Pool) -> bool {
 }
 
 /// Deletes the notices that say that the network has not been migrated.
-pub(crate) async fn delete_unmigrated_notices(pools: &NetworkPools<'_>) -> Result<(), CniError> {
-    let selector = format!("{UNMIGRATED_LABEL}={}", pools.network);
+pub(crate) async fn delete_unmigrated_notices(
+    pools: &NetworkPoolProvisioner<'_>,
+) -> Result<(), CniError> {
+    let selector = format!("{UNMIGRATED_NETWORK_LABEL}={}", pools.network);
     for notice in list_pools(pools, Filter::new().by("labelSelector", selector)).await? {
         let deleted = pools.client.pool_delete(pools.tenant, &notice.name, None);
         deleted.await?;
@@ -295,7 +300,10 @@ pub(crate) async fn delete_unmigrated_notices(pools: &NetworkPools<'_>) -> Resul
     Ok(())
 }
 
-async fn list_pools(pools: &NetworkPools<'_>, filter: Filter) -> Result<Vec<Pool>, client::Error> {
+async fn list_pools(
+    pools: &NetworkPoolProvisioner<'_>,
+    filter: Filter,
+) -> Result<Vec<Pool>, client::Error> {
     let client = pools.client.with_consistency(Consistency::Linearizable);
     fetch_all_pages(filter, async |filter| {
         client.pool_list(pools.tenant, filter).await

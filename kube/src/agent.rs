@@ -186,7 +186,7 @@ impl<'a> RouteAgent<'a> {
         for (route, owner) in routing.missing_routes(&installed) {
             problems.extend(install_route(route, owner).err());
         }
-        problems.extend(routing.unroutable().map(|(block, owner)| {
+        problems.extend(routing.unroutable_blocks().map(|(block, owner)| {
             format!("cannot route {block}: Node {owner} has no internal IP of that family")
         }));
         Ok(problems)

@@ -25,7 +25,7 @@ use crate::log::{self, LoggedProblems};
 use crate::pod_pool;
 
 /// An agent compares its pods with ipamd once a minute.
-const AGENT_GRACE_PERIOD: Duration = Duration::from_secs(75);
+const DIFFERENCE_GRACE_PERIOD: Duration = Duration::from_secs(75);
 /// Time for the agents to claim addresses that the API server does not show yet. They retry every ten seconds.
 const POOL_REOPEN_DELAY_MIN: Duration = Duration::from_secs(20);
 const OPEN_POOL_AUDIT_INTERVAL: Duration = Duration::from_mins(1);
@@ -101,7 +101,7 @@ impl PodAudit {
         let pool = client.pool_show(tenant, &self.pool.name).await?.body;
         if !pool.is_closed() && self.widened_revision != pool.status.revision {
             self.widened_revision = pool.status.revision;
-            let widened = pod_pool::widen_block_subnets(client, tenant, &pool).await;
+            let widened = pod_pool::widen_node_block_subnets(client, tenant, &pool).await;
             if let Err(error) = widened {
                 log::log_to_stderr(&format!(
                     "warning: cannot widen a block's subnet: {error:#}"
@@ -117,7 +117,7 @@ impl PodAudit {
         let mut pods = kubernetes.pod_addresses().await?;
         pods.retain(|pod| is_in_pool(&pool, pod.address) && nodes.contains(&pod.node));
         let claims = ipamd::list_claims(client, tenant, Filter::new(), |claim| {
-            PodClaim::in_pool(claim, &pool)
+            PodClaim::from_claim_if_in_pool(claim, &pool)
         });
         let (unheld, obsolete) = diff_pods_and_claims(pods, &claims.await?);
         // The lists of a large cluster are expensive.
@@ -228,7 +228,7 @@ impl PodAudit {
 }
 
 impl PodClaim {
-    fn in_pool(claim: Claim, pool: &Pool) -> Option<Self> {
+    fn from_claim_if_in_pool(claim: Claim, pool: &Pool) -> Option<Self> {
         let (status, mut labels) = (claim.status, claim.labels.0);
         let address = status.allocated_cidr.0.first();
         if !is_in_pool(pool, address) {
@@ -244,7 +244,7 @@ impl PodClaim {
 }
 
 impl<T: Ord + Clone> DifferenceTracker<T> {
-    /// Records the current differences, and returns those that have lasted for [`AGENT_GRACE_PERIOD`].
+    /// Records the current differences, and returns those that have lasted for [`DIFFERENCE_GRACE_PERIOD`].
     fn persistent_differences(&mut self, current: Vec<T>, now: Instant) -> Vec<T> {
         let with_time = |one: T| {
             let since = self.0.get(&one).copied().unwrap_or(now);
@@ -254,7 +254,7 @@ impl<T: Ord + Clone> DifferenceTracker<T> {
         let lasting = self
             .0
             .iter()
-            .filter(|(_, at)| now - **at >= AGENT_GRACE_PERIOD);
+            .filter(|(_, at)| now - **at >= DIFFERENCE_GRACE_PERIOD);
         lasting.map(|(one, _)| one.clone()).collect()
     }
 }
@@ -314,11 +314,11 @@ mod tests {
         let (mut seen, start) = (DifferenceTracker(BTreeMap::new()), Instant::now());
         assert!(seen.persistent_differences(vec![1, 2], start).is_empty());
         assert!(
-            seen.persistent_differences(vec![1], start + AGENT_GRACE_PERIOD / 2)
+            seen.persistent_differences(vec![1], start + DIFFERENCE_GRACE_PERIOD / 2)
                 .is_empty()
         );
         assert_eq!(
-            seen.persistent_differences(vec![1, 2], start + AGENT_GRACE_PERIOD),
+            seen.persistent_differences(vec![1, 2], start + DIFFERENCE_GRACE_PERIOD),
             [1]
         );
     }

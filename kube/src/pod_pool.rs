@@ -99,7 +99,11 @@ impl<'a> PodPool<'a> {
 }
 
 /// Gives each block the subnet of its pool, if that has become wider.
-pub(crate) async fn widen_block_subnets(client: &Client, tenant: &Name, pool: &Pool) -> Result<()> {
+pub(crate) async fn widen_node_block_subnets(
+    client: &Client,
+    tenant: &Name,
+    pool: &Pool,
+) -> Result<()> {
     let filter = Filter::new().by("parent", pool.name.as_str());
     for block in ipamd::list_node_blocks(client, tenant, filter).await? {
         let Some(own) = block.status.cidrs.first().map(|one| one.subnet.0) else {

@@ -61,7 +61,7 @@ impl RoutingSnapshot<'_> {
     }
 
     /// The blocks whose Node has no address of their family, each with the name of that Node.
-    pub(crate) fn unroutable(&self) -> impl Iterator<Item = (&Prefix, &String)> {
+    pub(crate) fn unroutable_blocks(&self) -> impl Iterator<Item = (&Prefix, &String)> {
         self.blocks.iter().filter(|(block, owner)| {
             let node = self.nodes.get(*owner).filter(|_| self.enabled);
             // A Node that has just registered has no address at all.

@@ -74,7 +74,7 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     }
     let mut names = arguments.certificate_names.clone();
     if arguments.service {
-        names.push(ensure_service(&kubernetes, arguments).await?);
+        names.push(ensure_hosts_service(&kubernetes, arguments).await?);
     }
     if !arguments.certificate_names.is_empty() {
         ensure_certificate(&kubernetes, &names, arguments.lifetime).await?;
@@ -134,7 +134,7 @@ async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]
 }
 
 /// Hosts cannot resolve the names of Services, so the address must be known before the certificate is issued. Returns it.
-async fn ensure_service(
+async fn ensure_hosts_service(
     kubernetes: &KubernetesClient,
     arguments: &SecretsArguments,
 ) -> Result<String> {

@@ -173,7 +173,9 @@ impl MembershipChanger {
         let read = self.consensus.read_index().await;
         let members = Arc::clone(&self.consensus.status().members);
         match read {
-            Ok(index) if members.serial == serial && members.version() <= index + 1 => Ok(()),
+            Ok(index) if members.serial == serial && members.membership_version() <= index + 1 => {
+                Ok(())
+            }
             Ok(_) => Err(MemberReply::InProgress),
             Err(ReadIndexError::NotLeader) => Err(MemberReply::NotLeader),
             Err(ReadIndexError::Stopped(_)) => Err(MemberReply::OutcomeUnknown),

@@ -55,7 +55,7 @@ fn free_port() -> SocketAddr {
 }
 
 /// A free port with another free one above it, where `ipamd dev` puts the peers.
-fn free_port_pair() -> SocketAddr {
+fn first_of_two_free_ports() -> SocketAddr {
     wait_until("two free ports in a row", || {
         let first = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut next = first.local_addr().unwrap();
@@ -463,7 +463,7 @@ fn dev_shuts_down_gracefully_when_stdout_is_closed() {
 #[test]
 fn dev_nodes_exit_with_their_parent_and_the_directory_is_reusable() {
     let directory = tempfile::tempdir().unwrap();
-    let listen = free_port_pair();
+    let listen = first_of_two_free_ports();
     let mut command = ipamd_command();
     command.args([
         "dev",

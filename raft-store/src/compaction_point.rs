@@ -8,7 +8,7 @@ use crate::types::LogId;
 
 /// Publishes how far checkpoints and snapshots have made the log durable.
 #[derive(Debug)]
-pub(crate) struct CompactionPoint(watch::Sender<DurabilityStatus>);
+pub(crate) struct DurabilityTracker(watch::Sender<DurabilityStatus>);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct DurabilityStatus {
@@ -20,7 +20,7 @@ struct DurabilityStatus {
     snapshot_disk_full: bool,
 }
 
-impl CompactionPoint {
+impl DurabilityTracker {
     pub(crate) fn new(checkpoint: Option<LogId>, snapshot: Option<LogId>) -> Self {
         Self(watch::Sender::new(DurabilityStatus {
             checkpoint,
@@ -43,11 +43,11 @@ impl CompactionPoint {
     }
 
     /// Whether the last checkpoint was abandoned for lack of disk space.
-    pub(crate) fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_checkpoint_disk_full(&self) -> bool {
         self.0.borrow().is_disk_full
     }
 
-    pub(crate) fn record_disk_full(&self) {
+    pub(crate) fn record_checkpoint_disk_full(&self) {
         self.0.send_modify(|known| known.is_disk_full = true);
     }
 

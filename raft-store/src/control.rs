@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
 use crate::background::{BackgroundOptions, BackgroundRequest};
-use crate::compaction_point::CompactionPoint;
+use crate::compaction_point::DurabilityTracker;
 use crate::env::InboxSender;
 use crate::failure::{StoreFailure, StoreFailureChannel};
 use crate::snapshot::{SnapshotDirectory, SnapshotError, SnapshotFile};
@@ -18,7 +18,7 @@ use crate::wal::SharedLogState;
 pub struct StoreControl {
     pub(crate) log: Arc<SharedLogState>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
-    pub(crate) durable: Arc<CompactionPoint>,
+    pub(crate) durable: Arc<DurabilityTracker>,
     pub(crate) background: InboxSender<BackgroundRequest>,
     pub(crate) failures: StoreFailureChannel,
     pub(crate) options: BackgroundOptions,
@@ -66,7 +66,10 @@ impl StoreControl {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let text = "no disk space for checkpoints: this node continues with only its log, which grows until \
                     space is freed";
-        let checkpoints = self.durable.is_disk_full().then(|| text.to_owned());
+        let checkpoints = self
+            .durable
+            .is_checkpoint_disk_full()
+            .then(|| text.to_owned());
         let text = "no disk space for a snapshot next to the previous one: the log grows until space is freed";
         let snapshot = self
             .durable
@@ -99,7 +102,9 @@ impl StoreControl {
         } else {
             checkpoint
         };
-        let (target, gained) = self.log.purge_point(durable, self.options.log_kept)?;
+        let (target, gained) = self
+            .log
+            .last_purgeable_id_and_bytes(durable, self.options.log_kept)?;
         (gained > self.options.log_kept / 16).then_some(target)
     }
 

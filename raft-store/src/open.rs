@@ -19,7 +19,7 @@ use crate::checkpoint::{
     self, AppliedBackend, AppliedStore, CheckpointError, Checkpointer, LoadedCheckpoint,
     SledBackend,
 };
-use crate::compaction_point::CompactionPoint;
+use crate::compaction_point::DurabilityTracker;
 use crate::control::StoreControl;
 use crate::env::{Env, Fs, Wakeup, inbox};
 use crate::errors::{format_error_chain, is_environment_error};
@@ -186,7 +186,7 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     let snapshot_at = snapshots
         .current()
         .and_then(|current| current.meta.last_log_id);
-    let durable = Arc::new(CompactionPoint::new(chosen.checkpoint_at, snapshot_at));
+    let durable = Arc::new(DurabilityTracker::new(chosen.checkpoint_at, snapshot_at));
     let (log, mut cores) = wal::start_log_workers(
         env,
         &location,

@@ -24,7 +24,7 @@ pub use correction::{Correction, Instant};
 /// If wall time is ahead of a stamp by at most this, that is jitter, and it pauses until the stamps catch up.
 const CLOCK_JITTER_MAX_MS: u64 = 2_000;
 /// If wall time is ahead by at most this, it runs at half speed until the stamps catch up.
-const CLOCK_SLEW_MAX_MS: u64 = 900_000;
+const SLEWABLE_OFFSET_MAX_MS: u64 = 900_000;
 /// A forward step of more than this is remembered, because the clocks may turn out to be wrong.
 const CLOCK_JUMP_MIN_MS: u64 = 3_600_000;
 /// How long a forward step is remembered, by the log's clock.
@@ -89,7 +89,7 @@ impl Clock {
     }
 
     /// Sets wall time back to that of the last stamp.
-    pub(crate) fn rewind_wall_time(&mut self) {
+    pub(crate) fn reset_wall_time_to_stamp(&mut self) {
         self.wall_ms = self.wall_ms.saturating_sub(self.ahead_ms);
         (self.ahead_ms, self.before_jump) = (0, None);
     }
@@ -111,7 +111,7 @@ impl Clock {
     }
 
     /// Moves the log's clock for a test.
-    pub(crate) fn advance_by(&mut self, ms: u64) {
+    pub(crate) fn advance_for_test(&mut self, ms: u64) {
         self.now_ms = self.now_ms.saturating_add(ms);
         self.advanced_ms = self.advanced_ms.saturating_add(ms);
     }
@@ -139,7 +139,7 @@ impl Clock {
         if let Some(stamp_ms) = stamp.wall_ms.filter(|_| is_current) {
             let ahead_ms = self.wall_ms.saturating_sub(stamp_ms);
             if ahead_ms > CLOCK_JITTER_MAX_MS {
-                let is_slewed = ahead_ms <= CLOCK_SLEW_MAX_MS;
+                let is_slewed = ahead_ms <= SLEWABLE_OFFSET_MAX_MS;
                 let run_ms = passed_ms >> u32::from(is_slewed);
                 self.wall_ms = self.wall_ms.saturating_add(run_ms);
                 self.ahead_ms = ahead_ms.saturating_add(run_ms);

@@ -68,7 +68,7 @@ impl<T: Clone, const N: usize> Slab<T, N> {
     }
 
     /// Puts a record at an id or vacates it, and returns what was there.
-    pub(crate) fn replace_slot(&mut self, id: u32, record: Option<T>, epoch: u64) -> Option<T> {
+    pub(crate) fn set_or_vacate(&mut self, id: u32, record: Option<T>, epoch: u64) -> Option<T> {
         match (self.get(id).is_some(), record) {
             (true, Some(record)) => Some(self.replace(id, record, epoch)),
             (true, None) => Some(self.remove(id, epoch)),

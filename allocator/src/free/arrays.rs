@@ -79,7 +79,7 @@ impl<T> Default for ArrayPool<T> {
 impl<T: Copy + Default> ArrayPool<T> {
     /// The value of a sub-block that has one.
     #[inline]
-    pub(super) fn get(&self, run: PooledArray, sub_blocks: SubBlockSet, sub_block: u8) -> T {
+    pub(super) fn value_at(&self, run: PooledArray, sub_blocks: SubBlockSet, sub_block: u8) -> T {
         let (chunk, at) = chunk_and_offset(run.value_index(sub_blocks, sub_block));
         let value = self.chunks.get(chunk).and_then(|chunk| chunk.get(at));
         *value.expect("a run has a value for each place")
@@ -87,7 +87,7 @@ impl<T: Copy + Default> ArrayPool<T> {
 
     /// The value of a sub-block, for modification.
     #[inline]
-    pub(super) fn get_mut(
+    pub(super) fn value_at_mut(
         &mut self,
         run: PooledArray,
         sub_blocks: SubBlockSet,
@@ -101,7 +101,7 @@ impl<T: Copy + Default> ArrayPool<T> {
 
     /// Adds a value for a sub-block that has none, and returns the possibly moved array.
     #[inline]
-    pub(super) fn add(
+    pub(super) fn insert_value(
         &mut self,
         run: PooledArray,
         sub_blocks: SubBlockSet,
@@ -116,13 +116,13 @@ impl<T: Copy + Default> ArrayPool<T> {
             let (all, at) = self.storage_and_offset(run, sub_blocks.members_below(sub_block));
             all.copy_within(at..all.len().saturating_sub(1), at.saturating_add(1));
         }
-        *self.get_mut(run, sub_blocks.with(sub_block), sub_block) = value;
+        *self.value_at_mut(run, sub_blocks.with(sub_block), sub_block) = value;
         run
     }
 
     /// Removes a sub-block's value, and returns the possibly moved array.
     #[inline]
-    pub(super) fn remove(
+    pub(super) fn remove_value(
         &mut self,
         run: PooledArray,
         sub_blocks: SubBlockSet,
@@ -159,8 +159,8 @@ impl<T: Copy + Default> ArrayPool<T> {
             length => PooledArray::new(self.allocate(capacity_log2(length)), length),
         };
         for sub_block in sub_blocks.iter() {
-            let value = self.get(run, sub_blocks, sub_block);
-            *self.get_mut(new, sub_blocks, sub_block) = value;
+            let value = self.value_at(run, sub_blocks, sub_block);
+            *self.value_at_mut(new, sub_blocks, sub_block) = value;
         }
         if run != PooledArray::NONE {
             self.deallocate(run.start(), capacity_log2(run.capacity()));

@@ -40,7 +40,8 @@ impl<A: Width> Nodes<A> {
     /// The child at a sub-block, or the allocation that starts there.
     #[inline]
     pub(super) fn child_or_allocation_at(&self, node: &TrieNode<A>, sub_block: u8) -> u32 {
-        self.links.get(node.links, node.entry_starts, sub_block)
+        self.links
+            .value_at(node.links, node.entry_starts, sub_block)
     }
 
     /// The lengths of the maximal free blocks under a child that has free space.
@@ -48,7 +49,7 @@ impl<A: Width> Nodes<A> {
     pub(super) fn child_free_lengths(&self, node: &TrieNode<A>, sub_block: u8) -> A {
         A::unpack(
             self.free_lengths
-                .get(node.free_lengths, node.has_child, sub_block),
+                .value_at(node.free_lengths, node.has_child, sub_block),
         )
     }
 
@@ -185,7 +186,7 @@ impl<A: Width> Nodes<A> {
         let sub_block = node.sub_block_index(block.address);
         node.links = self
             .links
-            .add(node.links, node.entry_starts, sub_block, allocation);
+            .insert_value(node.links, node.entry_starts, sub_block, allocation);
         node.used = node.used.union(node.overlapped_sub_blocks(block));
         node.entry_starts = node.entry_starts.with(sub_block);
     }
@@ -202,8 +203,12 @@ impl<A: Width> Nodes<A> {
         if !starts || node.allocated_block_at(sub_block) != block {
             return None;
         }
-        let allocation = self.links.get(node.links, node.entry_starts, sub_block);
-        node.links = self.links.remove(node.links, node.entry_starts, sub_block);
+        let allocation = self
+            .links
+            .value_at(node.links, node.entry_starts, sub_block);
+        node.links = self
+            .links
+            .remove_value(node.links, node.entry_starts, sub_block);
         node.used = node.used.difference(node.overlapped_sub_blocks(block));
         node.entry_starts = node.entry_starts.without(sub_block);
         Some(allocation)
@@ -217,9 +222,13 @@ impl<A: Width> Nodes<A> {
         let sub_block = node.sub_block_index(slot.address);
         node.links = self
             .links
-            .add(node.links, node.entry_starts, sub_block, below);
-        node.free_lengths =
-            (self.free_lengths).add(node.free_lengths, node.has_child, sub_block, lengths.pack());
+            .insert_value(node.links, node.entry_starts, sub_block, below);
+        node.free_lengths = (self.free_lengths).insert_value(
+            node.free_lengths,
+            node.has_child,
+            sub_block,
+            lengths.pack(),
+        );
         node.used = node.used.with(sub_block);
         node.entry_starts = node.entry_starts.with(sub_block);
         node.has_child = node.has_child.with(sub_block);
@@ -232,10 +241,12 @@ impl<A: Width> Nodes<A> {
     pub(super) fn unlink_child(&mut self, above: u32, address: A) {
         let node = self.arena.get_mut(above);
         let sub_block = node.sub_block_index(address);
-        node.links = self.links.remove(node.links, node.entry_starts, sub_block);
-        node.free_lengths = self
-            .free_lengths
-            .remove(node.free_lengths, node.has_child, sub_block);
+        node.links = self
+            .links
+            .remove_value(node.links, node.entry_starts, sub_block);
+        node.free_lengths =
+            self.free_lengths
+                .remove_value(node.free_lengths, node.has_child, sub_block);
         node.used = node.used.without(sub_block);
         node.entry_starts = node.entry_starts.without(sub_block);
         node.has_child = node.has_child.without(sub_block);
@@ -247,7 +258,9 @@ impl<A: Width> Nodes<A> {
         let address = self.node(below).covered_block().address;
         let node = self.arena.get(above);
         let sub_block = node.sub_block_index(address);
-        *self.links.get_mut(node.links, node.entry_starts, sub_block) = below;
+        *self
+            .links
+            .value_at_mut(node.links, node.entry_starts, sub_block) = below;
     }
 
     /// Updates a node's record of a child's free space, and returns whether it changed.
@@ -261,9 +274,9 @@ impl<A: Width> Nodes<A> {
         let (was_open, has_free) = (node.has_free.contains(sub_block), lengths != A::ZERO);
         // In a densely allocated trie most sub-blocks are full, so their values in the array need not be read.
         if has_free {
-            let known = self
-                .free_lengths
-                .get_mut(node.free_lengths, node.has_child, sub_block);
+            let known =
+                self.free_lengths
+                    .value_at_mut(node.free_lengths, node.has_child, sub_block);
             if was_open && A::unpack(*known) == lengths {
                 return false;
             }

@@ -76,7 +76,7 @@ pub(crate) struct Extras {
 }
 
 /// The annotation of a block that its claim has moved from. As an annotation, it is part of exports.
-pub(crate) const MOVED_CLAIM_ANNOTATION: &str = "ipamd/moved";
+pub(crate) const MOVED_FROM_BLOCK_ANNOTATION: &str = "ipamd/moved";
 
 /// The size counted for a range: two IPv6 addresses.
 const ADDRESS_RANGE_BYTES: usize = 32;
@@ -133,7 +133,7 @@ impl Allocation {
     }
 
     /// A copy of the lifecycle fields for modification, with the original revision of the allocation preserved in it.
-    pub(crate) fn lifecycle_for_update(&self) -> Lifecycle {
+    pub(crate) fn lifecycle_copy_for_update(&self) -> Lifecycle {
         let lifecycle = self.lifecycle();
         Lifecycle {
             given_revision: Some(self.allocated_revision()),
@@ -163,7 +163,7 @@ impl Allocation {
     }
 
     /// When the lease or grace period ends, by the log clock; `None` if it has no deadline.
-    pub(crate) fn expires_at_ms(&self) -> Option<u64> {
+    pub(crate) fn lease_or_grace_end_ms(&self) -> Option<u64> {
         match self.grace_period() {
             Some(kept) => kept.reclaim_ms,
             None => self.lease().map(|lease| lease.expires_ms),
@@ -174,19 +174,19 @@ impl Allocation {
     pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         match (self.grace_period(), self.lease()) {
             (None, Some(lease)) if lease.told_at_ms.is_none() => Some(lease.expiry_warning_at_ms()),
-            _ => self.expires_at_ms(),
+            _ => self.lease_or_grace_end_ms(),
         }
     }
 }
 
 impl Claim {
     /// The selector that chose its pool, if it named none.
-    pub(crate) fn selector(&self) -> Option<&PoolSelector> {
+    pub(crate) fn pool_selector(&self) -> Option<&PoolSelector> {
         self.extras.as_ref()?.selector.as_deref()
     }
 
     /// The class that chose its pool.
-    pub(crate) fn class(&self) -> Option<&ClassChoice> {
+    pub(crate) fn class_choice(&self) -> Option<&ClassChoice> {
         self.extras.as_ref()?.class.as_deref()
     }
 

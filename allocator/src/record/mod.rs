@@ -18,7 +18,7 @@ mod suspect;
 mod tenant;
 
 pub(crate) use allocation::{
-    Allocation, Claim, Extras, Holder, MOVED_CLAIM_ANNOTATION, RequestedClaimFields,
+    Allocation, Claim, Extras, Holder, MOVED_FROM_BLOCK_ANNOTATION, RequestedClaimFields,
 };
 pub(crate) use class::Class;
 pub(crate) use credential::Credential;

@@ -27,7 +27,7 @@ use super::validation::count_limit_check;
 /// The name of the first admin token.
 const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap";
 /// How many recovery tokens are remembered as used.
-const RECOVERY_TOKENS_MAX: usize = 64;
+const USED_RECOVERY_TOKENS_MAX: usize = 64;
 
 /// A credential that a client has presented.
 #[derive(Debug, Clone)]
@@ -307,7 +307,7 @@ impl State {
         if used.contains(&hash) {
             return false;
         }
-        let forgotten = usize::from(used.len() >= RECOVERY_TOKENS_MAX);
+        let forgotten = usize::from(used.len() >= USED_RECOVERY_TOKENS_MAX);
         let used = used.iter().skip(forgotten).copied().chain([hash]).collect();
         self.ensure_command_revision();
         self.meta.recovery_tokens = Some(used);
@@ -359,7 +359,7 @@ impl State {
                     ..credential.clone()
                 };
                 self.ensure_command_revision();
-                self.credential_replace(id, credential);
+                self.credential_replace_last_use(id, credential);
             }
         }
         Outcome::Done
@@ -456,7 +456,7 @@ impl State {
 
     /// Whether the host may use every pool in which its new pool would reserve a gateway.
     fn node_may_reserve_gateways(&self, grant: &NodeGrant, node: &Name, spec: &PoolSpec) -> bool {
-        self.pools_reserving_new_gateways(spec)
+        self.pools_that_must_reserve_gateways(spec)
             .into_iter()
             .all(|pool| {
                 let (tenant, name) = (Some(pool.spec.tenant.clone()), pool.spec.name.clone());

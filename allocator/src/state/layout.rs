@@ -32,7 +32,7 @@ pub(super) const SPECIAL_ADDRESS_REASONS: [&str; 4] = [
 
 /// What a pool allocates to a claim that specifies no length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AddressReservationMode {
+pub(super) enum DefaultClaimMode {
     /// Larger blocks, whose holders do not use the gateway of the pool's subnet.
     None,
     /// Single addresses, except the gateways.
@@ -61,7 +61,7 @@ pub(super) fn unusable_addresses(subnet: Prefix) -> impl Iterator<Item = (Addres
 /// The first or last usable address of a subnet. In IPv4 the network and broadcast addresses are not
 /// usable, except in a /31 (RFC 3021) and a /32. In IPv6 the subnet-router anycast address, the first
 /// one (RFC 4291 §2.6.1), is not, except in a /127 (RFC 6164) and a /128.
-fn first_or_last_usable_address(subnet: Prefix, rule: Gateway) -> Option<Address> {
+fn address_for_gateway_rule(subnet: Prefix, rule: Gateway) -> Option<Address> {
     let family = subnet.family();
     let (first, last) = (
         address_number(subnet.first()),
@@ -100,7 +100,7 @@ pub(super) fn is_positional_gateway(rule: Option<Gateway>) -> bool {
 
 /// Resolves a gateway rule for a subnet. An inherited address that does not fit this subnet yields `None`.
 pub(super) fn resolve_gateway(subnet: Prefix, rule: Option<Gateway>) -> Option<Address> {
-    let address = first_or_last_usable_address(subnet, rule?)?;
+    let address = address_for_gateway_rule(subnet, rule?)?;
     is_valid_gateway(address, subnet).then_some(address)
 }
 
@@ -178,10 +178,10 @@ pub(super) fn is_range_within_blocks(blocks: &[PoolBlock], first: u128, last: u1
 
 /// The blocks that a pool reserves, by address, with reasons: its exclusions and, in a pool of single addresses, its
 /// gateways and unusable addresses, corrected by `others`. The result is incomplete if its exclusions exceed [`RESERVATIONS_MAX`].
-pub(super) fn excluded_blocks(
+pub(super) fn compute_reserved_blocks(
     blocks: &[PoolBlock],
     family: Family,
-    singles: AddressReservationMode,
+    singles: DefaultClaimMode,
     exclusions: &[Exclusion],
     others: &GatewayRolesByAddress,
 ) -> BTreeMap<Prefix, Arc<str>> {
@@ -210,8 +210,7 @@ pub(super) fn excluded_blocks(
         .iter()
         .filter_map(|block| Some((block.gateway?, GATEWAY_REASON)))
         .filter(|(gateway, _)| {
-            singles != AddressReservationMode::None
-                && others.get(gateway) != Some(&GatewayRole::InChild)
+            singles != DefaultClaimMode::None && others.get(gateway) != Some(&GatewayRole::InChild)
         });
     let others = others.iter().filter_map(|(address, role)| match role {
         GatewayRole::Current => Some((*address, GATEWAY_REASON)),
@@ -221,7 +220,7 @@ pub(super) fn excluded_blocks(
     let unusable = blocks
         .iter()
         .flat_map(|block| unusable_addresses(block.subnet))
-        .filter(|_| singles == AddressReservationMode::UsableOnly);
+        .filter(|_| singles == DefaultClaimMode::UsableOnly);
     for (address, reason) in gateways.chain(unusable).chain(others) {
         let number = address_number(address);
         let in_pool = blocks
@@ -252,14 +251,14 @@ fn split_range_at_cidrs(
 }
 
 /// The reserved blocks of an existing pool, whose fields were validated when it was created or edited.
-pub(crate) fn pool_excluded_blocks(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
-    let singles = address_reservation_mode(
+pub(crate) fn pool_reserved_blocks(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
+    let singles = default_claim_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
         pool.family,
     );
     let exclusions = effective_exclusions(&pool.spec, &pool.blocks);
-    excluded_blocks(
+    compute_reserved_blocks(
         &pool.blocks,
         pool.family,
         singles,
@@ -274,7 +273,7 @@ pub(super) fn reserved_block_kind(pool: &Pool, block: Prefix, reason: &str) -> R
         (one.first..=one.last).contains(&block.first()) && &*one.reason == reason
     };
     match (pool.spec.exclude.iter().find(covers), reason) {
-        (Some(one), _) if is_former_gateway(one) => ReservedAs::FormerGateway,
+        (Some(one), _) if is_former_gateway_exclusion(one) => ReservedAs::FormerGateway,
         (Some(_), _) => ReservedAs::Exclusion,
         (None, GATEWAY_REASON) => ReservedAs::Gateway,
         (None, FORMER_GATEWAY_REASON) => ReservedAs::FormerGateway,
@@ -286,20 +285,23 @@ pub(super) fn reserved_block_kind(pool: &Pool, block: Prefix, reason: &str) -> R
 }
 
 /// Whether an exclusion records a former gateway.
-pub(super) fn is_former_gateway(exclusion: &Exclusion) -> bool {
+pub(super) fn is_former_gateway_exclusion(exclusion: &Exclusion) -> bool {
     exclusion.first == exclusion.last && &*exclusion.reason == FORMER_GATEWAY_REASON
 }
 
 /// Whether an exclusion records a former gateway that lies outside the blocks.
-pub(super) fn is_former_gateway_outside(exclusion: &Exclusion, blocks: &[PoolBlock]) -> bool {
-    is_former_gateway(exclusion)
+pub(super) fn excludes_outside_former_gateway(exclusion: &Exclusion, blocks: &[PoolBlock]) -> bool {
+    is_former_gateway_exclusion(exclusion)
         && !blocks
             .iter()
             .any(|it| it.cidr.contains_address(exclusion.first))
 }
 
 /// The entries of `Pool::gateways` that the pool keeps with these blocks.
-pub(super) fn gateways_within_blocks(pool: &Pool, blocks: &[PoolBlock]) -> GatewayRolesByAddress {
+pub(super) fn gateway_roles_within_blocks(
+    pool: &Pool,
+    blocks: &[PoolBlock],
+) -> GatewayRolesByAddress {
     let mut gateways = pool.gateways.clone();
     gateways.retain(|address, _| blocks.iter().any(|it| it.cidr.contains_address(*address)));
     gateways
@@ -319,7 +321,7 @@ pub(super) fn current_and_former_gateways(
         .spec
         .exclude
         .iter()
-        .filter(|one| is_former_gateway(one));
+        .filter(|one| is_former_gateway_exclusion(one));
     (current.map(|address| (address, GatewayRole::Current)))
         .chain(former.map(|one| (one.first, GatewayRole::Former)))
 }
@@ -376,15 +378,15 @@ pub(crate) fn shortest_prefix_length(cidrs: impl Iterator<Item = Prefix>) -> u8 
 }
 
 /// Which single addresses a pool reserves automatically. It does so only if its default block is a single address.
-pub(crate) fn address_reservation_mode(
+pub(crate) fn default_claim_mode(
     usable_only: bool,
     default: Option<u8>,
     family: Family,
-) -> AddressReservationMode {
+) -> DefaultClaimMode {
     match (default == Some(family.bits()), usable_only) {
-        (true, true) => AddressReservationMode::UsableOnly,
-        (true, false) => AddressReservationMode::All,
-        (false, _) => AddressReservationMode::None,
+        (true, true) => DefaultClaimMode::UsableOnly,
+        (true, false) => DefaultClaimMode::All,
+        (false, _) => DefaultClaimMode::None,
     }
 }
 /// Maximum number of blocks that a pool's exclusions and gateways may reserve.

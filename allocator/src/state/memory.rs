@@ -93,7 +93,7 @@ impl State {
         refusals.find(|refusal| matches!(refusal, Rejection::MemoryFull { .. }))
     }
 
-    pub(super) fn memory_alarm(&self) -> Option<MemoryAlarm> {
+    pub(super) fn active_memory_alarm(&self) -> Option<MemoryAlarm> {
         let (budget, used) = (self.memory_budget()?, self.memory_use());
         budget.is_full(used).then(|| MemoryAlarm {
             used_bytes: used.objects_bytes,
@@ -102,7 +102,7 @@ impl State {
     }
 
     /// Sets a voter's budget. Like a clock change, this creates no revision, so clients do not see it.
-    pub(super) fn memory_budget_set(&mut self, node: u64, bytes: Option<u64>) -> Outcome {
+    pub(super) fn voter_memory_budget_set(&mut self, node: u64, bytes: Option<u64>) -> Outcome {
         let budgets = &mut self.meta.memory_budgets;
         budgets.retain(|budget| budget.node != node);
         budgets.extend(bytes.map(|bytes| MemoryBudget { node, bytes }));
@@ -111,7 +111,7 @@ impl State {
     }
 
     /// Makes a change, unless it grows the objects during the alarm.
-    pub(crate) fn with_memory_limit(
+    pub(crate) fn with_memory_alarm_check(
         &mut self,
         growth: MemoryGrowthClass,
         change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,

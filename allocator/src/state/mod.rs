@@ -155,7 +155,7 @@ impl State {
     pub fn command_apply(&mut self, envelope: &Envelope) -> Answer {
         let before = self.tables.events.next_sequence_number();
         let bytes_before = self.memory_use().total_bytes();
-        let answer = self.command_execute(envelope, self.memory_alarm());
+        let answer = self.command_execute(envelope, self.active_memory_alarm());
         // A command drops as many old events as it adds, plus as many again from any backlog.
         let added = self
             .tables
@@ -182,7 +182,7 @@ impl State {
             return self.answer_at_current_revision(Err(refused));
         }
         let growth = self.command_growth_class(&envelope.command);
-        let result = self.with_memory_limit(growth, |state| {
+        let result = self.with_memory_alarm_check(growth, |state| {
             state.dispatch_command(actor, &envelope.command)
         });
         debug_assert!(
@@ -236,7 +236,7 @@ impl State {
                 operations,
             } => self.batch_apply_non_atomic(actor, tenant, operations),
             Command::IfRevision { revision, change } => {
-                self.apply_conditional_command(actor, *revision, change)
+                self.apply_command_if_revision(actor, *revision, change)
             }
             Command::CredentialCreate(spec) => self.credential_create(actor, spec),
             Command::CredentialDelete { kind, name } => self.credential_delete(actor, *kind, name),
@@ -245,10 +245,12 @@ impl State {
             Command::CredentialsUsed { uses } => Ok(self.record_credential_uses(uses)),
             Command::PoolRecover(spec) => self.pool_recover(actor, spec),
             Command::PoolOpen { tenant, pool } => self.pool_open(actor, tenant, pool),
-            Command::RecoveryReport(report) => self.recovery_report(report),
+            Command::RecoveryReport(report) => self.store_host_recovery_report(report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
             Command::RecoveryEnd => Ok(self.recovery_end(actor)),
-            Command::MemoryBudget { node, bytes } => Ok(self.memory_budget_set(*node, *bytes)),
+            Command::MemoryBudget { node, bytes } => {
+                Ok(self.voter_memory_budget_set(*node, *bytes))
+            }
             Command::PlanChange(change) => self.address_plan_change(actor, change),
             Command::AliasDelete { tenant, alias } => self.alias_delete(actor, tenant, alias),
             Command::ClaimGrow(grow) => self.claim_grow(actor, grow),
@@ -285,7 +287,7 @@ impl State {
     /// The exact result that the command would have now. Changes nothing.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
         let savepoint = self.savepoint();
-        let answer = self.command_execute(envelope, self.memory_alarm());
+        let answer = self.command_execute(envelope, self.active_memory_alarm());
         self.savepoint_rollback(&savepoint);
         answer
     }
@@ -362,7 +364,7 @@ impl State {
         Ok(Outcome::Done)
     }
 
-    pub(crate) fn apply_conditional_command(
+    pub(crate) fn apply_command_if_revision(
         &mut self,
         actor: RequestActor<'_>,
         revision: u64,

@@ -20,7 +20,7 @@ use super::State;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
 /// An upper bound on how many revisions a member can lag behind its cluster.
-const REVISION_LAG_MAX: u64 = 1 << 32_u32;
+const MEMBER_REVISION_LAG_MAX: u64 = 1 << 32_u32;
 
 impl State {
     /// The recovery state. Walks through all pools while a recovery is active.
@@ -73,7 +73,7 @@ impl State {
     /// skipped, or far ahead, where another restore of the same backup began.
     pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
         let restores = &self.meta.restores;
-        if revision.saturating_sub(self.meta.revision) > REVISION_LAG_MAX {
+        if revision.saturating_sub(self.meta.revision) > MEMBER_REVISION_LAG_MAX {
             return restores.last();
         }
         // A cursor just before the first revision after a restore is valid: clients resume there.
@@ -83,7 +83,7 @@ impl State {
     }
 
     /// The restore that lost this wall time: it lies between a backup and its restore.
-    pub(super) fn find_restore_gap_containing(&self, at_ms: u64) -> Option<&Restore> {
+    pub(super) fn restore_that_lost_time(&self, at_ms: u64) -> Option<&Restore> {
         let mut restores = self.meta.restores.iter();
         restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
     }
@@ -98,13 +98,13 @@ impl State {
 
     /// Whether the holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a
     /// live allocation.
-    pub(super) fn is_recovered(&self, allocation: &Allocation) -> bool {
+    pub(super) fn is_confirmed_since_restore(&self, allocation: &Allocation) -> bool {
         let restore = self.meta.restores.last();
         allocation.grace_period().is_none()
             && restore.is_none_or(|restore| allocation.revision >= restore.revision)
     }
 
-    pub(super) fn recovery_report(
+    pub(super) fn store_host_recovery_report(
         &mut self,
         report: &RecoveryReport,
     ) -> Result<Outcome, Rejection> {

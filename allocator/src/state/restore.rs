@@ -27,7 +27,7 @@ const RESTORE_RECORDS_MAX: usize = 64;
 /// The actor in the history.
 const RESTORE_ACTOR_NAME: &str = "restore";
 /// The value of `access_since` while access control is on and there is no token yet.
-const ACCESS_AWAITING_FIRST_TOKEN: u64 = 0;
+const ACCESS_SINCE_NO_TOKEN_YET: u64 = 0;
 
 /// The inputs of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl State {
         self.meta.access_since = if options.keep_tokens {
             secured_since
         } else {
-            secured_since.map(|_| ACCESS_AWAITING_FIRST_TOKEN)
+            secured_since.map(|_| ACCESS_SINCE_NO_TOKEN_YET)
         };
         let names = self.index.credentials.names.keys();
         let bindings = names.filter(|(kind, _)| *kind == CredentialKind::Binding);
@@ -89,7 +89,7 @@ impl State {
     /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
     /// cluster.
     pub fn awaits_first_token(&self) -> bool {
-        self.meta.access_since == Some(ACCESS_AWAITING_FIRST_TOKEN)
+        self.meta.access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
     }
 
     fn jump_counters_after_restore(&mut self, options: RestoreOptions) {

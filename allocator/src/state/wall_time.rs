@@ -42,9 +42,9 @@ impl State {
         }
         self.meta.clock.advance_with_slew(at, stamp);
         if self.meta.clock.ahead_ms() > AUTO_CORRECTION_MIN_MS {
-            let (correction, first) = self.correction_decide();
+            let (correction, first) = self.compute_time_correction();
             if self.undoes_forward_clock_jump(&correction, first) {
-                self.correction_commit(correction, first);
+                self.apply_time_correction(correction, first);
             }
         }
     }
@@ -52,18 +52,18 @@ impl State {
     /// The operator states that the clocks are right now.
     pub(super) fn force_wall_time_correction(&mut self) -> Outcome {
         if self.meta.clock.ahead_ms() > 0 {
-            let (correction, first) = self.correction_decide();
+            let (correction, first) = self.compute_time_correction();
             self.ensure_command_revision();
             // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
             if !self.is_journaling {
-                self.correction_commit(correction, first);
+                self.apply_time_correction(correction, first);
             }
         }
         Outcome::Done
     }
 
     /// The correction to the time of the last stamp, and the number of the first event that it redates.
-    fn correction_decide(&self) -> (Correction, u64) {
+    fn compute_time_correction(&self) -> (Correction, u64) {
         let (clock, ring) = (&self.meta.clock, &self.tables.events);
         let mut correction = Correction {
             at: Instant {
@@ -113,8 +113,8 @@ impl State {
         mismatch.is_some_and(|mismatch| mismatch <= mismatch_max)
     }
 
-    fn correction_commit(&mut self, correction: Correction, first: u64) {
-        self.meta.clock.rewind_wall_time();
+    fn apply_time_correction(&mut self, correction: Correction, first: u64) {
+        self.meta.clock.reset_wall_time_to_stamp();
         self.correct_timestamps(&correction, first);
         if self.meta.corrections.len() >= CORRECTIONS_MAX {
             self.meta.corrections.remove(0);

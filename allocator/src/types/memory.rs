@@ -49,7 +49,7 @@ impl MemoryBudget {
     }
 
     /// The most [`ViewBytes`] that the claims may have in the result of one batch.
-    pub(crate) fn batch_bytes_max(self) -> u64 {
+    pub(crate) fn batch_result_bytes_max(self) -> u64 {
         (self.bytes >> 4_u32).max(2 << 20_u32)
     }
 

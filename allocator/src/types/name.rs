@@ -49,7 +49,7 @@ impl Name {
 }
 
 /// Whether two lists have the same names, in any order.
-pub(crate) fn same_names(one: &[Name], other: &[Name]) -> bool {
+pub(crate) fn same_name_set(one: &[Name], other: &[Name]) -> bool {
     one.iter().collect::<BTreeSet<_>>() == other.iter().collect()
 }
 
@@ -103,12 +103,12 @@ impl Owner {
 pub struct InvalidOwner;
 
 /// A serde visitor that parses a string without copying it first.
-struct TextVisitor<T> {
+struct ParsingStrVisitor<T> {
     parse: fn(&str) -> Option<T>,
     allowed: &'static str,
 }
 
-impl<T> Visitor<'_> for TextVisitor<T> {
+impl<T> Visitor<'_> for ParsingStrVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -158,7 +158,7 @@ macro_rules! as_text {
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_str(TextVisitor {
+                deserializer.deserialize_str(ParsingStrVisitor {
                     parse: |text| Self::new(text).ok(),
                     allowed: $allowed,
                 })

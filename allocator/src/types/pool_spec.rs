@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::field_change::{DnsChange, LabelsChange, ReservationsChange};
 use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
-use super::name::{Labels, Name, Owner, same_names};
+use super::name::{Labels, Name, Owner, same_name_set};
 use super::network_config::{NetworkConfig, Route};
 use super::pool::{
     Alias, EndReservations, Exclusion, ExportedCidr, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef,
@@ -247,7 +247,7 @@ impl PoolSpec {
                 *keep_empty_seconds == other.keep_empty_seconds,
             ),
             ("sparse", *sparse == other.sparse),
-            ("classes", same_names(classes, &other.classes)),
+            ("classes", same_name_set(classes, &other.classes)),
             ("scope", *scope == other.scope),
             ("carvedFor", *carved_for == other.carved_for),
             ("reservations", *reservations == other.reservations),
@@ -450,11 +450,11 @@ impl PoolChange {
 
 /// Whether both exclude the same ranges for the same reasons, regardless of order and notation.
 fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
-    fn normalize_exclusions(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
+    fn exclusions_as_set(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
         exclusions
             .iter()
             .map(|one| (one.first, one.last, &*one.reason))
             .collect()
     }
-    normalize_exclusions(one) == normalize_exclusions(other)
+    exclusions_as_set(one) == exclusions_as_set(other)
 }

@@ -209,7 +209,7 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
     let owned = |text: &str, pool: &str, by: &str| {
         let spec = claim_request(text, pool, "");
         Command::ClaimCreate(Box::new(ClaimSpec {
-            owner: Some(owner(by)),
+            owner: Some(parse_owner(by)),
             ..spec
         }))
     };
@@ -222,7 +222,7 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
             keep_empty_seconds: 0,
         };
         Command::ClaimCreate(Box::new(ClaimSpec {
-            owner: Some(owner("node-1/pod")),
+            owner: Some(parse_owner("node-1/pod")),
             node_block: Some(Box::new(block)),
             ..claim_request(text, "p", "")
         }))
@@ -414,7 +414,7 @@ fn from_version_4_node_role_may_set_only_allowed_fields() {
             .create_credential(admin, node_token_spec("host", 1, &[]))
             .id;
         let own = |text: &str| PoolSpec {
-            owner: Some(owner("host")),
+            owner: Some(parse_owner("host")),
             labels: labels(&[("rack", "1")]),
             ..child_pool_spec(text, "p", "28")
         };
@@ -446,7 +446,7 @@ fn from_version_4_node_role_may_set_only_allowed_fields() {
                 ..root_pool_spec("d", "10.4.0.0/24")
             })),
             Command::ClaimCreate(Box::new(ClaimSpec {
-                owner: Some(owner("host")),
+                owner: Some(parse_owner("host")),
                 reservation: true,
                 ..claim_request("e", "p", "10.0.0.128/25")
             })),
@@ -465,7 +465,7 @@ fn from_version_4_node_role_may_set_only_allowed_fields() {
 fn from_version_4_node_role_may_claim_from_shared_pool_by_name() {
     let from = |pool: &str| -> Command {
         let spec = ClaimSpec {
-            owner: Some(owner("host/pod")),
+            owner: Some(parse_owner("host/pod")),
             from: from_pool(pool),
             ..claim_request("a", "p", "32")
         };

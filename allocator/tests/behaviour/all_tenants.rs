@@ -54,7 +54,7 @@ fn shared_pool_harness() -> StateHarness {
     if let PoolSource::Child { parent, .. } = &mut child_spec.source {
         parent.tenant = Some(name("acme"));
     }
-    child_spec.owner = Some(owner("n1"));
+    child_spec.owner = Some(parse_owner("n1"));
     harness.create_pool(child_spec);
     for (tenant, text, pool, owned) in [
         ("acme", "own", "p", "n1/a"),
@@ -64,7 +64,7 @@ fn shared_pool_harness() -> StateHarness {
         ("c", "six", "six", "n1"),
     ] {
         let mut spec = tenant_claim_spec(tenant, text, pool);
-        spec.owner = (!owned.is_empty()).then(|| owner(owned));
+        spec.owner = (!owned.is_empty()).then(|| parse_owner(owned));
         harness.claim(spec);
     }
     let mut reserved_blocks = tenant_claim_spec("c", "spare", "six");
@@ -110,8 +110,8 @@ fn filters_apply_across_all_tenants() {
     let none = AllocationFilter::default;
     let table = rows![
         AllocationFilter { pool: Some(name("p")), ..none() } => "own - home guest kid",
-        AllocationFilter { owner_prefix: Some(owner("n1")), ..none() } => "own guest kid six",
-        AllocationFilter { owner_prefix: Some(owner("n1")), pool: Some(name("p")), ..none() } => "own guest kid",
+        AllocationFilter { owner_prefix: Some(parse_owner("n1")), ..none() } => "own guest kid six",
+        AllocationFilter { owner_prefix: Some(parse_owner("n1")), pool: Some(name("p")), ..none() } => "own guest kid",
         AllocationFilter { purpose: Some(Purpose::Reservation), ..none() } => "- spare",
         AllocationFilter { family: Some(Family::IPv6), ..none() } => "six spare",
     ];
@@ -128,7 +128,7 @@ fn filters_apply_across_all_tenants() {
         none() => "own guest home inner six spare",
         ClaimFilter { pool: Some(name("p")), ..none() } => "own guest home",
         ClaimFilter { purpose: Some(Purpose::Reservation), ..none() } => "spare",
-        ClaimFilter { owner: Some(owner("n1")), ..none() } => "six",
+        ClaimFilter { owner: Some(parse_owner("n1")), ..none() } => "six",
     ];
     for (filter, expected) in table {
         assert_eq!(claims(&filter), expected, "{filter:?}");
@@ -144,7 +144,7 @@ fn filters_apply_across_all_tenants() {
     let table = rows![
         none() => "acme/p b/kid b/p c/six",
         PoolFilter { parent: Some(name("p")), ..none() } => "b/kid",
-        PoolFilter { owner: Some(owner("n1")), ..none() } => "b/kid",
+        PoolFilter { owner: Some(parse_owner("n1")), ..none() } => "b/kid",
         PoolFilter { labels: zone_selector("x"), ..none() } => "acme/p",
     ];
     for (filter, expected) in table {
@@ -265,7 +265,7 @@ struct ListedObjectsModel {
 }
 
 /// The objects that must be listed if they exist throughout the listing.
-type ExpectedObjects = BTreeSet<String>;
+type ExpectedObjectKeys = BTreeSet<String>;
 
 impl ListedObjectsModel {
     fn record_outcome(&mut self, outcome: &Outcome) {
@@ -343,16 +343,16 @@ enum ListKind {
 }
 
 /// The lists in progress, each at its current page.
-struct ListCursors {
+struct ListPager {
     kind: ListKind,
     claims: Option<TenantKey<Name>>,
     allocations: Option<TenantKey<AllocationKey>>,
     has_started: bool,
 }
 
-impl ListCursors {
+impl ListPager {
     /// The next page, or `None` at the end. Each item includes its generation or revision if its name could be reused.
-    fn next(&mut self, harness: &StateHarness, limit: usize) -> Option<Vec<(String, u64)>> {
+    fn next_page(&mut self, harness: &StateHarness, limit: usize) -> Option<Vec<(String, u64)>> {
         let state = &harness.state;
         let ended = self.claims.is_none() && self.allocations.is_none();
         if self.has_started && ended {
@@ -398,7 +398,7 @@ impl ListCursors {
 const TENANTS: [&str; 4] = ["acme", "b", "c", "d"];
 
 /// A change by one of the tenants: creates or deletes a claim or child pool, in its own or a shared pool.
-fn random_tenant_command([a, b, c, d]: [u8; 4]) -> Command {
+fn random_claim_or_pool_command([a, b, c, d]: [u8; 4]) -> Command {
     let tenant = TENANTS[usize::from(a % 4)];
     let text = format!("x{}", b % 12);
     let pool = ["p", "acme/p", "acme/p", "k0", "k1"][usize::from(c % 5)];
@@ -461,36 +461,36 @@ proptest! {
             naive.record_outcome(&Outcome::PoolCreated(Box::new(harness.create_pool(spec))));
         }
         for numbers in before {
-            apply_and_record(&mut harness, &mut naive, random_tenant_command(numbers));
+            apply_and_record(&mut harness, &mut naive, random_claim_or_pool_command(numbers));
         }
         // Without changes, the pages add up to the full list.
-        let mut still = ListCursors { kind, claims: None, allocations: None, has_started: false };
+        let mut still = ListPager { kind, claims: None, allocations: None, has_started: false };
         let mut all = Vec::new();
-        while let Some(page) = still.next(&harness, 3) {
+        while let Some(page) = still.next_page(&harness, 3) {
             all.extend(page.into_iter().map(|(text, _)| text));
         }
-        let listed: ExpectedObjects = all.iter().cloned().collect();
+        let listed: ExpectedObjectKeys = all.iter().cloned().collect();
         prop_assert_eq!(listed.len(), all.len(), "nothing is listed twice");
-        prop_assert_eq!(&listed, &naive.objects(kind).into_keys().collect::<ExpectedObjects>());
+        prop_assert_eq!(&listed, &naive.objects(kind).into_keys().collect::<ExpectedObjectKeys>());
         prop_assert!(all.is_sorted_by_key(|text| text.split(' ').next().map(str::to_owned)));
 
         // With changes between pages, objects that exist throughout are listed, and none twice.
         let mut throughout = naive.objects(kind);
         let mut seen: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
-        let mut walk = ListCursors { kind, claims: None, allocations: None, has_started: false };
+        let mut walk = ListPager { kind, claims: None, allocations: None, has_started: false };
         let mut steps = pages.into_iter();
         loop {
             let (limit, changes) = steps.next().unwrap_or((50, Vec::new()));
             let now = naive.objects(kind);
             throughout.retain(|text, one| now.get(text) == Some(one));
-            let Some(page) = walk.next(&harness, limit) else { break };
+            let Some(page) = walk.next_page(&harness, limit) else { break };
             prop_assert!(page.len() <= limit);
             for (text, one) in page {
                 prop_assert!(now.contains_key(&text), "{text} is listed and not there");
                 prop_assert!(seen.entry(text.clone()).or_default().insert(one), "{text} is listed twice");
             }
             for numbers in changes {
-                apply_and_record(&mut harness, &mut naive, random_tenant_command(numbers));
+                apply_and_record(&mut harness, &mut naive, random_claim_or_pool_command(numbers));
             }
         }
         for text in throughout.keys() {

@@ -1,6 +1,6 @@
 //! Tests of cascading deletion, which removes a pool together with its claims and child pools.
 
-use crate::owners::format_allocations;
+use crate::owners::all_claim_names;
 use crate::prelude::*;
 
 pub(crate) fn cascade_command(pool: &str, as_of_revision: u64, limit: Option<u32>) -> Command {
@@ -66,7 +66,7 @@ fn cascade_deletes_pool_with_all_claims_and_children() {
     );
     assert_eq!(
         (
-            format_allocations(&harness).as_str(),
+            all_claim_names(&harness).as_str(),
             list_pool_names(&harness).as_str()
         ),
         ("elsewhere", "other")
@@ -97,7 +97,7 @@ fn cascade_returns_childs_block_to_parent() {
         cascade_at_current_revision(&mut harness, "mid", None),
         (3, 0, 0, true)
     );
-    assert_eq!(format_allocations(&harness), "a d elsewhere");
+    assert_eq!(all_claim_names(&harness), "a d elsewhere");
     assert_eq!(harness.pool_view("top").children, 0);
     assert_eq!(
         harness.claim_block("again", "top", "10.0.1.0/24"),
@@ -111,7 +111,7 @@ fn stepwise_cascade_drains_first_and_releases_contents_before_pools() {
     let seen_revision = harness.state.revision();
     let first = run_cascade_step(&mut harness, cascade_command("top", seen_revision, Some(2)));
     assert_eq!(cascade_counts(&first), (2, 4, 0, false));
-    assert_eq!(format_allocations(&harness), "c d elsewhere");
+    assert_eq!(all_claim_names(&harness), "c d elsewhere");
     for pool in ["top", "mid", "low"] {
         assert!(harness.pool_view(pool).spec.drain, "{pool}");
     }
@@ -136,7 +136,7 @@ fn cascade_spares_newer_allocations_and_their_pools() {
     let found = run_cascade_step(&mut harness, cascade_command("top", seen_revision, None));
     // a, b, c, d and low go; new, mid around it, and fresh stay.
     assert_eq!(cascade_counts(&found), (5, 0, 3, false));
-    assert_eq!(format_allocations(&harness), "elsewhere in-fresh new");
+    assert_eq!(all_claim_names(&harness), "elsewhere in-fresh new");
     assert_eq!(list_pool_names(&harness), "fresh mid other top");
     assert!(harness.pool_view("top").spec.drain && harness.pool_view("mid").spec.drain);
     assert!(!harness.pool_view("fresh").spec.drain);

@@ -43,7 +43,9 @@ fn pick_claim_name(number: u8) -> Name {
 
 fn pick_owner(number: u8) -> Option<Owner> {
     let texts = ["n1", "n1/a", "n10/a", "n2"];
-    texts.get(usize::from(number % 6)).map(|text| owner(text))
+    texts
+        .get(usize::from(number % 6))
+        .map(|text| parse_owner(text))
 }
 
 /// A pool that may be made, edited and removed.
@@ -215,7 +217,7 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
                     generation,
                 }])
             } else {
-                let owner = pick_owner(c).unwrap_or_else(|| owner("n1"));
+                let owner = pick_owner(c).unwrap_or_else(|| parse_owner("n1"));
                 OwnerHoldings::Owned(OwnedBefore {
                     owners: if d % 2 == 0 {
                         OwnerMatch::Exact(owner)
@@ -235,7 +237,7 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
         10 => Command::OwnersReconcile(Box::new(Reconcile {
             tenant: pick_tenant(a),
             scope: if b % 2 == 0 {
-                Scope::OwnerPrefix(owner("n1"))
+                Scope::OwnerPrefix(parse_owner("n1"))
             } else {
                 Scope::Labels(labels(&[("app", "web")]))
             },
@@ -320,7 +322,7 @@ fn run_all_queries(state: &State) {
         let filter = AllocationFilter::default();
         let page = state.allocations(&tenant, &filter, None, 1_000).unwrap();
         let owned = AllocationFilter {
-            owner_prefix: Some(owner("n1")),
+            owner_prefix: Some(parse_owner("n1")),
             ..filter
         };
         let some = state.allocations(&tenant, &owned, None, 1_000).unwrap();

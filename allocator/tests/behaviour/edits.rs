@@ -259,7 +259,7 @@ fn child_pool_keeps_settings_inherited_at_creation() {
     spec.gateway = Some(Gateway::First);
     harness.create_pool(spec);
     let mut child_spec = child_pool_spec("kid", "p", "24");
-    child_spec.owner = Some(owner("node-1"));
+    child_spec.owner = Some(parse_owner("node-1"));
     harness.create_pool(child_spec);
     let gateway = |harness: &StateHarness| {
         harness.pool_view("kid").cidrs[0]

@@ -16,7 +16,7 @@ fn grace_pool_harness(cidr: &str) -> StateHarness {
 
 fn owned_claim_spec(text: &str, key: &str) -> ClaimSpec {
     let mut spec = claim_request(text, "p", "");
-    spec.owner = Some(owner(key));
+    spec.owner = Some(parse_owner(key));
     spec
 }
 
@@ -98,7 +98,7 @@ fn released_block_is_shown_in_grace_period() {
     let listed = harness.allocations(TENANT, &filter);
     assert_eq!(listed.len(), 1);
     assert_eq!(listed[0].claim, Some((name(TENANT), name("c"))));
-    assert_eq!(listed[0].owner, Some(owner("node-1")));
+    assert_eq!(listed[0].owner, Some(parse_owner("node-1")));
     assert_eq!(listed[0].reclaim_at_ms, released.reclaim_at_ms);
     assert_eq!(listed[0].generation, held.generation);
     let looked = harness
@@ -230,7 +230,7 @@ fn block_returns_only_for_same_holder_length_and_pool() {
     // Exactly another block; exactly the kept one, by its holder only.
     let exact = |text: &str, key: &str, cidr: &str| {
         let mut spec = claim_request(text, "p", cidr);
-        spec.owner = Some(owner(key));
+        spec.owner = Some(parse_owner(key));
         spec
     };
     assert!(!harness.claim(exact("e", "x", "10.1.7.0/24")).returned);

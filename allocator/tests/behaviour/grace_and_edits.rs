@@ -28,7 +28,7 @@ fn block_returns_only_if_inside_claims_ranges() {
     let mut harness = four_address_grace_harness();
     assert_eq!(harness.claim_block("a", "p", "32"), "10.0.0.0/32");
     harness.release("a");
-    let elsewhere = harness.claim(within_ranges(
+    let elsewhere = harness.claim(with_allowed_ranges(
         claim_request("a", "p", "32"),
         "10.0.0.2-10.0.0.3",
     ));
@@ -37,7 +37,10 @@ fn block_returns_only_if_inside_claims_ranges() {
         (parse_cidr("10.0.0.2/32"), false)
     );
     harness.release("a");
-    let back = harness.claim(within_ranges(claim_request("a", "p", "32"), "10.0.0.0/31"));
+    let back = harness.claim(with_allowed_ranges(
+        claim_request("a", "p", "32"),
+        "10.0.0.0/31",
+    ));
     assert_eq!(
         (back.block, back.returned),
         (parse_cidr("10.0.0.0/32"), true)

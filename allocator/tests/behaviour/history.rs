@@ -171,7 +171,7 @@ proptest! {
             (HistoryFilter { cidr: Some(parse_cidr("10.0.9.1/32")), ..tenant_history_filter() }, Box::new(|one| one.cidr.overlaps(parse_cidr("10.0.9.1/32")))),
             (HistoryFilter { claim: Some(name("c3")), ..tenant_history_filter() }, Box::new(|one| one.purpose == Purpose::Claim && one.holder.1 == name("c3"))),
             (HistoryFilter { pool: Some(name("pool0")), ..tenant_history_filter() }, Box::new(|one| one.pool == name("pool0"))),
-            (HistoryFilter { owner: Some(owner("owner1")), ..tenant_history_filter() }, Box::new(|one| one.owner == Some(owner("owner1")))),
+            (HistoryFilter { owner: Some(parse_owner("owner1")), ..tenant_history_filter() }, Box::new(|one| one.owner == Some(parse_owner("owner1")))),
             (HistoryFilter { space: Some(name("elsewhere")), ..tenant_history_filter() }, Box::new(|_| false)),
             (HistoryFilter { tenant: Some(name("nobody")), ..tenant_history_filter() }, Box::new(|_| false)),
         ];
@@ -238,7 +238,7 @@ fn history_records_why_allocation_ended() {
     );
     harness.ok(reclaim_command("10.0.0.0/32", generation));
     let mut carved = child_pool_spec("kid", "p", "30");
-    carved.owner = Some(owner("node-1"));
+    carved.owner = Some(parse_owner("node-1"));
     carved.labels = labels(&[("zone", "a")]);
     harness.create_pool(carved);
     harness.ok(pool_delete_command("kid"));
@@ -270,7 +270,7 @@ fn past_lookup_works_after_claim_and_pools_are_deleted() {
     harness.create_pool(root_pool_spec("site", "10.0.0.0/24"));
     harness.create_pool(child_pool_spec("racks", "site", "28"));
     let mut web = claim_request("web", "racks", "");
-    web.owner = Some(owner("node-1/eth0"));
+    web.owner = Some(parse_owner("node-1/eth0"));
     web.labels = labels(&[("app", "web")]);
     harness.claim(web);
     let (revision, wall_ms) = (harness.state.revision(), harness.state.clock().wall_ms());
@@ -301,7 +301,7 @@ fn past_lookup_works_after_claim_and_pools_are_deleted() {
             (had.spec.name, had.spec.owner, had.spec.labels),
             (
                 name("web"),
-                Some(owner("node-1/eth0")),
+                Some(parse_owner("node-1/eth0")),
                 labels(&[("app", "web")])
             )
         );

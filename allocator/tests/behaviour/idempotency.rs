@@ -29,7 +29,7 @@ fn with_imported_claims(mut harness: StateHarness) -> StateHarness {
         ..claim_request("gate", "g", "10.0.0.1/32")
     });
     harness.claim(ClaimSpec {
-        owner: Some(owner("node-1")),
+        owner: Some(parse_owner("node-1")),
         ..claim_request("pod", "g", "10.0.0.2/32")
     });
     harness
@@ -59,8 +59,8 @@ fn retry_does_not_compare_omitted_fields() {
         "family" => |spec| spec.family = Some(Family::IPv4),
         "pool of a tenant" => |spec| spec.from = from_pool("acme/g"),
         "a selector that means the pool" => |spec| spec.from = from_zone_selector("a"),
-        "within" => |spec| *spec = within_ranges(spec.clone(), "10.0.0.0/24"),
-        "within two halves" => |spec| *spec = within_ranges(spec.clone(), "10.0.0.24-10.0.0.40 10.0.0.0-10.0.0.23"),
+        "within" => |spec| *spec = with_allowed_ranges(spec.clone(), "10.0.0.0/24"),
+        "within two halves" => |spec| *spec = with_allowed_ranges(spec.clone(), "10.0.0.24-10.0.0.40 10.0.0.0-10.0.0.23"),
         "grace of the pool" => |spec| spec.lifecycle.grace_seconds = Some(300),
         "policy of the pool" => |spec| spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Delete),
         "ordinary" => |spec| spec.ordinary = true,
@@ -84,10 +84,10 @@ fn retry_with_different_field_is_rejected() {
         ("prefixLength", |spec| spec.prefix_length = Some(27)),
         ("cidr", |spec| spec.cidr = Some(parse_cidr("10.0.0.32/28"))),
         ("within", |spec| {
-            *spec = within_ranges(spec.clone(), "10.0.0.0/28 10.0.0.24/29");
+            *spec = with_allowed_ranges(spec.clone(), "10.0.0.0/28 10.0.0.24/29");
         }),
         ("family", |spec| spec.family = Some(Family::IPv6)),
-        ("owner", |spec| spec.owner = Some(owner("node-1"))),
+        ("owner", |spec| spec.owner = Some(parse_owner("node-1"))),
         ("graceSeconds", |spec| {
             spec.lifecycle.grace_seconds = Some(1);
         }),
@@ -110,7 +110,7 @@ fn retry_compares_omitted_owner_but_not_omitted_purpose() {
         retry_claim(&mut harness, "pod", |_| {}),
         Err("owner".to_owned())
     );
-    let by_it: ClaimSpecMutation = |spec| spec.owner = Some(owner("node-1"));
+    let by_it: ClaimSpecMutation = |spec| spec.owner = Some(parse_owner("node-1"));
     assert_eq!(
         retry_claim(&mut harness, "pod", by_it),
         Ok("10.0.0.2/32".to_owned())
@@ -141,7 +141,7 @@ fn before_version_2_omitted_field_is_a_mismatch() {
 }
 
 /// The commands of a log in which the rule changes half way.
-fn rule_change_commands() -> Vec<Command> {
+fn version_upgrade_commands() -> Vec<Command> {
     let asked = || Command::ClaimCreate(Box::new(claim_request("app1", "g", "")));
     vec![
         Command::TenantCreate(Box::new(tenant_spec(TENANT))),
@@ -174,7 +174,7 @@ fn replay_commands(state: &mut State, log: &[Command], from: usize) -> Vec<bool>
 
 #[test]
 fn log_with_rule_change_replays_identically_from_any_snapshot() {
-    let log = rule_change_commands();
+    let log = version_upgrade_commands();
     let mut whole = State::new();
     let answers = replay_commands(&mut whole, &log, 0);
     let expected = [true, true, true, false, true, true, true, false];

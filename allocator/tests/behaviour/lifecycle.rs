@@ -27,7 +27,7 @@ fn claim_view_shows_requested_fields() {
     let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let mut spec = claim_request("c", "p", "10.0.0.16/28");
-    spec.owner = Some(owner("node-1/podnet"));
+    spec.owner = Some(parse_owner("node-1/podnet"));
     spec.labels = labels(&[("app", "web"), ("zone", "a")]);
     spec.annotations = labels(&[("note", "")]);
     spec.description = Box::from("for the web");
@@ -312,7 +312,7 @@ fn events_record_kind_subject_and_actor() {
     let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let mut spec = claim_request("c", "p", "");
-    spec.owner = Some(owner("node-1"));
+    spec.owner = Some(parse_owner("node-1"));
     harness.claim(spec);
     harness.release("c");
     harness.ok(pool_delete_command("p"));
@@ -346,7 +346,7 @@ fn events_record_kind_subject_and_actor() {
             (holding.spec.name.as_str(), holding.block),
             ("c", parse_cidr("10.0.0.0/32"))
         );
-        assert_eq!(holding.spec.owner, Some(owner("node-1")));
+        assert_eq!(holding.spec.owner, Some(parse_owner("node-1")));
         assert_eq!(event.pool, Some(name("p")));
     }
     let first = harness.state.events(None, 2).unwrap();

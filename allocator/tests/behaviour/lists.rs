@@ -19,7 +19,7 @@ pub(crate) fn populated_harness() -> StateHarness {
     ));
     harness.create_pool(root_pool_spec("six", "2001:db8::/64"));
     let mut child_spec = child_pool_spec("kid", "p", "10.0.0.128/25");
-    child_spec.owner = Some(owner("node-1"));
+    child_spec.owner = Some(parse_owner("node-1"));
     child_spec.labels = labels(&[("tier", "node")]);
     harness.create_pool(child_spec);
     for (text, pool, wanted, held_by, zone) in [
@@ -29,7 +29,7 @@ pub(crate) fn populated_harness() -> StateHarness {
         ("d", "kid", "", "", ""),
     ] {
         let mut spec = claim_request(text, pool, wanted);
-        spec.owner = (!held_by.is_empty()).then(|| owner(held_by));
+        spec.owner = (!held_by.is_empty()).then(|| parse_owner(held_by));
         spec.labels = if zone.is_empty() {
             labels(&[])
         } else {
@@ -55,9 +55,9 @@ fn claims_are_listed_by_name_and_filtered() {
         ClaimFilter { space: Some(name("blue")), ..none() } => "",
         ClaimFilter { family: Some(Family::IPv6), ..none() } => "c",
         ClaimFilter { phase: Some(Phase::InUse), ..none() } => "",
-        ClaimFilter { owner: Some(owner("node-1")), ..none() } => "",
-        ClaimFilter { owner: Some(owner("node-1/eth1")), ..none() } => "b",
-        ClaimFilter { owner_prefix: Some(owner("node-1")), ..none() } => "a b",
+        ClaimFilter { owner: Some(parse_owner("node-1")), ..none() } => "",
+        ClaimFilter { owner: Some(parse_owner("node-1/eth1")), ..none() } => "b",
+        ClaimFilter { owner_prefix: Some(parse_owner("node-1")), ..none() } => "a b",
         ClaimFilter { within: Some(parse_cidr("10.0.0.128/25")), ..none() } => "b d",
         ClaimFilter { contains: Some(address("10.0.0.130")), ..none() } => "b",
         ClaimFilter { allocated_before_ms: Some(0), ..none() } => "",
@@ -86,8 +86,8 @@ fn pools_are_listed_by_name_and_filtered() {
         none() => "kid p six",
         PoolFilter { parent: Some(name("p")), ..none() } => "kid",
         PoolFilter { family: Some(Family::IPv4), ..none() } => "kid p",
-        PoolFilter { owner_prefix: Some(owner("node-1")), ..none() } => "kid",
-        PoolFilter { owner: Some(owner("node")), ..none() } => "",
+        PoolFilter { owner_prefix: Some(parse_owner("node-1")), ..none() } => "kid",
+        PoolFilter { owner: Some(parse_owner("node")), ..none() } => "",
         PoolFilter { within: Some(parse_cidr("10.0.0.0/24")), ..none() } => "kid p",
         PoolFilter { contains: Some(address("10.0.0.200")), ..none() } => "kid p",
         PoolFilter { space: Some(name("blue")), ..none() } => "",
@@ -130,8 +130,8 @@ fn allocations_are_listed_by_pool_and_address_and_filtered() {
         AllocationFilter { purpose: Some(Purpose::Reservation), ..none() } => "10.0.0.0/32",
         AllocationFilter { purpose: Some(Purpose::Child), ..none() } => "10.0.0.128/25",
         AllocationFilter { family: Some(Family::IPv6), ..none() } => "2001:db8::/128",
-        AllocationFilter { owner: Some(owner("node-1")), ..none() } => "10.0.0.128/25",
-        AllocationFilter { owner_prefix: Some(owner("node-1")), ..none() } => "10.0.0.128/28 10.0.0.1/32 10.0.0.128/25",
+        AllocationFilter { owner: Some(parse_owner("node-1")), ..none() } => "10.0.0.128/25",
+        AllocationFilter { owner_prefix: Some(parse_owner("node-1")), ..none() } => "10.0.0.128/28 10.0.0.1/32 10.0.0.128/25",
         AllocationFilter { within: Some(parse_cidr("10.0.0.144/28")), ..none() } => "10.0.0.144/32",
         AllocationFilter { contains: Some(address("10.0.0.130")), ..none() } => "10.0.0.128/28 10.0.0.128/25",
         AllocationFilter { space: Some(name("blue")), ..none() } => "",

@@ -19,7 +19,7 @@ fn with_sample_claims(mut harness: StateHarness) -> StateHarness {
     }
     let mut leased = claim_request("leased", "kept", "");
     leased.lifecycle.ttl_seconds = Some(600);
-    leased.owner = Some(owner("node-1/pod"));
+    leased.owner = Some(parse_owner("node-1/pod"));
     harness.claim(leased);
     harness
 }

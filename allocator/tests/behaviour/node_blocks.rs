@@ -7,7 +7,7 @@ use crate::prelude::*;
 /// A claim from a host's blocks of `net`: at most two of this length, each deleted after a minute of being empty.
 fn node_block_claim_spec(node: &str, text: &str, length: u8) -> ClaimSpec {
     let mut spec = claim_request(text, "net", "");
-    spec.owner = Some(owner(&format!("{node}/{text}")));
+    spec.owner = Some(parse_owner(&format!("{node}/{text}")));
     spec.node_block = Some(Box::new(NodeBlock {
         node: name(node),
         prefix_length: length,
@@ -88,7 +88,7 @@ fn repeated_node_block_claim_returns_same_address_only_to_its_host() {
     harness.assert_rejected(claim_request("pod", "net", ""), "claim_mismatch");
     let block = harness.claim_view("pod").spec.pool().unwrap().name.clone();
     let mut plain = claim_request("pod", block.as_str(), "");
-    plain.owner = Some(owner("a/pod"));
+    plain.owner = Some(parse_owner("a/pod"));
     harness.assert_treated_as_retry(plain);
 }
 
@@ -157,7 +157,7 @@ fn fields_incompatible_with_node_blocks_are_rejected() {
     exact.cidr = Some(parse_cidr("10.0.0.9/32"));
     harness.assert_rejected(exact, "invalid_field");
     harness.assert_rejected(
-        within_ranges(node_block_claim_spec("a", "c", 30), "10.0.0.0/25"),
+        with_allowed_ranges(node_block_claim_spec("a", "c", 30), "10.0.0.0/25"),
         "invalid_field",
     );
     let mut none = node_block_claim_spec("a", "c", 30);

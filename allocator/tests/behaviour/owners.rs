@@ -3,14 +3,14 @@
 use crate::prelude::*;
 
 /// The claims' allocations, as text.
-pub(crate) fn format_allocations(harness: &StateHarness) -> String {
+pub(crate) fn all_claim_names(harness: &StateHarness) -> String {
     harness.claim_names(&ClaimFilter::default())
 }
 
 /// A claim of an owner.
 pub(crate) fn create_owned_claim(harness: &mut StateHarness, text: &str, pool: &str, key: &str) {
     let mut spec = claim_request(text, pool, "");
-    spec.owner = Some(owner(key));
+    spec.owner = Some(parse_owner(key));
     harness.claim(spec);
 }
 
@@ -44,11 +44,11 @@ pub(crate) fn release_listed_command(holdings: &[(&str, u64)]) -> Command {
 }
 
 fn exact_owner_match(key: &str) -> OwnerMatch {
-    OwnerMatch::Exact(owner(key))
+    OwnerMatch::Exact(parse_owner(key))
 }
 
 fn owner_prefix_match(key: &str) -> OwnerMatch {
-    OwnerMatch::Prefix(owner(key))
+    OwnerMatch::Prefix(parse_owner(key))
 }
 
 fn apply_owner_release(harness: &mut StateHarness, command: Command) -> OwnerReleased {
@@ -106,7 +106,7 @@ fn owner_matches_exactly_and_prefix_matches_whole_segments() {
         let mut harness = similar_owners_harness();
         let revision = harness.state.revision();
         run_owner_release_step(&mut harness, owners.clone(), None);
-        assert_eq!(format_allocations(&harness), left, "{owners:?}");
+        assert_eq!(all_claim_names(&harness), left, "{owners:?}");
         let changed = u64::from(left != "a b c d e f g h");
         assert_eq!(harness.state.revision(), revision + changed);
     }
@@ -125,7 +125,7 @@ fn late_owner_release_retry_spares_newer_allocations() {
     let repeat = release_by_owner_command(owner_prefix_match("node-1"), seen_revision, None);
     let repeated = apply_owner_release(&mut harness, repeat);
     assert_eq!((repeated.released, repeated.remaining), (0, 0));
-    assert_eq!(format_allocations(&harness), "b d e f g h new");
+    assert_eq!(all_claim_names(&harness), "b d e f g h new");
     // The revision at which an allocation began counts, not that of its last change.
     let mut harness = similar_owners_harness();
     let seen_revision = harness.state.revision();
@@ -155,7 +155,7 @@ fn owner_release_treats_returned_block_as_new_allocation() {
         release_by_owner_command(exact_owner_match("node-1"), seen_revision, None),
     );
     assert_eq!(
-        (released.released, format_allocations(&harness).as_str()),
+        (released.released, all_claim_names(&harness).as_str()),
         (0, "a")
     );
     // A block in its grace period is not released again, and can return to its holder.
@@ -181,7 +181,7 @@ fn stepwise_owner_release_goes_by_address_and_reports_remainder() {
         run_owner_release_step(&mut harness, owner_prefix_match("node-1"), Some(2)),
         (2, 2)
     );
-    assert_eq!(format_allocations(&harness), "c d e f g h z");
+    assert_eq!(all_claim_names(&harness), "c d e f g h z");
     assert_eq!(
         run_owner_release_step(&mut harness, owner_prefix_match("node-1"), Some(2)),
         (2, 0)
@@ -213,7 +213,7 @@ fn owner_release_affects_only_named_pools() {
         .map(|tally| (tally.pool.as_str(), tally.released))
         .collect();
     assert_eq!(tally, [("q", 1)]);
-    assert_eq!(format_allocations(&harness), "a b c d e f g h");
+    assert_eq!(all_claim_names(&harness), "a b c d e f g h");
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn release_by_list_treats_ended_allocations_as_released() {
         ),
         (2, 2, 0)
     );
-    assert_eq!(format_allocations(&harness), "again c e f g h");
+    assert_eq!(all_claim_names(&harness), "again c e f g h");
     let repeated = apply_owner_release(&mut harness, command);
     assert_eq!((repeated.released, repeated.already_ended), (0, 4));
     // A live allocation at another block has not ended, so the whole command is rejected.
@@ -268,7 +268,7 @@ fn release_by_list_treats_ended_allocations_as_released() {
         format_rejection(&elsewhere),
         "invalid_field holdings[1].cidr"
     );
-    assert_eq!(format_allocations(&harness), "again c e f g h");
+    assert_eq!(all_claim_names(&harness), "again c e f g h");
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn owner_release_keeps_owners_child_pools() {
     let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     let mut spec = child_pool_spec("node-1", "p", "24");
-    spec.owner = Some(owner("node-1"));
+    spec.owner = Some(parse_owner("node-1"));
     harness.create_pool(spec);
     create_owned_claim(&mut harness, "pod", "node-1", "node-1/pod");
     assert_eq!(
@@ -289,7 +289,7 @@ fn owner_release_keeps_owners_child_pools() {
 /// How many claims a list of that owner has, each once and in order.
 fn count_claims_under_owner(harness: &StateHarness, key: &str) -> usize {
     let filter = ClaimFilter {
-        owner_prefix: Some(owner(key)),
+        owner_prefix: Some(parse_owner(key)),
         ..Default::default()
     };
     let state = &harness.state;
@@ -318,7 +318,7 @@ fn list_by_owner_scans_only_that_owners_rows() {
         });
     }
     let filter = ClaimFilter {
-        owner_prefix: Some(owner("node-1")),
+        owner_prefix: Some(parse_owner("node-1")),
         ..Default::default()
     };
     // One page, although more rows lie between them than a call examines.
@@ -334,7 +334,7 @@ fn owner_release_over_size_limit_needs_steps() {
     let batch = |from: u32| {
         let operations = (from..from + 667).map(|number| {
             let mut spec = claim_request(&format!("c{number}"), "p", "");
-            spec.owner = Some(owner("node-1"));
+            spec.owner = Some(parse_owner("node-1"));
             Operation::CreateClaim(Box::new(spec))
         });
         Command::Batch {
@@ -375,7 +375,7 @@ fn populated_harness() -> StateHarness {
             create_owned_claim(&mut harness, &format!("left-{text}{part}"), text, key);
             harness.release(&format!("left-{text}{part}"));
             let mut spec = child_pool_spec(&format!("kid-{text}{part}"), text, "24");
-            spec.owner = Some(owner(key));
+            spec.owner = Some(parse_owner(key));
             harness.create_pool(spec);
         }
         harness.claim_block(&format!("nobody-{text}"), text, "");
@@ -398,7 +398,7 @@ fn list_by_owner_equals_filtered_full_list() {
     for key in ["node-1", "node-1/x", "node-10", "node"] {
         for limit in [1, 2, 100] {
             for prefix in [false, true] {
-                let wanted = owner(key);
+                let wanted = parse_owner(key);
                 let (exact, under) = if prefix {
                     (None, Some(wanted.clone()))
                 } else {

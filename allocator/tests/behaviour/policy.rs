@@ -108,7 +108,7 @@ fn each_strategy_chooses_inside_the_ranges() {
         }
         let found: Vec<String> = (0..expected.split_whitespace().count())
             .map(|position| {
-                let asked = within_ranges(
+                let asked = with_allowed_ranges(
                     claim_request(&format!("c{position}"), "p", &length.to_string()),
                     ranges,
                 );
@@ -131,7 +131,7 @@ fn next_fit_wraps_inside_ranges_with_one_cursor() {
     harness.create_pool(spec);
     let mut take = |text: &str, ranges: &str| {
         let block = harness
-            .claim(within_ranges(claim_request(text, "p", ""), ranges))
+            .claim(with_allowed_ranges(claim_request(text, "p", ""), ranges))
             .block
             .to_string();
         harness.release(text);
@@ -159,7 +159,7 @@ fn next_fit_wraps_inside_ranges_with_one_cursor() {
 fn claim_view_shows_its_ranges() {
     let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
-    let view = harness.claim(within_ranges(
+    let view = harness.claim(with_allowed_ranges(
         claim_request("c", "p", ""),
         "10.0.0.16/28 10.0.0.9 10.0.0.1-10.0.0.5",
     ));

@@ -39,7 +39,7 @@ pub(crate) fn name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-pub(crate) fn owner(text: &str) -> Owner {
+pub(crate) fn parse_owner(text: &str) -> Owner {
     Owner::new(text).unwrap()
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn with_lifecycle(mut spec: PoolSpec, lifecycle: PoolLifecycle) -> Po
 }
 
 /// A claim inside ranges: CIDRs, addresses or `first-last`, divided by spaces.
-pub(crate) fn within_ranges(mut spec: ClaimSpec, ranges: &str) -> ClaimSpec {
+pub(crate) fn with_allowed_ranges(mut spec: ClaimSpec, ranges: &str) -> ClaimSpec {
     spec.within = ranges
         .split_whitespace()
         .map(|range| match range.split_once('-') {
@@ -257,7 +257,7 @@ pub(crate) fn confirm_command(text: &str, key: Option<&str>, generation: Option<
     Command::ClaimConfirm(ClaimConfirm {
         tenant: name(TENANT),
         name: name(text),
-        owner: key.map(owner),
+        owner: key.map(parse_owner),
         generation,
     })
 }
@@ -271,7 +271,7 @@ pub(crate) fn renew_command(
     Command::ClaimRenew(ClaimRenew {
         tenant: name(TENANT),
         name: name(text),
-        owner: key.map(owner),
+        owner: key.map(parse_owner),
         generation,
         ttl_seconds: ttl,
     })

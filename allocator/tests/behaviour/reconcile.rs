@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::strategy::Strategy;
 
-use crate::owners::{create_owned_claim, format_allocations, release_listed_command};
+use crate::owners::{all_claim_names, create_owned_claim, release_listed_command};
 use crate::prelude::*;
 
 /// A live set for the owners under `node-1`, with the usual options.
@@ -17,8 +17,8 @@ pub(crate) fn reconcile_request(
 ) -> Reconcile {
     Reconcile {
         tenant: name(TENANT),
-        scope: Scope::OwnerPrefix(owner("node-1")),
-        live: Live::Owners(owners.split_whitespace().map(owner).collect()),
+        scope: Scope::OwnerPrefix(parse_owner("node-1")),
+        live: Live::Owners(owners.split_whitespace().map(parse_owner).collect()),
         epoch,
         grace_seconds,
         sightings,
@@ -99,7 +99,7 @@ fn owner_absent_from_two_reconciles_is_released_after_grace_period() {
     let third =
         reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 9, 2, 60));
     assert_eq!(third, expected_summary("", "b c", ""));
-    assert_eq!(format_allocations(&harness), "a d e f");
+    assert_eq!(all_claim_names(&harness), "a d e f");
     // It holds nothing now, so it would be missing if it were listed as live.
     let fourth = reconcile_and_summarize(
         &mut harness,
@@ -116,7 +116,7 @@ fn reconcile_with_threshold_one_releases_absent_owners_in_scope_at_once() {
         summarize_reconciled(&found),
         expected_summary("", "a b c e", "")
     );
-    assert_eq!(format_allocations(&harness), "d f");
+    assert_eq!(all_claim_names(&harness), "d f");
     let holding = &found.released[0];
     assert_eq!(
         (
@@ -131,7 +131,7 @@ fn reconcile_with_threshold_one_releases_absent_owners_in_scope_at_once() {
             "p",
             parse_cidr("10.0.0.0/32"),
             1,
-            Some(owner("node-1/x"))
+            Some(parse_owner("node-1/x"))
         )
     );
 }
@@ -142,7 +142,7 @@ fn holder_activity_clears_suspicion() {
         harness.ok(Command::ClaimConfirm(ClaimConfirm {
             tenant: name(TENANT),
             name: name("b"),
-            owner: Some(owner("node-1/y")),
+            owner: Some(parse_owner("node-1/y")),
             generation: None,
         }));
     };
@@ -162,12 +162,12 @@ fn holder_activity_clears_suspicion() {
         let of_one = third.released.iter().map(|one| one.owner.clone());
         assert_eq!(
             of_one.collect::<BTreeSet<_>>(),
-            BTreeSet::from([Some(owner("node-1/y"))])
+            BTreeSet::from([Some(parse_owner("node-1/y"))])
         );
         assert!(
-            !format_allocations(&harness).contains(['b', 'c', 'n']),
+            !all_claim_names(&harness).contains(['b', 'c', 'n']),
             "{}",
-            format_allocations(&harness)
+            all_claim_names(&harness)
         );
     }
 }
@@ -199,7 +199,7 @@ fn claim_newer_than_callers_revision_is_not_suspect() {
         reconcile_and_summarize(&mut harness, fenced),
         expected_summary("", "b c", "")
     );
-    assert_eq!(format_allocations(&harness), "a d e f more new");
+    assert_eq!(all_claim_names(&harness), "a d e f more new");
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn reconcile_epoch_applies_once_and_never_decreases() {
     assert_eq!(format_rejection(&older), "epoch_stale 4 5");
     // Each scope has epochs of its own.
     let other = Reconcile {
-        scope: Scope::OwnerPrefix(owner("node-10")),
+        scope: Scope::OwnerPrefix(parse_owner("node-10")),
         ..reconcile_request("", 1, 2, 0)
     };
     assert_eq!(
@@ -274,7 +274,7 @@ fn reconcile_spares_owner_of_live_claim_and_checks_ownerless_by_name() {
         ("f", "", "db"),
     ] {
         let mut spec = claim_request(text, "p", "");
-        spec.owner = (!key.is_empty()).then(|| owner(key));
+        spec.owner = (!key.is_empty()).then(|| parse_owner(key));
         spec.labels = labels(&[("tier", tier), ("app", "shop")]);
         harness.claim(spec);
     }
@@ -297,7 +297,7 @@ fn reconcile_spares_owner_of_live_claim_and_checks_ownerless_by_name() {
         reconcile_and_summarize(&mut harness, claims),
         expected_summary("", "c e", "gone")
     );
-    assert_eq!(format_allocations(&harness), "a b d f");
+    assert_eq!(all_claim_names(&harness), "a b d f");
 }
 
 #[test]
@@ -334,7 +334,7 @@ fn scopes_are_deleted_with_tenant_or_after_idle_week() {
     reconcile_and_summarize(&mut harness, reconcile_request("", 9, 2, 0));
     harness.advance_time(SCOPE_IDLE_MS + 1_000);
     let other = Reconcile {
-        scope: Scope::OwnerPrefix(owner("other")),
+        scope: Scope::OwnerPrefix(parse_owner("other")),
         ..reconcile_request("", 1, 2, 0)
     };
     reconcile_and_summarize(&mut harness, other);
@@ -410,7 +410,7 @@ fn one_tenant_cannot_use_up_the_scope_limit() {
     let of = |holder: &str, number: usize| {
         reconcile_command(Reconcile {
             tenant: name(holder),
-            scope: Scope::OwnerPrefix(owner(&format!("n{number}"))),
+            scope: Scope::OwnerPrefix(parse_owner(&format!("n{number}"))),
             ..reconcile_request("", 1, 2, 0)
         })
     };
@@ -421,7 +421,7 @@ fn one_tenant_cannot_use_up_the_scope_limit() {
     harness.ok(of("b", TENANT_SCOPES_MAX));
     // An existing scope does not count against the limit again.
     let again = Reconcile {
-        scope: Scope::OwnerPrefix(owner("n0")),
+        scope: Scope::OwnerPrefix(parse_owner("n0")),
         ..reconcile_request("", 2, 2, 0)
     };
     apply_reconcile(&mut harness, again);
@@ -474,7 +474,7 @@ fn arbitrary_reconcile_steps() -> impl Strategy<Value = Vec<ReconcileStep>> {
     prop::collection::vec(step, 1..60)
 }
 
-const OWNER_KEYS: [&str; 6] = [
+const SAMPLE_OWNERS: [&str; 6] = [
     "node-1",
     "node-1/x",
     "node-1/x/y",
@@ -547,7 +547,7 @@ proptest! {
             match step {
                 ReconcileStep::Claim(text, key) => {
                     let mut spec = claim_request(&format!("c{text}"), "p", "");
-                    spec.owner = Some(owner(OWNER_KEYS[usize::from(key)]));
+                    spec.owner = Some(parse_owner(SAMPLE_OWNERS[usize::from(key)]));
                     harness.apply_and_verify(spec);
                 }
                 ReconcileStep::Release(text) => {
@@ -565,7 +565,7 @@ proptest! {
                 }
                 ReconcileStep::AdvanceTime(seconds) => harness.advance_time(u64::from(seconds) * 1_000),
                 ReconcileStep::Reconcile { live: keys, uses_old_revision, sightings, grace } => {
-                    let alive: Vec<&str> = keys.iter().map(|key| OWNER_KEYS[usize::from(*key)]).collect();
+                    let alive: Vec<&str> = keys.iter().map(|key| SAMPLE_OWNERS[usize::from(*key)]).collect();
                     let epoch = if uses_old_revision { naive.epoch } else { naive.epoch + 1 };
                     let before = list_claims(&harness);
                     let revision = harness.state.revision();

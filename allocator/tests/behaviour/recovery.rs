@@ -147,7 +147,7 @@ fn recovery_claim_overwrites_owner_and_block_of_same_named_claim() {
     let mut harness = restore_from_backup(populated_harness(), 1);
     let before = harness.claim_view("a").generation;
     let owned = harness.claim(ClaimSpec {
-        owner: Some(owner("team")),
+        owner: Some(parse_owner("team")),
         ..recovery_claim_spec("a", "p", "10.0.0.0/32")
     });
     assert!(owned.generation > before);

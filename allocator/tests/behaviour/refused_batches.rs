@@ -4,7 +4,7 @@
 use crate::prelude::*;
 
 /// The reason of the operation that is at fault.
-fn batch_rejection_reason(harness: &mut StateHarness, operations: Vec<Operation>) -> String {
+fn failed_batch_operation_reason(harness: &mut StateHarness, operations: Vec<Operation>) -> String {
     match harness.expect_rejection(batch_command(true, operations)) {
         Rejection::BatchRefused {
             failed_index,
@@ -75,7 +75,10 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
         ),
     ];
     for (operations, expected) in table {
-        assert_eq!(batch_rejection_reason(&mut harness, operations), expected);
+        assert_eq!(
+            failed_batch_operation_reason(&mut harness, operations),
+            expected
+        );
     }
     // The same operations outside a batch.
     let mut first = with_four_address_pool(StateHarness::new());
@@ -84,7 +87,7 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
         claim_operation("b", "p", "10.0.0.1/32"),
     ];
     assert_eq!(
-        batch_rejection_reason(&mut first, twice),
+        failed_batch_operation_reason(&mut first, twice),
         "address_taken 10.0.0.1/32 10.0.0.1/32",
         "as it was before version 2"
     );

@@ -162,7 +162,7 @@ fn selector_prefers_pool_with_holders_grace_block() {
     second.labels = labels(zone);
     harness.create_pool(second);
     let mut spec = claim_request("c", "second", "32");
-    spec.owner = Some(owner("node-1"));
+    spec.owner = Some(parse_owner("node-1"));
     harness.claim(spec.clone());
     harness.release("c");
     spec.from = ClaimFrom::Selector(Box::new(parse_pool_selector("zone=a")));

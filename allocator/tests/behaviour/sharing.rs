@@ -256,15 +256,15 @@ fn rolled_back_batch_leaves_nothing_in_shared_pool() {
 fn filters_do_not_match_another_tenants_owners_or_labels() {
     let mut harness = shared_pool_harness("10.0.0.0/28");
     let mut spec = shared_pool_claim_spec("b", "one");
-    spec.owner = Some(owner("node-1/eth0"));
+    spec.owner = Some(parse_owner("node-1/eth0"));
     spec.labels = labels(&[("app", "web")]);
     harness.claim(spec);
     let by_owner = AllocationFilter {
-        owner: Some(owner("node-1/eth0")),
+        owner: Some(parse_owner("node-1/eth0")),
         ..AllocationFilter::default()
     };
     let by_prefix = AllocationFilter {
-        owner_prefix: Some(owner("node-1")),
+        owner_prefix: Some(parse_owner("node-1")),
         ..AllocationFilter::default()
     };
     let mut by_label = AllocationFilter::default();

@@ -7,7 +7,7 @@ use allocator::state::RestoreOptions;
 
 use crate::prelude::*;
 
-const TODAY_MS: u64 = 1_790_000_000_000;
+const TEST_START_WALL_MS: u64 = 1_790_000_000_000;
 const DAY_MS: u64 = 86_400_000;
 const YEAR_MS: i64 = 365 * 86_400_000;
 
@@ -26,7 +26,7 @@ impl SkewedClockCluster {
     fn new(version: u32) -> Self {
         let mut cluster = Self {
             state: State::new(),
-            true_ms: TODAY_MS,
+            true_ms: TEST_START_WALL_MS,
             error_ms: 0,
             term: 1,
             mono_ms: 0,
@@ -82,7 +82,7 @@ impl SkewedClockCluster {
     }
 
     /// The clocks are off for two handovers, and right again for two more.
-    fn simulate_clock_error(&mut self, error_ms: i64) {
+    fn run_with_temporary_clock_error(&mut self, error_ms: i64) {
         for error_ms in [error_ms, error_ms, 0, 0] {
             self.error_ms = error_ms;
             self.reassign_address();
@@ -111,9 +111,9 @@ impl SkewedClockCluster {
 fn wall_time_is_corrected_when_clocks_jump_back() {
     for error_ms in [YEAR_MS, 7_200_000, 300_000] {
         let mut cluster = SkewedClockCluster::new(4);
-        cluster.simulate_clock_error(error_ms);
+        cluster.run_with_temporary_clock_error(error_ms);
         cluster.assert_timestamps_correct();
-        cluster.simulate_clock_error(error_ms);
+        cluster.run_with_temporary_clock_error(error_ms);
         cluster.assert_timestamps_correct();
         assert_eq!(cluster.state.time_corrections().len(), 2);
     }
@@ -122,7 +122,7 @@ fn wall_time_is_corrected_when_clocks_jump_back() {
 #[test]
 fn wall_time_ahead_under_version_3_is_corrected_after_upgrade() {
     let mut cluster = SkewedClockCluster::new(3);
-    cluster.simulate_clock_error(YEAR_MS);
+    cluster.run_with_temporary_clock_error(YEAR_MS);
     assert!(cluster.state.clock().wall_ms() > cluster.true_ms + 300 * DAY_MS);
     cluster.simulate_outage(60_000);
     cluster.ok(Command::ActivateVersion { version: 4 });
@@ -135,7 +135,7 @@ fn wall_time_ahead_under_version_3_is_corrected_after_upgrade() {
 #[test]
 fn wall_time_ahead_in_backup_is_corrected_after_restore() {
     let mut cluster = SkewedClockCluster::new(3);
-    cluster.simulate_clock_error(YEAR_MS);
+    cluster.run_with_temporary_clock_error(YEAR_MS);
     cluster.simulate_outage(3 * DAY_MS);
     cluster.state.restore(RestoreOptions {
         keep_tokens: false,
@@ -153,7 +153,7 @@ fn wall_time_ahead_in_backup_is_corrected_after_restore() {
 #[test]
 fn wall_clocks_that_are_behind_cause_no_timestamp_correction() {
     let mut cluster = SkewedClockCluster::new(4);
-    cluster.simulate_clock_error(-YEAR_MS);
+    cluster.run_with_temporary_clock_error(-YEAR_MS);
     cluster.assert_timestamps_correct();
     assert!(cluster.state.time_corrections().is_empty());
 }
@@ -162,7 +162,7 @@ fn wall_clocks_that_are_behind_cause_no_timestamp_correction() {
 fn ambiguous_clock_error_is_corrected_only_by_operator_command() {
     let mut cluster = SkewedClockCluster::new(4);
     cluster.simulate_outage(100 * DAY_MS);
-    cluster.simulate_clock_error(YEAR_MS);
+    cluster.run_with_temporary_clock_error(YEAR_MS);
     assert_eq!(cluster.state.clock().ahead_ms(), YEAR_MS.unsigned_abs());
     let digest = cluster.state.digest();
     cluster.state.dry_run(&envelope(Command::TimeCorrect));
@@ -207,7 +207,7 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
             .is_some()
     };
     let mut cluster = SkewedClockCluster::new(4);
-    cluster.ok(token(1, Some(TODAY_MS + DAY_MS)));
+    cluster.ok(token(1, Some(TEST_START_WALL_MS + DAY_MS)));
     cluster.ok(root_pool_spec("q", "10.1.0.0/24"));
     let mut leased = claim_request("leased", "q", "32");
     leased.lifecycle.ttl_seconds = Some(3_600);
@@ -229,7 +229,7 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
 #[test]
 fn history_reach_reports_shortfall_when_event_limit_cuts_retention() {
     let mut cluster = SkewedClockCluster::new(4);
-    assert_eq!(cluster.state.history_reach().since_ms, TODAY_MS);
+    assert_eq!(cluster.state.history_reach().since_ms, TEST_START_WALL_MS);
     let limit = |count| {
         Command::SettingsEdit(allocator::settings::SettingsEdit {
             events_max_count: allocator::settings::SettingChange::To(count),

@@ -150,7 +150,7 @@ fn harness_with_all_event_kinds() -> StateHarness {
     theirs.tenant = name("other");
     harness.claim(theirs);
     harness.claim(ClaimSpec {
-        owner: Some(owner("node-1")),
+        owner: Some(parse_owner("node-1")),
         labels: labels(&[("app", "web")]),
         lifecycle: ClaimLifecycle {
             ttl_seconds: Some(100),
@@ -210,7 +210,7 @@ fn watch_filter_delivers_only_matching_events() {
         "a pool that never was", EventFilter { pool: Some(name("q")), ..match_all_filter() } => vec![],
         "claims of a pool", EventFilter { pool: Some(name("p")), kind: Some(WatchedKind::Claim), tenant: Some(name("other")), ..match_all_filter() }
             => vec![Allocated],
-        "an owner; all watches get a deletion", EventFilter { owner: Some(owner("node-1")), ..acme.clone() }
+        "an owner; all watches get a deletion", EventFilter { owner: Some(parse_owner("node-1")), ..acme.clone() }
             => [of_web.clone(), vec![PoolDeleted]].concat(),
         "labels of claims", EventFilter { labels: selector(web), kind: Some(WatchedKind::Claim), ..acme } => of_web,
         "labels of pools", EventFilter { labels: selector(LabelRequirement::Exists("tier".into())), ..match_all_filter() }

@@ -5,7 +5,7 @@ use allocator::command::{self, Range, Sharing};
 use super::status::gateway_text;
 use crate::fields::{Alias, Exclusion, PoolCidr};
 use crate::parse;
-use crate::validation::{Checked, RequestValidator, validate_each};
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 /// Maximum number of blocks of an alias in a request.
 const ALIAS_CIDRS_MAX: usize = 256;
@@ -14,7 +14,7 @@ const ALIAS_CIDRS_MAX: usize = 256;
 pub(crate) fn parse_pool_cidrs(
     check: &mut RequestValidator,
     cidrs: &[PoolCidr],
-) -> Checked<Vec<command::PoolCidr>> {
+) -> ValidationResult<Vec<command::PoolCidr>> {
     validate_each(cidrs, |index, item| {
         let field_path = format!("cidrs[{index}]");
         let below = |field: &str| format!("{field_path}.{field}");
@@ -39,7 +39,7 @@ pub(super) fn parse_sharing(
     check: &mut RequestValidator,
     field: &str,
     tenants: &[String],
-) -> Checked<Sharing> {
+) -> ValidationResult<Sharing> {
     if tenants == ["*"] {
         return Ok(Sharing::Everyone);
     }
@@ -55,7 +55,7 @@ pub(super) fn parse_sharing(
 pub(super) fn parse_aliases(
     check: &mut RequestValidator,
     aliases: &[Alias],
-) -> Checked<Vec<command::Alias>> {
+) -> ValidationResult<Vec<command::Alias>> {
     check.validate_list_length("aliases", aliases.len(), command::Alias::PER_POOL_MAX)?;
     validate_each(aliases, |index, alias| {
         let below = |field: &str| format!("aliases[{index}].{field}");
@@ -76,7 +76,7 @@ pub(super) fn parse_exclusion(
     check: &mut RequestValidator,
     field: &str,
     stated: &Exclusion,
-) -> Checked<command::Exclusion> {
+) -> ValidationResult<command::Exclusion> {
     let below = |name: &str| format!("{field}.{name}");
     let (range, reason) = match &stated.reason {
         None => (

@@ -27,7 +27,7 @@ use crate::parse;
 use crate::patch::PatchKeys;
 use crate::resource::resource;
 use crate::scalar::Cidr;
-use crate::validation::{Checked, RequestValidator, validate_each};
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 resource! {
     /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength`, `cidr` or `cidrs`.
@@ -156,9 +156,9 @@ impl PoolCreate {
         &self,
         check: &mut RequestValidator,
         tenant: &Name,
-        name: Checked<Name>,
-        source: Checked<PoolSource>,
-    ) -> Checked<PoolSpec> {
+        name: ValidationResult<Name>,
+        source: ValidationResult<PoolSource>,
+    ) -> ValidationResult<PoolSpec> {
         let owner = check.parse_optional_field("owner", self.owner.as_deref(), parse::owner);
         let shared_with = parse_sharing(check, "sharedWith", &self.shared_with);
         let aliases = parse_aliases(check, &self.aliases);
@@ -240,7 +240,7 @@ impl PoolCreate {
         stated: &PatchKeys,
         tenant: &Name,
         pool: &Name,
-    ) -> Checked<Vec<PoolChange>> {
+    ) -> ValidationResult<Vec<PoolChange>> {
         let name = stated.text_if_set("name", &self.name);
         let name = check.parse_optional_field("name", name, parse::name);
         let space = check.parse_optional_field("space", self.space.as_deref(), parse::name);

@@ -10,12 +10,12 @@ use utoipa::ToSchema;
 
 use crate::fields::Ignored;
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 use crate::views::access::RoleRequest;
 use crate::{json, parse};
 
 /// Maximum lifetime of a token: a hundred years.
-const TTL_SECONDS_MAX: u64 = 100 * 365 * 86_400;
+const TOKEN_TTL_SECONDS_MAX: u64 = 100 * 365 * 86_400;
 /// Maximum length of an issuer, subject or group name.
 const IDENTITY_BYTES_MAX: usize = 1_024;
 
@@ -73,7 +73,8 @@ impl TokenCreate {
         let name = check.parse_field("name", &document.name, parse::name);
         let grants = parse_grants(&mut check, &document.roles);
         let lifecycle = document.expires_in_seconds;
-        let lifecycle = check.validate_range("expiresInSeconds", lifecycle, 1..=TTL_SECONDS_MAX);
+        let lifecycle =
+            check.validate_range("expiresInSeconds", lifecycle, 1..=TOKEN_TTL_SECONDS_MAX);
         let spec = name.and_then(|name| {
             Ok(CredentialSpec {
                 name,
@@ -93,7 +94,7 @@ impl BindingCreate {
         let mut check = RequestValidator::default();
         let name = check.parse_field("name", &document.name, parse::name);
         let grants = parse_grants(&mut check, &document.roles);
-        let bearer = document.parse_bearer(&mut check);
+        let bearer = document.parse_binding_subject(&mut check);
         let spec = name.and_then(|name| {
             Ok(CredentialSpec {
                 name,
@@ -105,7 +106,7 @@ impl BindingCreate {
         Ok(Command::CredentialCreate(Box::new(check.finish(spec)?)))
     }
 
-    fn parse_bearer(&self, check: &mut RequestValidator) -> Checked<Bearer> {
+    fn parse_binding_subject(&self, check: &mut RequestValidator) -> ValidationResult<Bearer> {
         let mut text = |field: &'static str, text: &Option<String>| match text {
             Some(text) if text.is_empty() || text.len() > IDENTITY_BYTES_MAX => {
                 let allowed = format!("1 to {IDENTITY_BYTES_MAX} bytes");
@@ -132,30 +133,37 @@ impl BindingCreate {
     }
 }
 
-fn parse_grants(check: &mut RequestValidator, roles: &[RoleRequest]) -> Checked<Vec<Grant>> {
+fn parse_grants(
+    check: &mut RequestValidator,
+    roles: &[RoleRequest],
+) -> ValidationResult<Vec<Grant>> {
     if !(1..=GRANTS_MAX).contains(&roles.len()) {
         let allowed = format!("1 to {GRANTS_MAX} roles");
         return check.reject_field("roles", format!("has {}", roles.len()), allowed);
     }
     let each = roles.iter().enumerate();
     // Check all of them, so that one response reports every error.
-    let grants: Vec<Checked<Grant>> = each
+    let grants: Vec<ValidationResult<Grant>> = each
         .map(|(index, role)| parse_grant(check, &format!("roles[{index}]"), role))
         .collect();
     grants.into_iter().collect()
 }
 
-fn parse_grant(check: &mut RequestValidator, field: &str, asked: &RoleRequest) -> Checked<Grant> {
+fn parse_grant(
+    check: &mut RequestValidator,
+    field: &str,
+    asked: &RoleRequest,
+) -> ValidationResult<Grant> {
     let tenant = asked.tenant.as_deref();
     let tenant = check.parse_optional_field(&format!("{field}.tenant"), tenant, parse::name);
     let node = asked.node.as_deref();
     let node = check.parse_optional_field(&format!("{field}.node"), node, parse::name);
-    let pools: Vec<Checked<Name>> = asked
+    let pools: Vec<ValidationResult<Name>> = asked
         .pools
         .iter()
         .map(|pool| check.parse_field(&format!("{field}.pools"), pool, parse::name))
         .collect();
-    let pools: Checked<Vec<Name>> = pools.into_iter().collect();
+    let pools: ValidationResult<Vec<Name>> = pools.into_iter().collect();
     let (tenant, node, pools) = (tenant?, node?, pools?);
     if asked.role == "node" {
         let Some(tenant) = tenant else {
@@ -195,7 +203,7 @@ fn parse_grant(check: &mut RequestValidator, field: &str, asked: &RoleRequest) -
 mod tests {
     use super::*;
 
-    fn token_rejection_detail(body: &str) -> String {
+    fn invalid_token_request_detail(body: &str) -> String {
         let token = TokenCreate::parse(body.as_bytes(), TokenHash([0; 32]), 0);
         token.unwrap_err().detail
     }
@@ -224,7 +232,7 @@ mod tests {
             (r#"{"role": "user", "tenat": "a"}"#, "tenat"),
         ] {
             let rendered =
-                token_rejection_detail(&format!(r#"{{"name": "t", "roles": [{roles}]}}"#));
+                invalid_token_request_detail(&format!(r#"{{"name": "t", "roles": [{roles}]}}"#));
             assert!(rendered.contains(expected), "{roles}: {rendered}");
         }
     }

@@ -14,7 +14,7 @@ use super::claim::{ClaimCreate, generated_name};
 use crate::json::{self, JsonTree};
 use crate::parse;
 use crate::problem::Problem;
-use crate::validation::{BatchOperationPath, Checked, RequestValidator};
+use crate::validation::{BatchOperationPath, RequestValidator, ValidationResult};
 use crate::views::BatchResult;
 
 /// Several claims and releases in one request.
@@ -99,7 +99,7 @@ impl Batch {
     pub fn parse(body: &[u8], tenant: &Name, random: u128) -> Result<BatchRead, Problem> {
         let document: RawBatchRequest<'_> = json::decode_body(body)?;
         let mut check = RequestValidator::default();
-        let asked = classify_operations(&mut check, document.operations);
+        let asked = split_operations_by_kind(&mut check, document.operations);
         let numbers = (0_u128..).map(|number| random.wrapping_add(number));
         let operations = check.finish(asked)?.into_iter().zip(numbers).enumerate();
         Ok(BatchRead {
@@ -170,10 +170,10 @@ impl RefusedOperations {
 }
 
 /// Determines the kind of each operation, reporting every malformed one.
-fn classify_operations<'a>(
+fn split_operations_by_kind<'a>(
     check: &mut RequestValidator,
     operations: Vec<UnclassifiedOperation<'a>>,
-) -> Checked<Vec<RawOperation<'a>>> {
+) -> ValidationResult<Vec<RawOperation<'a>>> {
     let count = operations.len();
     if count == 0 || count > BATCH_OPERATIONS_MAX {
         let allowed = format!("1 to {BATCH_OPERATIONS_MAX} operations");
@@ -183,7 +183,7 @@ fn classify_operations<'a>(
             allowed,
         );
     }
-    let asked: Vec<Checked<RawOperation<'a>>> = operations
+    let asked: Vec<ValidationResult<RawOperation<'a>>> = operations
         .into_iter()
         .enumerate()
         .map(|(index, operation)| {

@@ -12,7 +12,7 @@ use allocator::name::Name;
 use crate::fields::{ClaimPurpose, ClaimTarget};
 use crate::patch::{self, PatchKeys};
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 pub use crate::views::claim::ClaimCreate;
 use crate::{headers, json, parse};
 
@@ -67,7 +67,7 @@ impl ClaimCreate {
         check: &mut RequestValidator,
         tenant: &Name,
         fallback: impl FnOnce() -> Name,
-    ) -> Checked<ClaimSpec> {
+    ) -> ValidationResult<ClaimSpec> {
         const EXPECTED_ONE_CLAIM_SOURCE: &str = "one of pool, poolSelector and class";
         let name = check.parse_optional_field("name", self.name.as_deref(), parse::name);
         let from = match (&self.pool, &self.pool_selector, &self.node_block) {
@@ -137,7 +137,7 @@ impl ClaimCreate {
             && (self.class.is_some() || is_default)
     }
 
-    fn parse_class_choice(&self, check: &mut RequestValidator) -> Checked<ClaimFrom> {
+    fn parse_class_choice(&self, check: &mut RequestValidator) -> ValidationResult<ClaimFrom> {
         let name = check.parse_optional_field("class", self.class.as_deref(), parse::name);
         let pool = match &self.pool {
             None => None,
@@ -161,9 +161,9 @@ impl ClaimCreate {
         &self,
         check: &mut RequestValidator,
         tenant: &Name,
-        name: Checked<Name>,
-        from: Checked<ClaimFrom>,
-    ) -> Checked<ClaimSpec> {
+        name: ValidationResult<Name>,
+        from: ValidationResult<ClaimFrom>,
+    ) -> ValidationResult<ClaimSpec> {
         let cidr = check.parse_optional_field("cidr", self.cidr.as_deref(), parse::block);
         let preferred =
             check.parse_optional_field("preferred", self.preferred.as_deref(), parse::block);
@@ -231,7 +231,7 @@ impl ClaimCreate {
         stated: &PatchKeys,
         tenant: &Name,
         claim: &Name,
-    ) -> Checked<Vec<ClaimChange>> {
+    ) -> ValidationResult<Vec<ClaimChange>> {
         let name = check.parse_optional_field("name", self.name.as_deref(), parse::name);
         let pool = self.pool.as_ref();
         let pool = pool

@@ -6,7 +6,7 @@ use allocator::name::Name;
 use allocator::prefix::Family;
 
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 pub use crate::views::class::ClassCreate;
 use crate::{json, parse, patch};
 
@@ -29,9 +29,9 @@ impl ClassCreate {
         &self,
         check: &mut RequestValidator,
         tenant: &Name,
-        name: Checked<Name>,
-        family: Checked<Family>,
-    ) -> Checked<ClassSpec> {
+        name: ValidationResult<Name>,
+        family: ValidationResult<Family>,
+    ) -> ValidationResult<ClassSpec> {
         let parent = check.parse_optional_field("parent", self.parent.as_deref(), parse::name);
         let pool_per = check.parse_list_field("poolPer", &self.pool_per, parse::name);
         let unique_within =

@@ -10,7 +10,7 @@ use crate::fields::PoolRef;
 use crate::json;
 use crate::parse;
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator, validate_each};
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 /// Maximum pools that a release names.
 const POOLS_PER_RELEASE_MAX: usize = 64;
@@ -69,7 +69,10 @@ impl OwnerRelease {
         })))
     }
 
-    fn parse_release_target(&self, check: &mut RequestValidator) -> Checked<OwnerHoldings> {
+    fn parse_release_target(
+        &self,
+        check: &mut RequestValidator,
+    ) -> ValidationResult<OwnerHoldings> {
         const EXPECTED_ONE_RELEASE_TARGET: &str = "exactly one of owner, ownerPrefix and holdings";
         match (&self.owner, &self.owner_prefix, &self.holdings) {
             (Some(owner), None, None) => {
@@ -100,8 +103,8 @@ impl OwnerRelease {
     fn parse_owner_target(
         &self,
         check: &mut RequestValidator,
-        owners: Checked<OwnerMatch>,
-    ) -> Checked<OwnerHoldings> {
+        owners: ValidationResult<OwnerMatch>,
+    ) -> ValidationResult<OwnerHoldings> {
         let as_of_revision = match self.as_of_revision {
             Some(revision) => Ok(revision),
             None => check.reject_field(
@@ -136,7 +139,7 @@ impl OwnerRelease {
         &self,
         check: &mut RequestValidator,
         holdings: &[HoldingRef],
-    ) -> Checked<OwnerHoldings> {
+    ) -> ValidationResult<OwnerHoldings> {
         let conflicting = [
             ("asOfRevision", self.as_of_revision.is_some()),
             ("limit", self.limit.is_some()),
@@ -161,7 +164,7 @@ impl HoldingRef {
         &self,
         check: &mut RequestValidator,
         index: &str,
-    ) -> Checked<owners::HoldingRef> {
+    ) -> ValidationResult<owners::HoldingRef> {
         let tenant = self.tenant.as_deref();
         let tenant = check.parse_optional_field(&format!("{index}.tenant"), tenant, parse::name);
         let space = self.space.as_deref().unwrap_or(SPACE_DEFAULT);

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::fields::PoolRef;
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 use crate::{json, parse};
 
 /// The pool in the path of a request, and whether the request is a dry run.
@@ -153,7 +153,7 @@ pub struct ClaimMove {
 fn parse_plan_change<T: DeserializeOwned>(
     body: &[u8],
     target: PlanTarget,
-    read: impl FnOnce(&T, &mut RequestValidator) -> Checked<(PlanAction, Option<u64>)>,
+    read: impl FnOnce(&T, &mut RequestValidator) -> ValidationResult<(PlanAction, Option<u64>)>,
 ) -> Result<Command, Problem> {
     let mut check = RequestValidator::default();
     let found = read(&json::decode_body(body)?, &mut check);
@@ -168,7 +168,7 @@ fn parse_plan_change<T: DeserializeOwned>(
 }
 
 impl PoolResize {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         const EXPECTED_CIDRS_OR_LENGTH: &str = "either cidrs or prefixLength";
         check.validate_list_length("cidrs", self.cidrs.len(), PLAN_PARTS_MAX)?;
         match (&*self.cidrs, self.prefix_length) {
@@ -187,7 +187,7 @@ impl PoolResize {
 }
 
 impl PoolSplit {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         check.validate_list_length("names", self.names.len(), PLAN_PARTS_MAX)?;
         Ok(PlanAction::Split {
             length: self.prefix_length,
@@ -198,7 +198,7 @@ impl PoolSplit {
 }
 
 impl PoolMerge {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         check.validate_list_length("pools", self.pools.len(), PLAN_PARTS_MAX - 1)?;
         check
             .parse_list_field("pools", &self.pools, parse::name)
@@ -207,7 +207,7 @@ impl PoolMerge {
 }
 
 impl PoolMove {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         Ok(PlanAction::Move {
             to: parse_pool_placement(check, self.parent.as_deref(), self.space.as_deref())?,
             resize_parents: self.resize_parents,
@@ -216,7 +216,7 @@ impl PoolMove {
 }
 
 impl PoolInsert {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         check.validate_list_length("cidrs", self.cidrs.len(), PLAN_PARTS_MAX)?;
         let at = parse_pool_placement(check, self.parent.as_deref(), self.space.as_deref());
         let cidrs = check.parse_list_field("cidrs", &self.cidrs, parse::cidr)?;
@@ -225,7 +225,7 @@ impl PoolInsert {
 }
 
 impl PoolRename {
-    fn parse_action(&self, check: &mut RequestValidator) -> Checked<PlanAction> {
+    fn parse_action(&self, check: &mut RequestValidator) -> ValidationResult<PlanAction> {
         check
             .parse_field("name", &self.name, parse::name)
             .map(PlanAction::Rename)
@@ -236,7 +236,7 @@ fn parse_pool_placement(
     check: &mut RequestValidator,
     parent: Option<&str>,
     space: Option<&str>,
-) -> Checked<PoolPlace> {
+) -> ValidationResult<PoolPlace> {
     match (parent, space) {
         (None, space) => check
             .parse_optional_field("space", space, parse::name)

@@ -11,7 +11,7 @@ use crate::fields::PoolRef;
 pub use crate::pool::PoolCreate;
 use crate::pool::lists::parse_pool_cidrs;
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 use crate::{json, parse, patch};
 
 impl PoolCreate {
@@ -51,8 +51,8 @@ impl PoolCreate {
     fn parse_source(
         &self,
         check: &mut RequestValidator,
-        cidrs: Checked<Vec<PoolCidr>>,
-    ) -> Checked<PoolSource> {
+        cidrs: ValidationResult<Vec<PoolCidr>>,
+    ) -> ValidationResult<PoolSource> {
         match (&self.parent, self.cidrs.is_empty()) {
             (None, false) => self.parse_root_source(check, cidrs),
             (Some(parent), _) => self.parse_child_source(check, parent, cidrs),
@@ -67,8 +67,8 @@ impl PoolCreate {
     fn parse_root_source(
         &self,
         check: &mut RequestValidator,
-        cidrs: Checked<Vec<PoolCidr>>,
-    ) -> Checked<PoolSource> {
+        cidrs: ValidationResult<Vec<PoolCidr>>,
+    ) -> ValidationResult<PoolSource> {
         let of_children = [
             ("prefixLength", self.prefix_length.is_some()),
             ("cidr", self.cidr.is_some()),
@@ -90,8 +90,8 @@ impl PoolCreate {
         &self,
         check: &mut RequestValidator,
         parent: &PoolRef,
-        cidrs: Checked<Vec<PoolCidr>>,
-    ) -> Checked<PoolSource> {
+        cidrs: ValidationResult<Vec<PoolCidr>>,
+    ) -> ValidationResult<PoolSource> {
         if self.space.is_some() {
             let allowed = "only for a root pool; a child has its parent's";
             check.record_problem("space", "is set for a child pool", allowed);

@@ -12,7 +12,7 @@ use crate::fields::Labels;
 use crate::json;
 use crate::parse;
 use crate::problem::Problem;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 
 /// Default number of calls from which a holder must be missing before its blocks are released.
 const MISSED_RECONCILES_DEFAULT: u8 = 2;
@@ -40,7 +40,7 @@ pub struct OwnersReconcile {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "deserialize_one_or_two"
+        deserialize_with = "deserialize_missed_reconciles"
     )]
     #[schema(minimum = 1, maximum = 2)]
     pub sightings: Option<u8>,
@@ -95,7 +95,7 @@ impl OwnersReconcile {
         ))
     }
 
-    fn parse_scope(&self, check: &mut RequestValidator) -> Checked<Scope> {
+    fn parse_scope(&self, check: &mut RequestValidator) -> ValidationResult<Scope> {
         const EXPECTED_ONE_SCOPE_FIELD: &str = "exactly one of ownerPrefix and labels";
         match (&self.scope.owner_prefix, &self.scope.labels) {
             (Some(prefix), None) => check
@@ -112,7 +112,7 @@ impl OwnersReconcile {
         }
     }
 
-    fn parse_live_set(&self, check: &mut RequestValidator) -> Checked<Live> {
+    fn parse_live_set(&self, check: &mut RequestValidator) -> ValidationResult<Live> {
         const EXPECTED_ONE_LIVE_FIELD: &str = "exactly one of live and liveClaims";
         let few = |check: &mut RequestValidator, field: &str, live: &[String]| {
             if live.len() <= LIVE_MAX {
@@ -148,7 +148,7 @@ impl OwnersReconcile {
 }
 
 /// Has its own parser, because the JSON reader treats any other `u8` as a prefix length.
-fn deserialize_one_or_two<'de, D: Deserializer<'de>>(
+fn deserialize_missed_reconciles<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u8>, D::Error> {
     match Option::<u64>::deserialize(deserializer)? {

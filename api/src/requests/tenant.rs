@@ -6,7 +6,7 @@ use allocator::name::Name;
 
 use crate::problem::Problem;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;
-use crate::validation::{Checked, RequestValidator};
+use crate::validation::{RequestValidator, ValidationResult};
 pub use crate::views::tenant::{QuotaRequest as Quota, TenantCreate};
 use crate::{json, parse, patch};
 
@@ -21,7 +21,11 @@ impl TenantCreate {
         Ok(Command::TenantCreate(Box::new(spec)))
     }
 
-    fn parse_spec(&self, check: &mut RequestValidator, name: Checked<Name>) -> Checked<TenantSpec> {
+    fn parse_spec(
+        &self,
+        check: &mut RequestValidator,
+        name: ValidationResult<Name>,
+    ) -> ValidationResult<TenantSpec> {
         let labels = check.validate_labels("labels", &self.labels);
         let annotations = check.validate_labels("annotations", &self.annotations);
         let description = check.validate_description("description", &self.description);

@@ -18,7 +18,7 @@ use crate::resource::resource;
 use crate::scalar::{Cidr, ScalarText, Time};
 
 /// An initial capacity that fits most messages.
-const MESSAGE_CAPACITY_BYTES: usize = 64;
+const CONDITION_MESSAGE_CAPACITY: usize = 64;
 
 resource! {
     /// A request for a block. The name is the idempotency key: repeating the request returns 200 with the same block, unless a
@@ -237,7 +237,7 @@ impl From<&ClaimView> for ClaimStatus {
             Some(_) => " went back to pool ",
         };
         let block = Cidr(view.block).text();
-        let mut message = String::with_capacity(MESSAGE_CAPACITY_BYTES);
+        let mut message = String::with_capacity(CONDITION_MESSAGE_CAPACITY);
         write!(message, "{}{what}{pool}", block.as_str()).expect("writing to memory");
         Self {
             phase: view.phase,

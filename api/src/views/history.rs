@@ -88,7 +88,7 @@ pub struct Holding {
     pub to_by: Option<String>,
     /// Why it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = reason_schema)]
+    #[schema(schema_with = end_reason_schema)]
     pub reason: Option<HoldingReason>,
     /// The change that replaced it, if it ended without a release. `reason` is then absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -227,7 +227,7 @@ impl std::fmt::Display for HoldingChange {
     }
 }
 
-fn reason_schema() -> utoipa::openapi::schema::Object {
+fn end_reason_schema() -> utoipa::openapi::schema::Object {
     crate::scalar::enum_schema(&[
         "released",
         "expired",

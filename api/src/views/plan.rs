@@ -16,7 +16,7 @@ use crate::network_config::Route;
 use crate::scalar::Cidr;
 
 /// Fields of a pool that a merge does not drop: they describe its addresses, or are combined.
-const MERGE_PRESERVED_FIELDS: [&str; 6] =
+const MERGE_DIFF_IGNORED_FIELDS: [&str; 6] =
     ["name", "cidr", "cidrs", "prefixLength", "exclude", "status"];
 
 /// What a change of the plan did or, in a dry run, would do.
@@ -154,7 +154,7 @@ impl From<&PlanChanged> for PlanChange {
             holders_total: changed.holders_total,
             holders: holders.collect(),
             routes: routes.collect(),
-            differences: merged_setting_differences(&changed.merged),
+            differences: settings_lost_in_merge(&changed.merged),
             access: changed.access.clone(),
         }
     }
@@ -173,7 +173,7 @@ impl From<&plan::PlanPool> for PlanPool {
     }
 }
 
-fn merged_setting_differences(merged: &[PoolView]) -> Vec<SettingDifference> {
+fn settings_lost_in_merge(merged: &[PoolView]) -> Vec<SettingDifference> {
     let Some((kept, others)) = merged.split_first() else {
         return Vec::new();
     };
@@ -185,7 +185,7 @@ fn merged_setting_differences(merged: &[PoolView]) -> Vec<SettingDifference> {
         let both = [&before, &after].into_iter().filter_map(Value::as_object);
         let fields: BTreeSet<&String> = both.flat_map(serde_json::Map::keys).collect();
         let differing = fields.into_iter().filter(|field| {
-            !MERGE_PRESERVED_FIELDS.contains(&field.as_str()) && before[*field] != after[*field]
+            !MERGE_DIFF_IGNORED_FIELDS.contains(&field.as_str()) && before[*field] != after[*field]
         });
         differences.extend(differing.map(|field| SettingDifference {
             pool: other.spec.name.clone(),

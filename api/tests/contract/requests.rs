@@ -32,7 +32,10 @@ fn format_parse_result(result: Result<Command, Problem>) -> String {
 }
 
 /// Checks a table of documents, each followed by its indented result.
-fn check_parse_table(parse: impl Fn(&[u8]) -> Result<Command, Problem>, expected: &Expect) {
+fn assert_parse_results_table(
+    parse: impl Fn(&[u8]) -> Result<Command, Problem>,
+    expected: &Expect,
+) {
     let lines = || {
         expected
             .data()
@@ -56,7 +59,7 @@ fn check_parse_table(parse: impl Fn(&[u8]) -> Result<Command, Problem>, expected
 
 #[test]
 fn tenant_requests_are_validated() {
-    check_parse_table(
+    assert_parse_results_table(
         TenantCreate::parse,
         &expect![[r#"
             {"name":"acme"}
@@ -102,7 +105,7 @@ fn tenant_requests_are_validated() {
 
 #[test]
 fn root_pool_requests_are_validated() {
-    check_parse_table(
+    assert_parse_results_table(
         |body| PoolCreate::parse(body, &acme_tenant()),
         &expect![[r#"
             {"name":"p","cidrs":["10.0.0.0/16"]}
@@ -176,7 +179,7 @@ fn root_pool_requests_are_validated() {
 
 #[test]
 fn child_pool_requests_are_validated() {
-    check_parse_table(
+    assert_parse_results_table(
         |body| PoolCreate::parse(body, &acme_tenant()),
         &expect![[r#"
             {"name":"c","parent":"p","prefixLength":24}
@@ -227,7 +230,7 @@ fn parse_claim_request(body: &[u8]) -> Result<Command, Problem> {
 
 #[test]
 fn claim_requests_are_validated() {
-    check_parse_table(
+    assert_parse_results_table(
         parse_claim_request,
         &expect![[r#"
             {"name":"c","pool":"p"}
@@ -368,7 +371,7 @@ fn claim_name_comes_from_its_field_its_idempotency_key_or_the_server() {
 
 #[test]
 fn batch_requests_are_validated() {
-    check_parse_table(
+    assert_parse_results_table(
         |body| {
             let read = Batch::parse(body, &acme_tenant(), 7)?;
             read.split(9).map(|(command, _)| command)

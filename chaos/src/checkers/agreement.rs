@@ -11,7 +11,7 @@ use super::verdict::Findings;
 
 const CHECKER_NAME: &str = "agreement";
 
-pub(super) fn check_responses_agree(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_same_state_per_revision(input: &CheckInput<'_>) -> Findings {
     let mut notes = Findings::new(
         CHECKER_NAME,
         "all observations of one revision show the same state",
@@ -29,7 +29,7 @@ pub(super) fn check_responses_agree(input: &CheckInput<'_>) -> Findings {
         let observed = input.observations.by_name.get(name).unwrap_or(&none);
         notes.count_checked("observations", observed.len());
         for seen in observed {
-            let allocation = allocation_seen_around_revision(&held, seen.revision);
+            let allocation = allocation_spanning_revision(&held, seen.revision);
             if let Some(allocation) =
                 allocation.filter(|allocation| observation_contradicts(allocation, seen))
             {
@@ -64,7 +64,7 @@ fn observation_contradicts(allocation: &ObservedAllocation<'_>, seen: &ClaimObse
 }
 
 /// The allocation that was seen at or around a revision. `held` is sorted by revision.
-fn allocation_seen_around_revision<'h, 'a>(
+fn allocation_spanning_revision<'h, 'a>(
     held: &[&'h ObservedAllocation<'a>],
     revision: u64,
 ) -> Option<&'h ObservedAllocation<'a>> {
@@ -212,7 +212,7 @@ mod tests {
                  7-8 get a local=0 => found 10.0.0.1/32 8 @4",
             ),
         ] {
-            assert_checker_detects(check_responses_agree, held, (bad, expected), good);
+            assert_checker_detects(check_same_state_per_revision, held, (bad, expected), good);
         }
     }
 }

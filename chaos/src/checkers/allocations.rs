@@ -22,12 +22,12 @@ pub(super) struct ObservedAllocations<'a> {
     /// Generations of each name, in their order.
     names: BTreeMap<&'a str, Vec<u64>>,
     /// Sightings that give the same generation a different name or block.
-    pub(super) conflicts: Vec<GenerationConflict<'a>>,
+    pub(super) conflicts: Vec<ReusedGenerationSighting<'a>>,
 }
 
 /// A sighting of a generation under another name or block than before.
 #[derive(Debug)]
-pub(super) struct GenerationConflict<'a> {
+pub(super) struct ReusedGenerationSighting<'a> {
     pub(super) generation: u64,
     pub(super) name: &'a str,
     pub(super) block: Prefix,
@@ -276,7 +276,7 @@ impl<'a> ObservedAllocations<'a> {
             .entry(generation)
             .or_insert_with(|| ObservedAllocation::new(generation, name, block));
         if (allocation.name, allocation.block) != (name, block) {
-            self.conflicts.push(GenerationConflict {
+            self.conflicts.push(ReusedGenerationSighting {
                 generation,
                 name,
                 block,

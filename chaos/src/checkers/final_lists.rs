@@ -26,7 +26,7 @@ pub(super) fn check_final_claim_lists(input: &CheckInput<'_>) -> Findings {
             );
             notes.report_violation(message, [known.at.evidence_line(), list.at.evidence_line()]);
         }
-        check_list_complete(&mut notes, input, list);
+        check_list_matches_history(&mut notes, input, list);
     }
     notes
 }
@@ -48,7 +48,11 @@ fn first_list_difference(one: &NodeClaimList<'_>, other: &NodeClaimList<'_>) -> 
     ))
 }
 
-fn check_list_complete(notes: &mut Findings, input: &CheckInput<'_>, list: &NodeClaimList<'_>) {
+fn check_list_matches_history(
+    notes: &mut Findings,
+    input: &CheckInput<'_>,
+    list: &NodeClaimList<'_>,
+) {
     for allocation in input.allocations.iter() {
         let listed = list.claims.get(allocation.name);
         let is_listed = listed == Some(&(allocation.block, allocation.generation));

@@ -106,7 +106,7 @@ fn implied_name_step<'a>(
         ParsedResponse::Refused { .. } => {
             let unseen = input
                 .orphans
-                .may_have_unseen_allocation(name, shown_at, revision);
+                .name_may_have_been_allocated(name, shown_at, revision);
             match (part.rejection_implication()?, part.request) {
                 // A name with an allocation always gets that allocation back.
                 (RejectionImplication::NotHeld | RejectionImplication::BlockConflict, _) => {

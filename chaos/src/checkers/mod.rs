@@ -50,7 +50,7 @@ pub use verdict::{CheckerSummary, EvidenceLine, Finding, FindingKind, Verdict};
 use crate::history::HistoryLine;
 use allocation::ObservedAllocation;
 use allocations::ObservedAllocations;
-use observations::{ClaimObservations, collect_observations};
+use observations::{ClaimObservationIndex, collect_observations};
 use orphans::OrphanAllocations;
 use overlaps::OverlapGroups;
 use parsed_history::{ParsedHistory, ParsedOperation, ParsedRequest, SubOperation};
@@ -69,7 +69,7 @@ const CHECKERS: &[HistoryChecker] = &[
     no_early_reuse::check_no_early_reuse,
     generations::check_generations_increase,
     revisions::check_revision_order,
-    agreement::check_responses_agree,
+    agreement::check_same_state_per_revision,
     local_reads::check_local_read_revisions,
     watches::check_watch_streams,
     whole_batches::check_batch_atomicity,
@@ -100,7 +100,7 @@ struct CheckInput<'a> {
     orphans: OrphanAllocations<'a>,
     watch_events: MergedWatchEvents<'a>,
     overlaps: OverlapGroups,
-    observations: ClaimObservations<'a>,
+    observations: ClaimObservationIndex<'a>,
     /// The indexes of the operations and parts that concern each name.
     requests_by_name: BTreeMap<&'a str, Vec<(usize, usize)>>,
 }

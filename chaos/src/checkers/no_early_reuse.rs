@@ -22,7 +22,7 @@ pub(super) fn check_no_early_reuse(input: &CheckInput<'_>) -> Findings {
                 if !before.block.overlaps(allocation.block) {
                     return true;
                 }
-                check_reuse_after_grace(&mut notes, before, allocation);
+                check_no_reuse_during_grace(&mut notes, before, allocation);
                 false
             });
             last.push(allocation);
@@ -33,7 +33,7 @@ pub(super) fn check_no_early_reuse(input: &CheckInput<'_>) -> Findings {
             && change.kind == "reclaimed"
             && let Some(allocation) = change.generation.and_then(|one| input.allocations.get(one))
         {
-            check_reclaim_after_grace(&mut notes, allocation, reported.at);
+            check_no_early_reclaim(&mut notes, allocation, reported.at);
         }
     }
     notes
@@ -46,7 +46,7 @@ fn earliest_grace_end_us(allocation: &ObservedAllocation<'_>) -> Option<u64> {
     is_kept.then(|| from_us.saturating_add(allocation.grace_us))
 }
 
-fn check_reuse_after_grace(
+fn check_no_reuse_during_grace(
     notes: &mut Findings,
     before: &ObservedAllocation<'_>,
     next: &ObservedAllocation<'_>,
@@ -76,7 +76,7 @@ fn check_reuse_after_grace(
     }
 }
 
-fn check_reclaim_after_grace(
+fn check_no_early_reclaim(
     notes: &mut Findings,
     allocation: &ObservedAllocation<'_>,
     at: HistoryPosition,

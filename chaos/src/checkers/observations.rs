@@ -14,7 +14,7 @@ use super::verdict::EvidenceLine;
 
 /// All observations of a history.
 #[derive(Debug, Default)]
-pub(super) struct ClaimObservations<'a> {
+pub(super) struct ClaimObservationIndex<'a> {
     /// By name: those of operations in the order in which they were invoked, then those of watches and of lists.
     pub(super) by_name: BTreeMap<&'a str, Vec<ClaimObservation>>,
     /// Lookups that found no holder.
@@ -81,8 +81,8 @@ impl ClaimObservation {
     }
 }
 
-pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> ClaimObservations<'a> {
-    let mut all = ClaimObservations::default();
+pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> ClaimObservationIndex<'a> {
+    let mut all = ClaimObservationIndex::default();
     for operation in &history.operations {
         all.add_operation(operation);
     }
@@ -141,7 +141,7 @@ pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> ClaimObse
     all
 }
 
-impl<'a> ClaimObservations<'a> {
+impl<'a> ClaimObservationIndex<'a> {
     fn add_operation(&mut self, operation: &ParsedOperation<'a>) {
         let RequestOutcome::Answered { at, revision } = operation.completion else {
             return;

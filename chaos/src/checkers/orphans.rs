@@ -59,7 +59,7 @@ impl<'a> OrphanAllocations<'a> {
         let unknown = unknown_outcome_claims_by_name(history);
         let bounds = GenerationIssueBounds::from_allocations(allocations);
         let mut orphans = Self {
-            observed_up_to: watched.observed_up_to(),
+            observed_up_to: watched.complete_up_to_revision(),
             last_list: history
                 .lists
                 .iter()
@@ -87,7 +87,7 @@ impl<'a> OrphanAllocations<'a> {
     }
 
     /// Whether an unobserved claim of that name may have had an allocation for a while.
-    pub(super) fn may_have_unseen_allocation(
+    pub(super) fn name_may_have_been_allocated(
         &self,
         name: &str,
         shown: HistoryPosition,
@@ -95,7 +95,8 @@ impl<'a> OrphanAllocations<'a> {
     ) -> bool {
         self.unmatched.get(name).is_some_and(|claims| {
             claims.iter().any(|claim| {
-                claim.invoked < shown && self.may_have_allocated_unobserved(*claim, shown, revision)
+                claim.invoked < shown
+                    && self.claim_may_have_succeeded_unseen(*claim, shown, revision)
             })
         })
     }
@@ -117,11 +118,11 @@ impl<'a> OrphanAllocations<'a> {
             );
             may_have_it
                 && claim.invoked < shown
-                && self.may_have_allocated_unobserved(*claim, shown, revision)
+                && self.claim_may_have_succeeded_unseen(*claim, shown, revision)
         })
     }
 
-    fn may_have_allocated_unobserved(
+    fn claim_may_have_succeeded_unseen(
         &self,
         claim: UnknownOutcomeClaim<'_>,
         shown: HistoryPosition,

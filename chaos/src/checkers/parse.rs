@@ -7,7 +7,7 @@ use allocator::prefix::Prefix;
 use super::allocation::{allocation_exists_after_event, is_ending_event};
 use super::parsed_history::{
     HistoryPosition, NodeClaimList, NodeDigest, ParsedHistory, ParsedOperation, ParsedPool,
-    ParsedRequest, ParsedResponse, RequestOutcome, SubOperation, WatchItem, WatchLine,
+    ParsedRequest, ParsedResponse, RecordedWatchItem, RequestOutcome, SubOperation, WatchItem,
 };
 use super::verdict::Findings;
 use crate::history::{
@@ -352,7 +352,7 @@ impl<'a> HistoryParser<'_, 'a> {
         let reported = self.history.watches.entry(watch).or_default();
         let begins = matches!(item, WatchItem::From(_));
         let is_first = reported.is_empty();
-        reported.push(WatchLine { at, item });
+        reported.push(RecordedWatchItem { at, item });
         if is_first && !begins {
             self.report_malformed(at, format!("watch {watch} has an event before it begins"));
         }
@@ -437,7 +437,7 @@ mod tests {
     use super::*;
     use crate::checkers::testing::parse_history_notation;
 
-    fn parse_error_messages(text: &str) -> Vec<String> {
+    fn history_parse_errors(text: &str) -> Vec<String> {
         let lines = parse_history_notation(text);
         let mut notes = Findings::new("well_formed", "");
         ParsedHistory::read(&lines, &mut notes);
@@ -503,7 +503,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                parse_error_messages(text).first().map(String::as_str),
+                history_parse_errors(text).first().map(String::as_str),
                 Some(expected),
                 "{text}"
             );

@@ -26,7 +26,7 @@ pub(super) struct ParsedHistory<'a> {
     /// In the order in which they were invoked.
     pub(super) operations: Vec<ParsedOperation<'a>>,
     /// By number of the watch; in the order of the lines.
-    pub(super) watches: BTreeMap<u64, Vec<WatchLine<'a>>>,
+    pub(super) watches: BTreeMap<u64, Vec<RecordedWatchItem<'a>>>,
     pub(super) digests: Vec<NodeDigest<'a>>,
     pub(super) lists: Vec<NodeClaimList<'a>>,
 }
@@ -151,7 +151,7 @@ pub(super) enum RejectionImplication {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct WatchLine<'a> {
+pub(super) struct RecordedWatchItem<'a> {
     pub(super) at: HistoryPosition,
     pub(super) item: WatchItem<'a>,
 }

@@ -95,7 +95,7 @@ fn search_with_step_limit<M: SequentialModel>(
     for (range, state) in split_at_known_states(tasks) {
         let segment = &tasks[range.clone()];
         let bound = steps_max.min(SEARCH_MEMORY_BYTES_MAX / (4 * len_to_u64(segment.len() + 2)));
-        let (fits, steps) = try_linearize_prefix::<M>(&state, segment, segment.len(), bound);
+        let (fits, steps) = linearize_first_responses::<M>(&state, segment, segment.len(), bound);
         searched.steps += steps;
         searched.searches += 1;
         searched.result = match fits {
@@ -150,7 +150,7 @@ enum LinearizationResult {
 
 /// Searches for an order of the first `answered` operations to be answered. Concurrent operations are optional, and later ones
 /// are omitted.
-fn try_linearize_prefix<M: SequentialModel>(
+fn linearize_first_responses<M: SequentialModel>(
     state: &M::State,
     tasks: &[TimedOperation<M>],
     answered: usize,
@@ -214,7 +214,7 @@ fn first_non_linearizable<M: SequentialModel>(
     let (mut fits, mut fails) = (0, tasks.len());
     while fails - fits > 1 {
         let middle = usize::midpoint(fits, fails);
-        match try_linearize_prefix::<M>(state, tasks, middle, bound).0 {
+        match linearize_first_responses::<M>(state, tasks, middle, bound).0 {
             LinearizationResult::Linearizable => fits = middle,
             LinearizationResult::NotLinearizable | LinearizationResult::Abandoned => fails = middle,
         }
@@ -345,7 +345,7 @@ mod tests {
         }
     }
 
-    fn register_operation(from: usize, to: usize, op: RegisterOp) -> TimedOperation<Register> {
+    fn timed_register_op(from: usize, to: usize, op: RegisterOp) -> TimedOperation<Register> {
         TimedOperation {
             from,
             to,
@@ -358,12 +358,12 @@ mod tests {
     #[test]
     fn search_finds_existing_linearization() {
         let mut tasks = vec![
-            register_operation(1, 9, RegisterOp::Write(1)),
-            register_operation(2, 8, RegisterOp::Write(2)),
-            register_operation(3, 4, RegisterOp::Read(2)),
-            register_operation(5, 6, RegisterOp::Read(1)),
-            register_operation(10, 11, RegisterOp::Read(1)),
-            register_operation(12, 13, RegisterOp::Write(3)),
+            timed_register_op(1, 9, RegisterOp::Write(1)),
+            timed_register_op(2, 8, RegisterOp::Write(2)),
+            timed_register_op(3, 4, RegisterOp::Read(2)),
+            timed_register_op(5, 6, RegisterOp::Read(1)),
+            timed_register_op(10, 11, RegisterOp::Read(1)),
+            timed_register_op(12, 13, RegisterOp::Write(3)),
         ];
         let searched = search_linearization(&mut tasks);
         assert_eq!(searched.result, SearchResult::Linearizable);
@@ -373,11 +373,11 @@ mod tests {
     #[test]
     fn search_reports_first_non_linearizable_response() {
         let mut tasks = vec![
-            register_operation(1, 2, RegisterOp::Write(1)),
-            register_operation(3, 20, RegisterOp::Write(2)),
-            register_operation(4, 5, RegisterOp::Read(2)),
-            register_operation(6, 7, RegisterOp::Read(1)),
-            register_operation(8, 9, RegisterOp::Read(3)),
+            timed_register_op(1, 2, RegisterOp::Write(1)),
+            timed_register_op(3, 20, RegisterOp::Write(2)),
+            timed_register_op(4, 5, RegisterOp::Read(2)),
+            timed_register_op(6, 7, RegisterOp::Read(1)),
+            timed_register_op(8, 9, RegisterOp::Read(3)),
         ];
         let searched = search_linearization(&mut tasks);
         assert_eq!(
@@ -393,10 +393,10 @@ mod tests {
     fn linearization_may_omit_in_flight_operation() {
         // The culprit is the read of 9; the write of 2 is under way then, and was read.
         let mut tasks = vec![
-            register_operation(1, 20, RegisterOp::Write(2)),
-            register_operation(2, 21, RegisterOp::Write(5)),
-            register_operation(3, 4, RegisterOp::Read(2)),
-            register_operation(5, 6, RegisterOp::Read(9)),
+            timed_register_op(1, 20, RegisterOp::Write(2)),
+            timed_register_op(2, 21, RegisterOp::Write(5)),
+            timed_register_op(3, 4, RegisterOp::Read(2)),
+            timed_register_op(5, 6, RegisterOp::Read(9)),
         ];
         let SearchResult::Contradiction { culprit, .. } = search_linearization(&mut tasks).result
         else {
@@ -409,9 +409,9 @@ mod tests {
     fn linearization_search_is_undecided_past_its_step_limit() {
         // Concurrent writes and a read of an unwritten value force a search of every subset.
         let mut tasks: Vec<TimedOperation<Register>> = (1..=30)
-            .map(|value| register_operation(value, 100, RegisterOp::Write(len_to_u64(value))))
+            .map(|value| timed_register_op(value, 100, RegisterOp::Write(len_to_u64(value))))
             .collect();
-        tasks.push(register_operation(90, 100, RegisterOp::Read(99)));
+        tasks.push(timed_register_op(90, 100, RegisterOp::Read(99)));
         let searched = search_with_step_limit(&mut tasks, 5_000);
         assert_eq!(
             searched.result,
@@ -425,9 +425,9 @@ mod tests {
         let mut tasks = vec![
             TimedOperation {
                 is_inferred: true,
-                ..register_operation(4, 4, RegisterOp::Write(1))
+                ..timed_register_op(4, 4, RegisterOp::Write(1))
             },
-            register_operation(4, 5, RegisterOp::Read(1)),
+            timed_register_op(4, 5, RegisterOp::Read(1)),
         ];
         assert_eq!(
             search_linearization(&mut tasks).result,

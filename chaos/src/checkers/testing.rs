@@ -43,7 +43,7 @@ pub(crate) fn parse_history_notation(text: &str) -> Vec<HistoryLine> {
         match times.split_once('-') {
             None => lines.push(line_at_ms(times, parse_history_event(rest))),
             Some((invoked, answered)) => {
-                push_operation_lines(&mut lines, id, (invoked, answered), rest);
+                parse_and_push_operation(&mut lines, id, (invoked, answered), rest);
             }
         }
     }
@@ -112,7 +112,7 @@ fn line_at_ms(ms: &str, what: HistoryEvent) -> HistoryLine {
     }
 }
 
-fn push_operation_lines(
+fn parse_and_push_operation(
     lines: &mut Vec<HistoryLine>,
     id: u64,
     (invoked, answered): (&str, &str),

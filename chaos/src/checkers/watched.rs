@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::parsed_history::{HistoryPosition, ParsedHistory, WatchItem, WatchLine};
+use super::parsed_history::{HistoryPosition, ParsedHistory, RecordedWatchItem, WatchItem};
 use crate::history::AllocationChange;
 
 #[derive(Debug, Default)]
@@ -50,11 +50,11 @@ impl<'a> MergedWatchEvents<'a> {
     }
 
     /// The revision up to which every change since the first request was delivered.
-    pub(super) fn observed_up_to(&self) -> u64 {
+    pub(super) fn complete_up_to_revision(&self) -> u64 {
         self.observed_up_to
     }
 
-    fn add_watch(&mut self, watch: u64, reported: &[WatchLine<'a>]) {
+    fn add_watch(&mut self, watch: u64, reported: &[RecordedWatchItem<'a>]) {
         let mut last_place: Option<(u64, u64)> = None;
         let mut current: Option<WatchSegment> = None;
         for one in reported {
@@ -156,7 +156,7 @@ mod tests {
             ),
         ] {
             let reached = with_parsed_history(text, |history| {
-                MergedWatchEvents::from_history(history).observed_up_to()
+                MergedWatchEvents::from_history(history).complete_up_to_revision()
             });
             assert_eq!(reached, expected, "{text}");
         }

@@ -19,7 +19,7 @@ pub(super) fn check_batch_atomicity(input: &CheckInput<'_>) -> Findings {
             RequestOutcome::Answered { revision, .. } => {
                 Some((revision, operation.evidence_lines()))
             }
-            RequestOutcome::Unknown => earliest_visible_revision(input, operation),
+            RequestOutcome::Unknown => first_revision_showing_batch(input, operation),
             RequestOutcome::BatchRefused { .. } | RequestOutcome::Failed => {
                 check_batch_has_no_effect(&mut notes, input, operation);
                 None
@@ -34,7 +34,7 @@ pub(super) fn check_batch_atomicity(input: &CheckInput<'_>) -> Findings {
 }
 
 /// The lowest revision at which a client saw an effect that only this batch can have had.
-fn earliest_visible_revision(
+fn first_revision_showing_batch(
     input: &CheckInput<'_>,
     batch: &ParsedOperation<'_>,
 ) -> Option<(u64, Vec<EvidenceLine>)> {
@@ -119,7 +119,7 @@ fn check_batch_fully_visible(
     for part in &batch.sub_operations {
         let missing = match (part.request, part.response) {
             (ParsedRequest::Claim { name, .. }, shown) => {
-                find_missing_batch_claim(input, batch, name, shown, revision)
+                find_batch_claim_seen_absent(input, batch, name, shown, revision)
             }
             (ParsedRequest::Release { name, generation }, _) => {
                 let still = observations_for_name(input, name).find(|seen| {
@@ -145,7 +145,7 @@ fn check_batch_fully_visible(
     }
 }
 
-fn find_missing_batch_claim<'a>(
+fn find_batch_claim_seen_absent<'a>(
     input: &CheckInput<'a>,
     batch: &ParsedOperation<'_>,
     name: &'a str,

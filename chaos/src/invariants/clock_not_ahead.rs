@@ -7,9 +7,9 @@ use super::NodeObservation;
 
 /// The check is stateless.
 #[derive(Debug)]
-pub(super) struct ClockNotAheadInvariant;
+pub(super) struct LogClockNotAheadInvariant;
 
-impl ClockNotAheadInvariant {
+impl LogClockNotAheadInvariant {
     /// Compares the log clock with the elapsed simulated time.
     #[expect(clippy::unused_self, reason = "as its neighbours")]
     pub(super) fn check(&self, at_ms: u64, observation: &NodeObservation) -> Result<()> {
@@ -34,8 +34,8 @@ mod tests {
             clock_ms,
             ..sample_observation(1)
         };
-        ClockNotAheadInvariant.check(500, &at(500))?;
-        assert!(ClockNotAheadInvariant.check(500, &at(501)).is_err());
+        LogClockNotAheadInvariant.check(500, &at(500))?;
+        assert!(LogClockNotAheadInvariant.check(500, &at(501)).is_err());
         Ok(())
     }
 }

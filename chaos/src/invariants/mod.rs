@@ -30,7 +30,7 @@ pub use votes_are_kept::GrantedVote;
 
 use acknowledged_stays::DurableWritesInvariant;
 use applied_grows::MonotonicApplyInvariant;
-use clock_not_ahead::ClockNotAheadInvariant;
+use clock_not_ahead::LogClockNotAheadInvariant;
 use commands_once::AtMostOnceInvariant;
 use committed_stays::CommittedEntryInvariant;
 use counts_equal_sets::PoolCountersInvariant;
@@ -39,7 +39,7 @@ use no_early_end::NoEarlyExpiryInvariant;
 use no_early_reuse::GracePeriodInvariant;
 use numbers_grow::MonotonicCountersInvariant;
 use one_history::SameEventsInvariant;
-use one_leader_a_vote::UniqueLeaderInvariant;
+use one_leader_a_vote::LeaderKeepsDiskInvariant;
 use reads_reach::ReadFreshnessInvariant;
 use same_state_at_same_index::SameStateInvariant;
 use votes_are_kept::DurableVotesInvariant;
@@ -93,12 +93,12 @@ pub struct LifecycleRules {
 /// All invariants.
 #[derive(Debug)]
 pub struct Invariants {
-    unique_leader: UniqueLeaderInvariant,
+    unique_leader: LeaderKeepsDiskInvariant,
     durable_votes: DurableVotesInvariant,
     committed_entries: CommittedEntryInvariant,
     same_state_at_same_index: SameStateInvariant,
     monotonic_apply: MonotonicApplyInvariant,
-    clock_not_ahead: ClockNotAheadInvariant,
+    clock_not_ahead: LogClockNotAheadInvariant,
     same_events: SameEventsInvariant,
     monotonic_counters: MonotonicCountersInvariant,
     unique_allocation: UniqueAllocationInvariant,
@@ -115,12 +115,12 @@ impl Invariants {
     /// Starts with no observations.
     pub fn new(rules: LifecycleRules) -> Self {
         Self {
-            unique_leader: UniqueLeaderInvariant::default(),
+            unique_leader: LeaderKeepsDiskInvariant::default(),
             durable_votes: DurableVotesInvariant::default(),
             committed_entries: CommittedEntryInvariant::default(),
             same_state_at_same_index: SameStateInvariant::default(),
             monotonic_apply: MonotonicApplyInvariant::default(),
-            clock_not_ahead: ClockNotAheadInvariant,
+            clock_not_ahead: LogClockNotAheadInvariant,
             same_events: SameEventsInvariant::default(),
             monotonic_counters: MonotonicCountersInvariant::default(),
             unique_allocation: UniqueAllocationInvariant::default(),

@@ -11,11 +11,11 @@ use super::NodeObservation;
 
 /// The disk on which each leadership was seen.
 #[derive(Debug, Default)]
-pub(super) struct UniqueLeaderInvariant {
+pub(super) struct LeaderKeepsDiskInvariant {
     disks: BTreeMap<(u64, u64), u64>,
 }
 
-impl UniqueLeaderInvariant {
+impl LeaderKeepsDiskInvariant {
     /// Checks that a node that considers itself leader has voted for itself with this disk.
     pub(super) fn check(&mut self, observation: &NodeObservation) -> Result<()> {
         let NodeObservation {
@@ -52,7 +52,7 @@ mod tests {
             leader: Some(1),
             ..sample_observation(1)
         };
-        let mut invariant = UniqueLeaderInvariant::default();
+        let mut invariant = LeaderKeepsDiskInvariant::default();
         invariant.check(&leading)?;
         invariant.check(&NodeObservation { node: 2, ..leading })?;
         let impostor = NodeObservation {

@@ -99,7 +99,7 @@ impl RunningClients {
     }
 
     /// Ends the clients, whose nodes are gone; how many operations were acknowledged.
-    pub(super) async fn stop(mut self) -> Result<u64> {
+    pub(super) async fn join_and_count_acknowledged(mut self) -> Result<u64> {
         while let Some(ended) = self.tasks.join_next().await {
             ended??;
         }

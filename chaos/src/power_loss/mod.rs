@@ -26,7 +26,7 @@ const CLIENT_COUNT: usize = 24;
 /// Minimum number of acknowledged operations before the power loss.
 const OPERATIONS_BEFORE_POWER_LOSS: u64 = 2_000;
 /// The deadline for these operations.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
+const OPERATIONS_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs `rounds` rounds on one cluster; the claims of all rounds stay. After a signal no further round begins.
 ///
@@ -65,14 +65,14 @@ async fn run_power_loss_rounds(rounds: u32, shutdown: &CancellationToken) -> Res
     for round in (1..=rounds).take_while(|_| !shutdown.is_cancelled()) {
         let running = clients.start(CLIENT_COUNT);
         running
-            .wait_for_acknowledged_operations(OPERATIONS_BEFORE_POWER_LOSS, LOAD_TIMEOUT)
+            .wait_for_acknowledged_operations(OPERATIONS_BEFORE_POWER_LOSS, OPERATIONS_WAIT_TIMEOUT)
             .await?;
         for id in cluster.ids() {
             cluster.signal(id, Signal::STOP)?;
         }
         data_volume::shut_down_fs_without_flush(disks.iter().map(DataVolume::mount_point))?;
         cluster.kill_all()?;
-        let acknowledged = running.stop().await?;
+        let acknowledged = running.join_and_count_acknowledged().await?;
         for disk in &mut disks {
             disk.remount().await?;
         }

@@ -70,32 +70,32 @@ impl Cluster {
     }
 
     /// Starts some nodes, without waiting for them.
-    pub(super) fn start(&mut self, ids: &[u64]) -> Result<()> {
+    pub(super) fn start_nodes(&mut self, ids: &[u64]) -> Result<()> {
         ids.iter().try_for_each(|id| self.node_mut(*id).start())
     }
 
     /// Kills some nodes with `SIGKILL`, so that none sees another die first.
-    pub(super) fn kill(&mut self, ids: &[u64]) -> Result<()> {
-        self.signal(ids, Signal::KILL)?;
+    pub(super) fn kill_nodes(&mut self, ids: &[u64]) -> Result<()> {
+        self.signal_nodes(ids, Signal::KILL)?;
         ids.iter().try_for_each(|id| self.node_mut(*id).kill())
     }
 
     /// Sends a signal to some nodes.
-    pub(super) fn signal(&self, ids: &[u64], signal: Signal) -> Result<()> {
+    pub(super) fn signal_nodes(&self, ids: &[u64], signal: Signal) -> Result<()> {
         ids.iter().try_for_each(|id| self.node(*id).signal(signal))
     }
 
     /// Cuts the power to some nodes' disks at once, after suspending the nodes so that they acknowledge nothing more.
     /// Then kills them and remounts the disks.
     pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
-        self.signal(ids, Signal::STOP)?;
+        self.signal_nodes(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).volume);
         data_volume::shut_down_fs_without_flush(
             disks
                 .filter(|volume| volume.supports_power_loss())
                 .map(DataVolume::mount_point),
         )?;
-        self.kill(ids)?;
+        self.kill_nodes(ids)?;
         for id in ids {
             self.node_mut(*id).volume.remount().await?;
         }

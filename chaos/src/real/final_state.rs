@@ -46,7 +46,7 @@ pub(super) async fn heal_and_record_final_state(
         .recorder
         .print_progress("healed; the load has ended");
     let recorder = testbed.recorder.clone();
-    let revision = match wait_until_idle(testbed, tenant).await {
+    let revision = match wait_until_cluster_idle(testbed, tenant).await {
         Ok(revision) => revision,
         Err(error) => {
             recorder.report_violation(&format!("{error:#}"));
@@ -57,7 +57,7 @@ pub(super) async fn heal_and_record_final_state(
     if let Err(error) = watchers.stop(revision, WATCH_CATCH_UP_TIMEOUT).await {
         recorder.report_violation(&format!("{error:#}"));
     }
-    let mut compared = ReferenceNodeState::default();
+    let mut compared = FirstNodeFinalState::default();
     for node in testbed.cluster.ids() {
         let mut connection = Connection::new(world::node_http_address(node));
         let path = format!("/v1/cluster/digest?revision={revision}");
@@ -97,12 +97,12 @@ pub(super) async fn heal_and_record_final_state(
 
 /// The first node's digest and claims.
 #[derive(Default)]
-struct ReferenceNodeState {
+struct FirstNodeFinalState {
     digest: Option<String>,
     claims: Option<Vec<ClaimedBlock>>,
 }
 
-impl ReferenceNodeState {
+impl FirstNodeFinalState {
     fn record_first_or_compare(
         &mut self,
         node: u64,
@@ -130,7 +130,7 @@ impl ReferenceNodeState {
 }
 
 /// Waits until all leases have expired and the nodes are idle at the same revision, and returns it.
-async fn wait_until_idle(testbed: &Testbed, tenant: &Tenant) -> Result<u64> {
+async fn wait_until_cluster_idle(testbed: &Testbed, tenant: &Tenant) -> Result<u64> {
     let path = tenant.path(&format!(
         "claims?pool={LEASE_POOL}&consistency=linearizable"
     ));
@@ -227,7 +227,7 @@ mod tests {
             ("7 aa", vec![held("b")], 1),
         ] {
             let recorder = RunRecorder::start_now();
-            let mut compared = ReferenceNodeState::default();
+            let mut compared = FirstNodeFinalState::default();
             compared.record_first_or_compare(1, "7 aa", &[held("a")], &recorder);
             compared.record_first_or_compare(2, digest, &claims, &recorder);
             assert_eq!(recorder.findings().len(), findings, "{digest} {claims:?}");

@@ -25,10 +25,10 @@ const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The latest response of each node. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct LeaderTracker(Arc<Mutex<BTreeMap<u64, LeaderReport>>>);
+pub(super) struct LeaderTracker(Arc<Mutex<BTreeMap<u64, NodeLeadershipStatus>>>);
 
 #[derive(Debug, Clone, Copy)]
-struct LeaderReport {
+struct NodeLeadershipStatus {
     at: Instant,
     /// The term in which the node leads, if it says that it does.
     leader_term: Option<u64>,
@@ -84,7 +84,8 @@ impl LeaderTracker {
                 .as_u64()
                 .filter(|_| status["leader"].as_u64() == Some(node));
             let at = Instant::now();
-            self.lock().insert(node, LeaderReport { at, leader_term });
+            self.lock()
+                .insert(node, NodeLeadershipStatus { at, leader_term });
             if let Some(term) = leader_term.filter(|_| noted != leader_term) {
                 recorder.record_event(HistoryEvent::Leader { node, term });
             }
@@ -92,7 +93,7 @@ impl LeaderTracker {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, LeaderReport>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, NodeLeadershipStatus>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

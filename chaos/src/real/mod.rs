@@ -175,7 +175,7 @@ async fn run_cluster_under_faults(
         nodes: ids.clone(),
         pools: load::pool_configs(),
     });
-    cluster.start(&ids)?;
+    cluster.start_nodes(&ids)?;
     cluster.wait_until_all_ready("the first start").await?;
     let (tenant, revision) =
         load::create_tenant_and_pools(&mut Connection::new(world::node_http_address(1))).await?;
@@ -213,7 +213,7 @@ async fn inject_faults_for_duration(
     let strikes = async {
         sleep(WARM_UP_DURATION).await;
         while let Some(kind) = schedule.next(end.saturating_duration_since(Instant::now())) {
-            testbed.inject(kind).await?;
+            testbed.inject_and_await_recovery(kind).await?;
         }
         sleep_until(end).await;
         Ok(())

@@ -9,7 +9,7 @@ use cluster_tests::binary;
 use cluster_tests::process::Process;
 use rustix::process::Signal;
 
-use super::preload::FaultControlFile;
+use super::preload::PreloadControlFile;
 use super::world;
 use crate::sandbox::data_volume::DataVolume;
 
@@ -25,7 +25,7 @@ const PANIC_LOG_MARKER: &str = "panicked at";
 pub(super) struct Node {
     pub(super) id: u64,
     pub(super) volume: DataVolume,
-    pub(super) control: FaultControlFile,
+    pub(super) control: PreloadControlFile,
     log: PathBuf,
     members: String,
     process: Option<Process>,
@@ -47,7 +47,7 @@ impl Node {
         Ok(Self {
             id,
             volume,
-            control: FaultControlFile::new(library, folder.join(format!("{name}.control")))?,
+            control: PreloadControlFile::new(library, folder.join(format!("{name}.control")))?,
             log: folder.join(format!("{name}.log")),
             members: members.join(","),
             process: None,

@@ -35,13 +35,13 @@ pub(super) fn compile_preload_library(folder: &Path) -> Result<PathBuf> {
 
 /// The control file with one node's injected faults.
 #[derive(Debug)]
-pub(super) struct FaultControlFile {
+pub(super) struct PreloadControlFile {
     preloaded: PathBuf,
     path: PathBuf,
     file: File,
 }
 
-impl FaultControlFile {
+impl PreloadControlFile {
     /// Creates the file, with no faults.
     pub(super) fn new(library: &Path, path: PathBuf) -> Result<Self> {
         let file = File::create(&path).with_context(|| path.display().to_string())?;
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     /// Prints whether three syncs were held up for 200 ms each, whether they failed, and three readings of the wall clock less the true one.
-    const FAULT_PROBE_SCRIPT: &str = "
+    const PRELOAD_PROBE_SCRIPT: &str = "
 import ctypes, os, sys, tempfile, time
 true = int(sys.argv[1])
 c = ctypes.CDLL(None, use_errno=True)
@@ -126,11 +126,11 @@ print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 100
             .to_owned())
     }
 
-    fn run_fault_probe(control: &FaultControlFile) -> Result<String> {
+    fn run_preload_probe(control: &PreloadControlFile) -> Result<String> {
         let mut python = Command::new("python3");
         control.set_preload_env(
             python
-                .args(["-c", FAULT_PROBE_SCRIPT])
+                .args(["-c", PRELOAD_PROBE_SCRIPT])
                 .arg(host_clock_seconds()?),
         );
         Ok(run_command(&mut python)?.trim().to_owned())
@@ -142,22 +142,22 @@ print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 100
         require(&[Requirement::Program("cc"), Requirement::Program("python3")])?;
         let folder = tempfile::tempdir()?;
         let library = compile_preload_library(folder.path())?;
-        let control = FaultControlFile::new(&library, folder.path().join("control"))?;
-        assert_eq!(run_fault_probe(&control)?, "quick,synced,synced,0,0,0,0");
+        let control = PreloadControlFile::new(&library, folder.path().join("control"))?;
+        assert_eq!(run_preload_probe(&control)?, "quick,synced,synced,0,0,0,0");
         control.set_clock_offset(-1_000_000)?;
         control.set_sync_delay(Duration::from_millis(200))?;
         assert_eq!(
-            run_fault_probe(&control)?,
+            run_preload_probe(&control)?,
             "slow,synced,synced,0,-1000,-1000,-1000"
         );
         control.heal()?;
         control.set_sync_fails()?;
         assert_eq!(
-            run_fault_probe(&control)?,
+            run_preload_probe(&control)?,
             "quick,Input/output error,Input/output error,-1,0,0,0"
         );
         control.heal()?;
-        assert_eq!(run_fault_probe(&control)?, "quick,synced,synced,0,0,0,0");
+        assert_eq!(run_preload_probe(&control)?, "quick,synced,synced,0,0,0,0");
         Ok(())
     }
 }

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
     use crate::history::{ClientOp, Consistency, Reply};
 
-    fn history_line(what: HistoryEvent) -> HistoryLine {
+    fn history_line_at_time_zero(what: HistoryEvent) -> HistoryLine {
         HistoryLine { at_us: 0, what }
     }
 
@@ -78,7 +78,7 @@ mod tests {
     fn sample_history(reads: u64, contended: u64, answered: u64) -> Vec<HistoryLine> {
         let invoke = |id| {
             let name = if id < contended { "hot-1" } else { "own-1-1" };
-            history_line(HistoryEvent::Invoke {
+            history_line_at_time_zero(HistoryEvent::Invoke {
                 id,
                 client: 1,
                 node: 1,
@@ -90,9 +90,9 @@ mod tests {
         };
         let ok = |id| {
             let reply = Reply::Nothing { revision: 1 };
-            history_line(HistoryEvent::Ok { id, reply })
+            history_line_at_time_zero(HistoryEvent::Ok { id, reply })
         };
-        let fault = history_line(HistoryEvent::Fault {
+        let fault = history_line_at_time_zero(HistoryEvent::Fault {
             kind: "kill-all".to_owned(),
             nodes: vec![1],
             stage: FaultStage::Begins,

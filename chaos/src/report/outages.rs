@@ -11,14 +11,14 @@ const FAULT_ATTRIBUTION_WINDOW_US: u64 = 20_000_000;
 
 /// The outage after one fault.
 #[derive(Debug, Clone)]
-pub(super) struct Outage {
+pub(super) struct WriteOutage {
     pub(super) kind: String,
     /// The last acknowledged write before, and the first after, or the end of the fault's time.
     pub(super) from_us: u64,
     pub(super) to_us: u64,
 }
 
-impl Outage {
+impl WriteOutage {
     pub(super) fn length_us(&self) -> u64 {
         self.to_us - self.from_us
     }
@@ -29,7 +29,7 @@ pub(super) fn find_write_outages(
     faults: &[FaultInterval],
     writes: &[u64],
     last_us: u64,
-) -> Vec<Outage> {
+) -> Vec<WriteOutage> {
     let mut outages = Vec::new();
     for hit in faults.iter().filter(|fault| fault.hits_leader) {
         let later = faults.iter().map(|fault| fault.from_us);
@@ -48,7 +48,7 @@ pub(super) fn find_write_outages(
         let gaps = stops.windows(2).map(|pair| (pair[0], pair[1]));
         let longest = gaps.max_by_key(|(from, to)| to.saturating_sub(*from));
         if let Some((from_us, to_us)) = longest.filter(|(from, to)| from <= to) {
-            outages.push(Outage {
+            outages.push(WriteOutage {
                 kind: hit.kind.clone(),
                 from_us,
                 to_us,
@@ -60,9 +60,9 @@ pub(super) fn find_write_outages(
 
 /// The median and the maximum; `None` if there are no outages.
 pub(super) fn median_and_max_length_us<'o>(
-    outages: impl Iterator<Item = &'o Outage>,
+    outages: impl Iterator<Item = &'o WriteOutage>,
 ) -> Option<(u64, u64)> {
-    let mut lengths: Vec<u64> = outages.map(Outage::length_us).collect();
+    let mut lengths: Vec<u64> = outages.map(WriteOutage::length_us).collect();
     lengths.sort_unstable();
     Some((percentile(&lengths, 50)?, *lengths.last()?))
 }

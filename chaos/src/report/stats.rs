@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::{FaultInterval, extract_faults};
-use super::outages::{Outage, find_write_outages};
+use super::outages::{WriteOutage, find_write_outages};
 use super::units::percentile;
 use crate::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
 
@@ -30,10 +30,10 @@ pub(super) struct HistoryStats {
     pub(super) clients: usize,
     /// Operations on names and exact blocks that more than one client asked for.
     pub(super) contended: u64,
-    pub(super) completed: Vec<CompletedOperation>,
+    pub(super) completed: Vec<OperationTimelinePoint>,
     pub(super) faults: Vec<FaultInterval>,
     pub(super) leaderships: Vec<LeadershipInterval>,
-    pub(super) outages: Vec<Outage>,
+    pub(super) outages: Vec<WriteOutage>,
 }
 
 /// One kind of operation.
@@ -57,7 +57,7 @@ pub(super) enum OperationOutcome {
 
 /// One operation, for the timeline.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct CompletedOperation {
+pub(super) struct OperationTimelinePoint {
     /// When its outcome became known or, if it never did, when it was sent.
     pub(super) at_us: u64,
     pub(super) outcome: OperationOutcome,
@@ -224,12 +224,12 @@ impl OperationKindStats {
         op: &ClientOp,
         (asked_us, at_us): (u64, u64),
         outcome: OperationOutcome,
-    ) -> CompletedOperation {
+    ) -> OperationTimelinePoint {
         self.outcomes[outcome.index()] += 1;
         let is_answered = matches!(outcome, OperationOutcome::Done | OperationOutcome::Refused);
         let latency_us = is_answered.then(|| at_us.saturating_sub(asked_us));
         self.latencies_us.extend(latency_us);
-        CompletedOperation {
+        OperationTimelinePoint {
             at_us,
             outcome,
             latency_us,

@@ -111,7 +111,7 @@ impl TimelineSvg<'_> {
     }
 
     fn draw_operations(&mut self) -> std::fmt::Result {
-        let most = self.timeline.busiest_bucket_count();
+        let most = self.timeline.max_operations_per_bucket();
         let per_second = |count: u64| {
             let rate = count * 1_000_000 / self.timeline.width_us;
             if rate > 0 {
@@ -407,13 +407,13 @@ pub(super) fn escape_html(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::stats::{CompletedOperation, LeadershipInterval};
+    use crate::report::stats::{LeadershipInterval, OperationTimelinePoint};
 
     #[test]
     fn svg_size_is_independent_of_run_length() {
         let draw = |operations: u64, seconds: u64| {
             let end_us = seconds * 1_000_000;
-            let done = (0..operations).map(|number| CompletedOperation {
+            let done = (0..operations).map(|number| OperationTimelinePoint {
                 at_us: number * end_us / operations,
                 outcome: OperationOutcome::ALL[usize::try_from(number % 4).unwrap_or(0)],
                 latency_us: Some(number % 1_000),

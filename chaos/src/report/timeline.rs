@@ -57,14 +57,14 @@ impl Timeline {
     }
 
     /// The most operations of one interval; 1 where there are none.
-    pub(super) fn busiest_bucket_count(&self) -> u64 {
-        let counts = self.buckets.iter().map(TimelineBucket::count);
+    pub(super) fn max_operations_per_bucket(&self) -> u64 {
+        let counts = self.buckets.iter().map(TimelineBucket::operation_count);
         counts.max().unwrap_or(0).max(1)
     }
 }
 
 impl TimelineBucket {
-    pub(super) fn count(&self) -> u64 {
+    pub(super) fn operation_count(&self) -> u64 {
         self.outcomes.iter().sum()
     }
 
@@ -76,10 +76,10 @@ impl TimelineBucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::stats::CompletedOperation;
+    use crate::report::stats::OperationTimelinePoint;
 
     fn sample_timeline(end_us: u64, times_us: &[u64]) -> Timeline {
-        let done = times_us.iter().map(|at_us| CompletedOperation {
+        let done = times_us.iter().map(|at_us| OperationTimelinePoint {
             at_us: *at_us,
             outcome: OperationOutcome::Refused,
             latency_us: Some(7),
@@ -113,13 +113,17 @@ mod tests {
     #[test]
     fn operations_are_bucketed_by_completion_time() {
         let timeline = sample_timeline(600_000_000, &[0, 4_999_999, 5_000_000, 600_000_000]);
-        let counts: Vec<u64> = timeline.buckets.iter().map(TimelineBucket::count).collect();
+        let counts: Vec<u64> = timeline
+            .buckets
+            .iter()
+            .map(TimelineBucket::operation_count)
+            .collect();
         assert_eq!((counts[0], counts[1], counts.last()), (2, 1, Some(&1)));
         assert_eq!(
             timeline.buckets[0].count_with_outcome(OperationOutcome::Refused),
             2
         );
-        assert_eq!(timeline.busiest_bucket_count(), 2);
+        assert_eq!(timeline.max_operations_per_bucket(), 2);
         assert_eq!(timeline.buckets[0].latency_us, Some(7));
         assert_eq!(timeline.buckets[2].latency_us, None);
     }

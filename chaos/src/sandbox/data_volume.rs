@@ -13,7 +13,7 @@ use rustix::fs::FallocateFlags;
 use super::tools::run_command;
 
 /// The size of the disk image. It is sparse, and deleted data is discarded.
-const DISK_SIZE: &str = "1G";
+const DISK_IMAGE_SIZE: &str = "1G";
 const DISK_MOUNT_OPTIONS: &str = "loop,discard";
 /// Room for a few log segments of 64 MiB, and for what is needed while a snapshot replaces them.
 const TMPFS_SIZE_OPTION: &str = "size=768m";
@@ -34,7 +34,11 @@ impl DataVolume {
     /// An ext4 on a loop device.
     pub(crate) fn on_loop_device(folder: &Path, name: &str) -> Result<Self> {
         let image = folder.join(format!("{name}.img"));
-        run_command(Command::new("truncate").args(["-s", DISK_SIZE]).arg(&image))?;
+        run_command(
+            Command::new("truncate")
+                .args(["-s", DISK_IMAGE_SIZE])
+                .arg(&image),
+        )?;
         run_command(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image))?;
         Self::create_and_mount(folder, name, Some(image))
     }

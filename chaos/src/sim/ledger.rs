@@ -8,8 +8,8 @@ use allocator::prefix::Prefix;
 use anyhow::{Result, ensure};
 
 /// Number of hosts.
-pub(super) const HOST_COUNT: usize = 3;
-/// Number of pod names. Pod `n` runs on host `n % HOST_COUNT`.
+pub(super) const POD_HOST_COUNT: usize = 3;
+/// Number of pod names. Pod `n` runs on host `n % POD_HOST_COUNT`.
 pub(super) const POD_COUNT: usize = 18;
 
 /// The state of a pod name.
@@ -28,7 +28,7 @@ pub(super) enum PodState {
 
 /// How far a recovery is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum RecoveryStage {
+pub(super) enum DisasterRecoveryStage {
     /// The cluster was never restored.
     #[default]
     None,
@@ -45,11 +45,11 @@ pub(super) enum RecoveryStage {
 pub(super) struct PodAndTokenLedger {
     /// Each pod and its number of state changes, which identifies stale responses.
     pub(super) pods: [(PodState, u64); POD_COUNT],
-    pub(super) recovery: RecoveryStage,
+    pub(super) recovery: DisasterRecoveryStage,
     /// The id of the administrator's token, while access control is on.
     pub(super) admin: Option<u64>,
     /// The ids of each host's tokens, oldest first.
-    pub(super) tokens: [Vec<u64>; HOST_COUNT],
+    pub(super) tokens: [Vec<u64>; POD_HOST_COUNT],
     /// By token: the revision of its revocation.
     revoked: BTreeMap<u64, u64>,
     /// By token: the highest revision at which a command with it was accepted.
@@ -90,7 +90,7 @@ impl PodAndTokenLedger {
                 *pod = PodState::Unrecovered { address };
             }
         }
-        self.recovery = RecoveryStage::Running;
+        self.recovery = DisasterRecoveryStage::Running;
         self.admin = None;
         for token in self.tokens.iter().flatten() {
             self.revoked.insert(*token, 0);
@@ -103,7 +103,7 @@ impl PodAndTokenLedger {
         pods.all(|(pod, _)| !matches!(pod, PodState::Unrecovered { .. }))
     }
 
-    pub(super) fn is_revoked(&self, token: u64) -> bool {
+    pub(super) fn is_token_revoked(&self, token: u64) -> bool {
         self.revoked.contains_key(&token)
     }
 

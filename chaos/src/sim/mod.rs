@@ -33,7 +33,7 @@ use crate::checkers;
 use crate::history::{HistoryEvent, HistoryLine};
 use faults::FaultInjector;
 pub use faults::kinds::FaultKind;
-use ledger::RecoveryStage;
+use ledger::DisasterRecoveryStage;
 use links::{BlockedLinks, DirectedLinks};
 use observe::ClusterObserver;
 use oracle::Oracle;
@@ -220,7 +220,7 @@ impl SimulationRun<'_> {
     /// Advances by one tick, and observes every node.
     fn step(&mut self) -> Result<()> {
         self.sim.step().map_err(|error| anyhow!("{error}"))?;
-        self.observe()
+        self.observe_and_check_invariants()
     }
 
     /// Injects faults for this long.
@@ -300,11 +300,11 @@ impl SimulationRun<'_> {
             return Ok(());
         }
         self.world.oracle.lock().invariants.check_all_writes()?;
-        self.record_final_state()
+        self.record_and_check_final_state()
     }
 
     /// Adds each node's final state to the history, and checks the whole history.
-    fn record_final_state(&self) -> Result<()> {
+    fn record_and_check_final_state(&self) -> Result<()> {
         let at = u64::try_from(self.sim.elapsed().as_micros())?;
         for (node, replica) in self.world.replicas() {
             let (revision, claims) = final_state::list_all_claims(&replica)?;
@@ -369,12 +369,12 @@ impl SimulationRun<'_> {
     fn has_run_enough_operations(&self) -> bool {
         let oracle = self.world.oracle.lock();
         match oracle.ledger.recovery {
-            RecoveryStage::None => {
+            DisasterRecoveryStage::None => {
                 oracle.claims >= SUCCESSFUL_CLAIMS_MIN
                     && oracle.backup.is_some() == self.world.scenario.backup_at.is_some()
             }
-            RecoveryStage::Running | RecoveryStage::Ending => false,
-            RecoveryStage::Ended { started } => started >= PODS_AFTER_RECOVERY_MIN,
+            DisasterRecoveryStage::Running | DisasterRecoveryStage::Ending => false,
+            DisasterRecoveryStage::Ended { started } => started >= PODS_AFTER_RECOVERY_MIN,
         }
     }
 

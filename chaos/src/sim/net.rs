@@ -154,18 +154,18 @@ impl SimNetState {
 
 /// One node's end of the network.
 #[derive(Debug, Clone)]
-pub(super) struct SimNet {
+pub(super) struct SimNetEndpoint {
     node: u64,
     net_state: SimNetState,
 }
 
-impl SimNet {
+impl SimNetEndpoint {
     pub(super) fn new(node: u64, net_state: SimNetState) -> Self {
         Self { node, net_state }
     }
 }
 
-impl Net for SimNet {
+impl Net for SimNetEndpoint {
     fn connect<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
@@ -192,7 +192,7 @@ impl Net for SimNet {
 struct SimListener {
     listener: TcpListener,
     address: String,
-    net: SimNet,
+    net: SimNetEndpoint,
 }
 
 impl std::fmt::Debug for SimListener {
@@ -225,7 +225,7 @@ struct SimConnection {
 }
 
 impl SimConnection {
-    fn new(stream: TcpStream, net: &SimNet) -> Self {
+    fn new(stream: TcpStream, net: &SimNetEndpoint) -> Self {
         let (from, out) = stream.into_split();
         let (to, written) = tokio::io::duplex(PIPE_BUFFER_BYTES);
         let (node, net_state) = (net.node, net.net_state.clone());

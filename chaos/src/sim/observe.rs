@@ -26,7 +26,7 @@ const EVENTS_PER_READ_MAX: usize = 1_000;
 pub(super) struct ClusterObserver {
     random: StdRng,
     nodes: BTreeMap<u64, LastNodeObservation>,
-    watchers: Vec<Watcher>,
+    watchers: Vec<SimWatchCursor>,
     is_member_missing: bool,
     /// A lower bound on the log clock at the last reported event.
     last_event_ms: u64,
@@ -41,7 +41,7 @@ struct LastNodeObservation {
     last_event: EventId,
 }
 
-struct Watcher {
+struct SimWatchCursor {
     number: u64,
     node: u64,
     after: Option<EventId>,
@@ -49,7 +49,7 @@ struct Watcher {
 
 impl ClusterObserver {
     pub(super) fn new(seed: u64) -> Self {
-        let watcher = |number| Watcher {
+        let watcher = |number| SimWatchCursor {
             number,
             node: 1,
             after: None,
@@ -80,7 +80,7 @@ impl SimulationRun<'_> {
     ///
     /// # Errors
     /// A violated invariant.
-    pub(super) fn observe(&mut self) -> Result<()> {
+    pub(super) fn observe_and_check_invariants(&mut self) -> Result<()> {
         let at = self.sim.elapsed();
         let at_ms = u64::try_from((self.time_before_restore + at).as_millis())?;
         let is_restored = self.world.oracle.lock().is_restored();
@@ -109,10 +109,10 @@ impl SimulationRun<'_> {
             }
             // The invariants about events follow a cluster from its first event on.
             if !is_restored {
-                self.check_events(observation)?;
+                self.check_new_node_events(observation)?;
             }
             if observation.leader == Some(observation.node) {
-                self.detect_missing_voter(observation.node);
+                self.update_missing_voter_flag(observation.node);
             }
         }
         if is_restored {
@@ -122,7 +122,7 @@ impl SimulationRun<'_> {
         }
     }
 
-    fn check_events(&mut self, observation: NodeObservation) -> Result<()> {
+    fn check_new_node_events(&mut self, observation: NodeObservation) -> Result<()> {
         let node = observation.node;
         let Some(replica) = self.world.host(node).replica() else {
             return Ok(());
@@ -135,7 +135,7 @@ impl SimulationRun<'_> {
         let (last_event, mut clock) = if let Some(seen) = before {
             (
                 seen.last_event,
-                clock_bounds_between(&seen.observation, &observation),
+                log_clock_bounds_between(&seen.observation, &observation),
             )
         } else {
             // Read its latest events again: they must match the earlier reports.
@@ -197,7 +197,7 @@ impl SimulationRun<'_> {
         oracle.invariants.check_reported_writes()
     }
 
-    fn detect_missing_voter(&mut self, node: u64) {
+    fn update_missing_voter_flag(&mut self, node: u64) {
         if self.wiped > 0
             && let Some(replica) = self.world.host(node).replica()
         {
@@ -246,7 +246,7 @@ impl SimulationRun<'_> {
 
 /// The log clock interval in which the changes between two observations happened. It is exact if only one entry was
 /// applied.
-fn clock_bounds_between(before: &NodeObservation, now: &NodeObservation) -> LogClockBounds {
+fn log_clock_bounds_between(before: &NodeObservation, now: &NodeObservation) -> LogClockBounds {
     let index =
         |observation: &NodeObservation| observation.applied.map_or(0, |applied| applied.index);
     let one_entry =

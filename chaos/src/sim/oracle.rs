@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::clients::pools;
-use super::ledger::{PodAndTokenLedger, RecoveryStage};
+use super::ledger::{DisasterRecoveryStage, PodAndTokenLedger};
 use super::replacement::MemberReplacement;
 use super::trace::SimulationTrace;
 use crate::history::HistoryRecorder;
@@ -42,14 +42,14 @@ pub(super) struct OracleState {
 impl OracleState {
     /// Whether this cluster was restored from a backup. Only the hosts then use it, and the ledger checks it.
     pub(super) fn is_restored(&self) -> bool {
-        self.ledger.recovery != RecoveryStage::None
+        self.ledger.recovery != DisasterRecoveryStage::None
     }
 }
 
 impl Oracle {
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(OracleState {
-            invariants: Invariants::new(pools::GRACE_AND_TTL_RULES),
+            invariants: Invariants::new(pools::WORKLOAD_LIFECYCLE_RULES),
             history: HistoryRecorder::default(),
             trace: SimulationTrace::default(),
             ledger: PodAndTokenLedger::default(),

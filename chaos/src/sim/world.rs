@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::clients::{self, ClientConfig};
 use super::common::{derive_seed, host_name, peer_address, simulated_time};
-use super::net::{SimNet, SimNetState};
+use super::net::{SimNetEndpoint, SimNetState};
 use super::operator;
 use super::oracle::Oracle;
 use super::restore;
@@ -26,7 +26,7 @@ use crate::invariants::{EntryId, NodeObservation};
 
 const QUEUE_COMMANDS_MAX: usize = 256;
 /// How often a node publishes its status.
-const STATUS_INTERVAL: Duration = Duration::from_millis(100);
+const STATUS_PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 /// Small, so that entries are read from the disk, too.
 const LOG_CACHE_BYTES: usize = 32 << 10;
 
@@ -310,7 +310,7 @@ async fn run_node(
         (inside.id, inside.start_count, env)
     };
     let options = replica_options(&scenario, &machine);
-    let net = Arc::new(SimNet::new(id, net_state));
+    let net = Arc::new(SimNetEndpoint::new(id, net_state));
     let replica = match Replica::start(env as Arc<dyn Env>, net, options).await {
         Ok(replica) => replica,
         Err(error) => {
@@ -343,7 +343,10 @@ async fn run_node(
         replica.clone(),
         oracle,
     ));
-    tasks.spawn(publish_status(machine.clone(), replica.clone()));
+    tasks.spawn(publish_status_periodically(
+        machine.clone(),
+        replica.clone(),
+    ));
     tokio::select! {
         biased;
         fatal = replica.fatal() => {
@@ -361,10 +364,10 @@ async fn run_node(
 
 /// Publishes the node's status periodically. This must run in the node's runtime, because the status contains ages that
 /// would otherwise be measured by the real clock.
-async fn publish_status(machine: SimulatedHost, replica: Replica) -> Result<()> {
+async fn publish_status_periodically(machine: SimulatedHost, replica: Replica) -> Result<()> {
     loop {
         machine.lock().last_status = Some((replica.status(), replica.health()));
-        tokio::time::sleep(STATUS_INTERVAL).await;
+        tokio::time::sleep(STATUS_PUBLISH_INTERVAL).await;
     }
 }
 

@@ -15,7 +15,7 @@ impl Client {
     pub async fn same_mac_warning(&self, tenant: &Name, claim: &Claim) -> Option<String> {
         let mac = macs_from_labels(&claim.labels).into_iter().next()?;
         let subnet = claim.status.subnet.0;
-        match self.claims_with_mac(tenant, claim, &mac).await {
+        match self.other_claims_with_mac(tenant, claim, &mac).await {
             Ok(others) if others.is_empty() => None,
             Ok(others) => Some(format!(
                 "the MAC address {mac} is already used in {subnet} by {}",
@@ -28,7 +28,7 @@ impl Client {
     }
 
     /// It searches, because a label selector would miss labels in other notations.
-    async fn claims_with_mac(
+    async fn other_claims_with_mac(
         &self,
         tenant: &Name,
         claim: &Claim,
@@ -45,7 +45,7 @@ impl Client {
                     && macs_from_labels(&hit.labels).contains(mac)
                     && let Some(pool) = &hit.pool
                     && self
-                        .may_share_space(tenant, pool, &claim.status.pool)
+                        .pools_may_share_space(tenant, pool, &claim.status.pool)
                         .await?
                 {
                     others.push(hit.name.to_string());
@@ -59,7 +59,7 @@ impl Client {
     }
 
     /// The space of another tenant's pool may not be readable, so it counts as the same.
-    async fn may_share_space(
+    async fn pools_may_share_space(
         &self,
         tenant: &Name,
         one: &PoolRef,

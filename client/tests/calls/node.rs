@@ -66,7 +66,7 @@ impl MockNode {
         let router = Router::new().fallback(move |request: Request| {
             let (notes, script) = (notes.clone(), script.clone());
             async move {
-                let requests = record_request(request).await;
+                let requests = to_recorded_request(request).await;
                 notes.lock().unwrap().push(requests);
                 let next = next_scripted_response(&mut script.lock().unwrap());
                 if let MockResponse::DelayedProblem(wait, _) = &next {
@@ -110,7 +110,7 @@ fn next_scripted_response(script: &mut VecDeque<MockResponse>) -> MockResponse {
     next.unwrap()
 }
 
-async fn record_request(request: Request) -> RecordedRequest {
+async fn to_recorded_request(request: Request) -> RecordedRequest {
     let (head, body) = request.into_parts();
     let body = to_bytes(body, 1 << 20).await.unwrap();
     let header = |name: &str| Some(head.headers.get(name)?.to_str().unwrap().to_owned());

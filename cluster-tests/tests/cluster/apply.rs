@@ -19,11 +19,11 @@ impl IpamctlFixture {
             cluster: TestCluster::single_node().await?,
             home: tempfile::tempdir()?,
         };
-        fixture.run("tenant create acme")?;
+        fixture.run_expecting_success("tenant create acme")?;
         Ok(fixture)
     }
 
-    fn output(&self, line: &str) -> Result<Output> {
+    fn run_unchecked(&self, line: &str) -> Result<Output> {
         let endpoint = format!("http://{}", self.cluster.address(1));
         Ok(Command::new(binary::ipamctl_path()?)
             .args(line.split(' '))
@@ -36,15 +36,15 @@ impl IpamctlFixture {
             .output()?)
     }
 
-    fn run(&self, line: &str) -> Result<String> {
-        let output = self.output(line)?;
+    fn run_expecting_success(&self, line: &str) -> Result<String> {
+        let output = self.run_unchecked(line)?;
         ensure!(output.status.success(), "ipamctl {line}: {output:?}");
         Ok(String::from_utf8(output.stdout)?)
     }
 
     fn json(&self, line: &str) -> Result<Value> {
         Ok(serde_json::from_str(
-            &self.run(&format!("{line} -o json"))?,
+            &self.run_expecting_success(&format!("{line} -o json"))?,
         )?)
     }
 
@@ -57,10 +57,10 @@ impl IpamctlFixture {
 
     fn apply(&self, document: &str) -> Result<String> {
         self.write_document(document)?;
-        self.run("apply -f document.yaml")
+        self.run_expecting_success("apply -f document.yaml")
     }
 
-    fn revision(&self) -> Result<u64> {
+    fn newest_pool_revision(&self) -> Result<u64> {
         let list = self.json("pool list")?;
         let pools = list["items"].as_array().into_iter().flatten();
         let revisions = pools.filter_map(|pool| pool["status"]["revision"].as_u64());
@@ -84,10 +84,10 @@ async fn applying_list_output_changes_nothing_after_pool_resize_or_split() -> Re
         "pool resize top --to 10.1.0.0/23",
         "pool resize top --add 10.1.9.0/24",
     ] {
-        fixture.run(line)?;
-        let revision = fixture.revision()?;
+        fixture.run_expecting_success(line)?;
+        let revision = fixture.newest_pool_revision()?;
         for list in ["pool list -o yaml", "claim list -o yaml"] {
-            let listed = fixture.run(list)?;
+            let listed = fixture.run_expecting_success(list)?;
             if listed.contains("name:") {
                 let steps = fixture.apply(&listed)?;
                 assert!(
@@ -99,7 +99,7 @@ async fn applying_list_output_changes_nothing_after_pool_resize_or_split() -> Re
                 );
             }
         }
-        assert_eq!(fixture.revision()?, revision, "{line}");
+        assert_eq!(fixture.newest_pool_revision()?, revision, "{line}");
     }
     // A listed document can also be edited.
     let mut pool = fixture.json("pool show lan-1")?;
@@ -126,7 +126,7 @@ async fn pool_editor_can_remove_keys_from_map_fields() -> Result<()> {
     for (field, value) in edited {
         pool[field] = value;
         fixture.write_document(&pool.to_string())?;
-        fixture.run("pool edit lan --editor")?;
+        fixture.run_expecting_success("pool edit lan --editor")?;
         assert_eq!(fixture.json("pool show lan")?[field], pool[field]);
     }
     Ok(())
@@ -178,21 +178,25 @@ async fn applying_manifest_with_other_cidrs_resizes_pool() -> Result<()> {
             "10.89.0.192/26,10.89.3.0/24",
         ),
     ] {
-        let revision = fixture.revision()?;
+        let revision = fixture.newest_pool_revision()?;
         fixture.write_document(&documents(cidr, child))?;
         assert!(
-            fixture.run("plan -f document.yaml")?.contains("\nchange "),
+            fixture
+                .run_expecting_success("plan -f document.yaml")?
+                .contains("\nchange "),
             "{child}"
         );
-        assert_eq!(fixture.revision()?, revision);
-        let steps = fixture.run("apply -f document.yaml")?;
+        assert_eq!(fixture.newest_pool_revision()?, revision);
+        let steps = fixture.run_expecting_success("apply -f document.yaml")?;
         assert!(steps.contains(cidr) && steps.contains(block), "{steps}");
         assert!(
-            !fixture.run("apply -f document.yaml")?.contains("\nchange "),
+            !fixture
+                .run_expecting_success("apply -f document.yaml")?
+                .contains("\nchange "),
             "{child}"
         );
     }
-    let revision = fixture.revision()?;
+    let revision = fixture.newest_pool_revision()?;
     for refused in [
         "cidr: 10.89.3.0/24",
         "cidr: 10.89.2.0/24",
@@ -200,11 +204,11 @@ async fn applying_manifest_with_other_cidrs_resizes_pool() -> Result<()> {
     ] {
         fixture.write_document(&documents("10.89.0.0/22", refused))?;
         for verb in ["plan", "apply"] {
-            let output = fixture.output(&format!("{verb} -f document.yaml"))?;
+            let output = fixture.run_unchecked(&format!("{verb} -f document.yaml"))?;
             assert!(!output.status.success(), "{verb} {refused}: {output:?}");
         }
     }
-    assert_eq!(fixture.revision()?, revision);
+    assert_eq!(fixture.newest_pool_revision()?, revision);
     assert_eq!(
         fixture.json("claim show nas")?["status"]["generation"],
         claim

@@ -69,7 +69,7 @@ impl FakeWallClock {
         cluster.start_and_wait().await
     }
 
-    fn set(&self, offset_s: i64) -> Result<()> {
+    fn set_offset_seconds(&self, offset_s: i64) -> Result<()> {
         let control = File::options()
             .write(true)
             .open(self.0.path().join("control"))?;
@@ -78,7 +78,7 @@ impl FakeWallClock {
 }
 
 /// Waits until a new claim gets a date that is far ahead, or the right one.
-async fn wait_for_claim_timestamps(cluster: &TestCluster, ahead: bool) -> Result<()> {
+async fn wait_for_new_claim_skew(cluster: &TestCluster, ahead: bool) -> Result<()> {
     until("the date of new claims changes", WAIT_TIMEOUT, || async {
         let claim = json!({ "name": "probe", "pool": "many" });
         let mut connection = cluster.connection(1);
@@ -117,14 +117,14 @@ async fn history_timestamps_are_corrected_after_wall_clocks_ran_ahead() -> Resul
     let mut operator = ArchiveFixture::new(&cluster, None)?;
     operator.run_expecting_success("claim create leased --pool many --ttl 3600")?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set(YEAR_S)?;
-    wait_for_claim_timestamps(&cluster, true).await?;
+    clocks.set_offset_seconds(YEAR_S)?;
+    wait_for_new_claim_skew(&cluster, true).await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     operator.run_expecting_success("archive a")?;
-    clocks.set(0)?;
+    clocks.set_offset_seconds(0)?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    wait_for_claim_timestamps(&cluster, false).await?;
+    wait_for_new_claim_skew(&cluster, false).await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
 
     operator.check_holders(&operator.holders, "")?;
@@ -138,11 +138,11 @@ async fn history_timestamps_are_corrected_after_wall_clocks_ran_ahead() -> Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn correct_time_command_fixes_cluster_formed_with_wrong_date() -> Result<()> {
     let clocks = FakeWallClock::new()?;
-    clocks.set(YEAR_S)?;
+    clocks.set_offset_seconds(YEAR_S)?;
     let cluster = clocks.start_cluster(1, &binary::ipamd_path()?).await?;
     let mut operator = ArchiveFixture::new(&cluster, None)?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set(0)?;
+    clocks.set_offset_seconds(0)?;
     wait_for_warning(&cluster, "run `ipamctl cluster correct-time`").await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     ensure!(
@@ -170,10 +170,10 @@ async fn with_0_2_0_future_timestamps_are_corrected_by_upgrade_or_restore() -> R
     let mut cluster = clocks.start_cluster(1, &released.ipamd()).await?;
     let mut operator = ArchiveFixture::new(&cluster, None)?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set(YEAR_S)?;
-    wait_for_claim_timestamps(&cluster, true).await?;
+    clocks.set_offset_seconds(YEAR_S)?;
+    wait_for_new_claim_skew(&cluster, true).await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set(0)?;
+    clocks.set_offset_seconds(0)?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     operator.run_expecting_success("claim create last --pool many")?;
@@ -185,7 +185,7 @@ async fn with_0_2_0_future_timestamps_are_corrected_by_upgrade_or_restore() -> R
     cluster.wait_ready(1).await?;
     wait_for_warning(&cluster, "run `ipamctl cluster upgrade`").await?;
     operator.run_expecting_success("cluster upgrade")?;
-    wait_for_claim_timestamps(&cluster, false).await?;
+    wait_for_new_claim_skew(&cluster, false).await?;
     operator.check_holders(&operator.holders, "")?;
 
     let _restored = operator.restore("backup").await?;

@@ -70,7 +70,7 @@ async fn expect_node_damaged(cluster: &TestCluster, tenant: &Tenant, id: u64) ->
 }
 
 /// Rebuilds the node's state, after which it must report the claim as the others do.
-async fn rebuild_node_state(
+async fn rebuild_and_check_node(
     cluster: &TestCluster,
     tenant: &Tenant,
     id: u64,
@@ -102,7 +102,7 @@ async fn node_with_corrupt_record_in_memory_stops_serving() -> Result<()> {
     let changed = overwrite_process_memory(process, CORRUPTED_CLAIM_NAME, "changed-by-fate")?;
     ensure!(changed > 0, "the record was found in memory");
     expect_node_damaged(&cluster, &tenant, leader).await?;
-    rebuild_node_state(&cluster, &tenant, leader, &block).await
+    rebuild_and_check_node(&cluster, &tenant, leader, &block).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,7 +125,7 @@ async fn diverged_state_on_disk_is_detected_at_startup() -> Result<()> {
     release_claim_in_checkpoint(cluster.data_dir(id), id).await?;
     cluster.start(id)?;
     expect_node_damaged(&cluster, &tenant, id).await?;
-    rebuild_node_state(&cluster, &tenant, id, &block).await
+    rebuild_and_check_node(&cluster, &tenant, id, &block).await
 }
 
 /// Overwrites `text` in a process's memory, except in encoded commands. Returns the number of changes.

@@ -74,7 +74,7 @@ impl<'a> SuiteClient<'a> {
         self.send(Method::DELETE, &path, None).await
     }
 
-    async fn pool(&mut self, name: &str, cidr: &str) -> Result<Value> {
+    async fn create_pool(&mut self, name: &str, cidr: &str) -> Result<Value> {
         let body = json!({ "name": name, "cidrs": [cidr] });
         self.post("pools", body).await?.expect(201)
     }
@@ -86,7 +86,7 @@ impl<'a> SuiteClient<'a> {
         Ok(block.context("a claim has its block")?.to_owned())
     }
 
-    async fn available(&mut self, pool: &str) -> Result<u64> {
+    async fn available_capacity(&mut self, pool: &str) -> Result<u64> {
         let pool = self.get(&format!("pools/{pool}")).await?.expect(200)?;
         let available = pool["status"]["capacity"]["available"].as_str();
         Ok(available.context("a count")?.parse()?)
@@ -134,8 +134,8 @@ async fn end_to_end_scenarios_from_datum_ipam_pass_on_three_nodes() -> Result<()
 }
 
 async fn run_ip_claim_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
-    suite.pool("p", "10.128.0.0/20").await?;
-    let before = suite.available("p").await?;
+    suite.create_pool("p", "10.128.0.0/20").await?;
+    let before = suite.available_capacity("p").await?;
     let first = suite
         .claim(json!({ "name": "one", "pool": "p", "prefixLength": 24 }))
         .await?;
@@ -152,7 +152,10 @@ async fn run_ip_claim_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
         .claim(json!({ "name": "two", "pool": "p", "prefixLength": 24 }))
         .await?;
     ensure!(first != second, "{second}");
-    ensure!(suite.available("p").await? == before - 512, "two /24 less");
+    ensure!(
+        suite.available_capacity("p").await? == before - 512,
+        "two /24 less"
+    );
     suite.delete("claims/one").await?.expect(200)?;
     expect_error_reply(&suite.get("claims/one").await?, 404, "claim_not_found")?;
     expect_error_reply(
@@ -161,7 +164,7 @@ async fn run_ip_claim_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
         "allocation_not_found",
     )?;
     ensure!(
-        suite.available("p").await? == before - 256,
+        suite.available_capacity("p").await? == before - 256,
         "256 more, exactly"
     );
     suite
@@ -206,7 +209,7 @@ async fn run_pool_hierarchy_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
 }
 
 async fn run_pool_exhaustion_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
-    suite.pool("p", "192.168.0.0/31").await?;
+    suite.create_pool("p", "192.168.0.0/31").await?;
     for name in ["one", "two"] {
         suite
             .claim(json!({ "name": name, "pool": "p", "prefixLength": 32 }))
@@ -228,7 +231,7 @@ async fn run_pool_exhaustion_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
 }
 
 async fn run_claim_overlap_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
-    suite.pool("p", "10.64.0.0/16").await?;
+    suite.create_pool("p", "10.64.0.0/16").await?;
     let connections = suite.cluster.ids().into_iter().cycle().take(10);
     let path = suite.path("claims");
     let claims = connections.enumerate().map(|(number, id)| {
@@ -314,7 +317,7 @@ async fn run_validation_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
             "{reply:?}"
         );
     }
-    suite.pool("p", "10.96.0.0/20").await?;
+    suite.create_pool("p", "10.96.0.0/20").await?;
     for length in [16, 0] {
         let body = json!({ "name": "c", "pool": "p", "prefixLength": length });
         expect_error_reply(
@@ -355,7 +358,7 @@ async fn run_host_address_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
         ("four", "10.50.1.0/29", 32, 8),
         ("six", "2001:db8::/126", 128, 4),
     ] {
-        suite.pool(pool, cidr).await?;
+        suite.create_pool(pool, cidr).await?;
         let mut blocks = BTreeSet::new();
         for number in 0..count {
             let name = format!("{pool}-{number}");
@@ -372,8 +375,8 @@ async fn run_host_address_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
 async fn run_multi_tenant_suite(cluster: &TestCluster) -> Result<()> {
     let mut alpha = SuiteClient::new(cluster, "alpha").await?;
     let mut beta = SuiteClient::new(cluster, "beta").await?;
-    alpha.pool("own", "10.100.0.0/20").await?;
-    beta.pool("own", "10.101.0.0/20").await?;
+    alpha.create_pool("own", "10.100.0.0/20").await?;
+    beta.create_pool("own", "10.101.0.0/20").await?;
     let shared = json!({ "name": "shared", "cidrs": ["172.20.0.0/20"], "sharedWith": ["beta"] });
     let shared = alpha.post("pools", shared).await?.expect(201)?;
     ensure!(shared["status"]["visibility"] == "shared", "{shared}");
@@ -443,8 +446,8 @@ async fn run_multi_tenant_suite(cluster: &TestCluster) -> Result<()> {
 }
 
 async fn run_address_family_suite(suite: &mut SuiteClient<'_>) -> Result<()> {
-    suite.pool("four", "10.110.0.0/24").await?;
-    suite.pool("six", "2001:db8:110::/64").await?;
+    suite.create_pool("four", "10.110.0.0/24").await?;
+    suite.create_pool("six", "2001:db8:110::/64").await?;
     for (pool, family, expected) in [
         ("four", "IPv6", 422),
         ("six", "IPv4", 422),

@@ -17,7 +17,7 @@ impl Drop for KillOnDrop {
 }
 
 /// For each printed command: a part of it, whether it succeeds, and a part of its output.
-const EXPECTED_EXAMPLE_COMMANDS: [(&str, bool, &str); 9] = [
+const PRINTED_COMMAND_EXPECTATIONS: [(&str, bool, &str); 9] = [
     ("whoami", true, "user@demo"),
     ("claim create again", true, "10.20."),
     ("pool drain pods", false, "requires the role operator"),
@@ -49,7 +49,7 @@ fn example_commands_printed_by_dev_secure_work() -> Result<()> {
     }
     let (first, commands) = commands.split_first().context("commands")?;
     ensure!(
-        first.starts_with("export ") && commands.len() == EXPECTED_EXAMPLE_COMMANDS.len(),
+        first.starts_with("export ") && commands.len() == PRINTED_COMMAND_EXPECTATIONS.len(),
         "{commands:?}"
     );
     let ipamctl = binary::ipamctl_path()?;
@@ -61,7 +61,7 @@ fn example_commands_printed_by_dev_secure_work() -> Result<()> {
             .stdin(Stdio::null())
             .output()?)
     };
-    for (command, (part, succeeds, expected)) in commands.iter().zip(EXPECTED_EXAMPLE_COMMANDS) {
+    for (command, (part, succeeds, expected)) in commands.iter().zip(PRINTED_COMMAND_EXPECTATIONS) {
         let output = run(command)?;
         let printed_text = [&*output.stdout, &*output.stderr].concat();
         let printed_text = String::from_utf8_lossy(&printed_text);

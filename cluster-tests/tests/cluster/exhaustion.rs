@@ -40,7 +40,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     let first: Vec<ClientJob> = (0..addresses)
         .map(|number| ClientJob::Claim(format!("first-{number}")))
         .collect();
-    record_job_results(&mut ledger, clients.run_jobs(&first).await?);
+    apply_job_results_to_ledger(&mut ledger, clients.run_jobs(&first).await?);
     let blocks: BTreeSet<&str> = ledger
         .held
         .values()
@@ -83,7 +83,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         problem["free"] == "1" && problem["largestFreePrefixLength"] == 32,
         "{problem}"
     );
-    record_job_results(
+    apply_job_results_to_ledger(
         &mut ledger,
         clients.run_jobs(&[ClientJob::Claim(name)]).await?,
     );
@@ -104,7 +104,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     });
     let (leader, _) = cluster.leader().await?;
     cluster.kill(leader)?;
-    record_job_results(
+    apply_job_results_to_ledger(
         &mut ledger,
         worker
             .await?
@@ -123,7 +123,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     let (leader, _) = cluster.leader().await?;
     cluster.kill(leader)?;
     cluster.start(leader)?;
-    record_job_results(&mut ledger, worker.await?.context("refill")?);
+    apply_job_results_to_ledger(&mut ledger, worker.await?.context("refill")?);
     cluster.wait_all_ready().await?;
     ensure!(
         ledger.held.len() == addresses,
@@ -140,7 +140,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         .map(|name| ClientJob::Claim(name.clone()))
         .collect();
     let mut repeated = ClaimLedger::default();
-    record_job_results(&mut repeated, clients.run_jobs(&again).await?);
+    apply_job_results_to_ledger(&mut repeated, clients.run_jobs(&again).await?);
     ensure!(
         repeated.held == ledger.held,
         "repeated claims got other blocks"
@@ -161,7 +161,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     Ok(())
 }
 
-fn record_job_results(ledger: &mut ClaimLedger, done: Vec<JobResult>) {
+fn apply_job_results_to_ledger(ledger: &mut ClaimLedger, done: Vec<JobResult>) {
     for end in done {
         match end {
             JobResult::Allocated(name, held) => {

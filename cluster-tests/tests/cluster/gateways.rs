@@ -58,7 +58,7 @@ const GATEWAY_CASES: &[(&str, &str, &str, &str, &str)] = &[
     ),
     (
         "after-routed-split",
-        ROUTED_SPLIT_COMMANDS,
+        ROUTED_POOL_SPLIT_COMMANDS,
         "site",
         "10.0.0.1",
         "FormerGateway",
@@ -78,7 +78,7 @@ const GATEWAY_CASES: &[(&str, &str, &str, &str, &str)] = &[
         "Gateway",
     ),
 ];
-const ROUTED_SPLIT_COMMANDS: &str = "pool create site --cidr 10.0.0.0/16; pool create lan --parent site --cidr 10.0.0.0/24 --gateway first; claim create h --pool lan --cidr 10.0.0.200; pool split lan --length 25 --routed; pool delete lan-1 --yes";
+const ROUTED_POOL_SPLIT_COMMANDS: &str = "pool create site --cidr 10.0.0.0/16; pool create lan --parent site --cidr 10.0.0.0/24 --gateway first; claim create h --pool lan --cidr 10.0.0.200; pool split lan --length 25 --routed; pool delete lan-1 --yes";
 
 async fn start_single_node() -> Result<(TestCluster, IpamctlTerminal)> {
     let cluster = TestCluster::unstarted(1, &[], None)?
@@ -89,7 +89,7 @@ async fn start_single_node() -> Result<(TestCluster, IpamctlTerminal)> {
 }
 
 /// The exit code of a claim for exactly this address.
-fn try_claim_address(
+fn claim_address_exit_code(
     terminal: &IpamctlTerminal,
     tenant: &str,
     pool: &str,
@@ -115,7 +115,7 @@ async fn gateway_is_reserved_in_containing_pool_and_after_export_and_import() ->
             ensure!(reserved["reservedAs"] == *kind, "{tenant}: {reserved}");
         }
         ensure!(
-            try_claim_address(&terminal, tenant, pool, address)? == 5,
+            claim_address_exit_code(&terminal, tenant, pool, address)? == 5,
             "{tenant}"
         );
     }
@@ -131,10 +131,10 @@ async fn former_gateway_is_freed_by_pool_edit_or_release_of_last_host_claim() ->
     ] {
         terminal.run_ok(
             tenant,
-            &format!("tenant create {tenant}; {ROUTED_SPLIT_COMMANDS}; {command}"),
+            &format!("tenant create {tenant}; {ROUTED_POOL_SPLIT_COMMANDS}; {command}"),
         )?;
         ensure!(
-            try_claim_address(&terminal, tenant, "site", "10.0.0.1")? == 0,
+            claim_address_exit_code(&terminal, tenant, "site", "10.0.0.1")? == 0,
             "{tenant}"
         );
     }
@@ -150,7 +150,10 @@ async fn claim_on_gateway_address_is_out_of_policy_and_reserved_on_release() -> 
     assert_eq!(pool["status"]["outOfPolicy"], 1);
     terminal.check_export_round_trip("t", "json").await?;
     terminal.run_ok("t", "claim release router --yes")?;
-    assert_eq!(try_claim_address(&terminal, "t", "lo", "10.0.0.1")?, 5);
+    assert_eq!(
+        claim_address_exit_code(&terminal, "t", "lo", "10.0.0.1")?,
+        5
+    );
     Ok(())
 }
 
@@ -160,7 +163,10 @@ async fn gateway_is_not_reserved_in_private_pool_of_another_tenant() -> Result<(
     terminal.run_ok("a", "tenant create a; tenant create b; pool create private --cidr 10.0.0.0/25;
         pool create shared --cidr 10.0.0.128/25 --share-with b; pool create own --parent shared --cidr 10.0.0.224/27")?;
     terminal.run_ok("b", "pool create guest --parent a/shared --cidr 10.0.0.192/27 --subnet 10.0.0.0/24 --gateway 10.0.0.9")?;
-    assert_eq!(try_claim_address(&terminal, "a", "private", "10.0.0.9")?, 0);
+    assert_eq!(
+        claim_address_exit_code(&terminal, "a", "private", "10.0.0.9")?,
+        0
+    );
     let refused = terminal.run("b", "pool edit guest --gateway 10.0.0.230")?;
     ensure!(
         refused.stderr.contains("lies in a pool of another tenant"),
@@ -168,7 +174,7 @@ async fn gateway_is_not_reserved_in_private_pool_of_another_tenant() -> Result<(
     );
     terminal.run_ok("b", "pool edit guest --gateway 10.0.0.130")?;
     assert_eq!(
-        try_claim_address(&terminal, "a", "shared", "10.0.0.130")?,
+        claim_address_exit_code(&terminal, "a", "shared", "10.0.0.130")?,
         5
     );
     terminal.check_export_round_trip("a", "csv").await
@@ -233,7 +239,10 @@ async fn pool_with_gateway_skips_unusable_addresses() -> Result<()> {
             .expect(200)?;
         assert_eq!(pool["status"]["phase"], "Exhausted");
     }
-    assert_eq!(try_claim_address(&terminal, "t", "four", "10.0.0.0")?, 0);
+    assert_eq!(
+        claim_address_exit_code(&terminal, "t", "four", "10.0.0.0")?,
+        0
+    );
     Ok(())
 }
 
@@ -278,7 +287,7 @@ async fn gateway_of_other_tenants_child_pool_stays_reserved_after_unsharing() ->
         "pool create kid --parent t/p --cidr 10.0.0.16/28 --subnet 10.0.0.0/24 --gateway 10.0.0.1",
     )?;
     terminal.run_ok("t", "pool edit p --share-with-nobody")?;
-    assert_eq!(try_claim_address(&terminal, "t", "p", "10.0.0.1")?, 5);
+    assert_eq!(claim_address_exit_code(&terminal, "t", "p", "10.0.0.1")?, 5);
     ensure!(
         terminal
             .run("guest", "pool edit kid --gateway 10.0.0.2")?

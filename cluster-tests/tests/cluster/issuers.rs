@@ -66,7 +66,7 @@ impl MockServer {
         self.state.lock().expect("not poisoned")
     }
 
-    fn put(&self, path: &str, page: MockResponse) {
+    fn set_response(&self, path: &str, page: MockResponse) {
         self.state().pages.insert(path.to_owned(), page);
     }
 
@@ -74,7 +74,7 @@ impl MockServer {
     fn add_issuer(&self, path: &str, jwks_uri: &str) -> String {
         let name = format!("{}{path}", self.url);
         let document = json!({ "issuer": name, "jwks_uri": jwks_uri });
-        self.put(
+        self.set_response(
             &format!("{path}{OIDC_DISCOVERY_PATH}"),
             MockResponse::Public(document),
         );
@@ -170,7 +170,7 @@ async fn issuer_keys_survive_restart_and_missing_keys_cause_503() -> Result<()> 
     let down = format!("ipam_jwt_issuer_up{{issuer=\"{issuer}\"}} 0");
     ensure!(metrics.contains(&down), "{metrics}");
 
-    server.put("/keys", MockResponse::Public(set));
+    server.set_response("/keys", MockResponse::Public(set));
     wait::until("the keys are fetched", READY_TIMEOUT, || async {
         whoami(&cluster, &token).await.ok()?.expect(200).ok()
     })
@@ -194,19 +194,19 @@ async fn oidc_discovery_is_validated_and_sends_token_only_to_configured_hosts() 
     let (key, set, directory) = create_key_and_token_file()?;
     let (own, other) = (MockServer::start().await?, MockServer::start().await?);
     let at = |server: &MockServer, path: &str| format!("{}{path}", server.url);
-    own.put("/openid/v1/jwks", MockResponse::Private(set.clone()));
-    own.put("/moved", MockResponse::Moved("/openid/v1/jwks".to_owned()));
-    own.put("/away", MockResponse::Moved(at(&other, "/public")));
-    own.put("/loop", MockResponse::Moved("loop".to_owned()));
-    own.put(
+    own.set_response("/openid/v1/jwks", MockResponse::Private(set.clone()));
+    own.set_response("/moved", MockResponse::Moved("/openid/v1/jwks".to_owned()));
+    own.set_response("/away", MockResponse::Moved(at(&other, "/public")));
+    own.set_response("/loop", MockResponse::Moved("loop".to_owned()));
+    own.set_response(
         "/plain",
         MockResponse::Moved("http://keys.invalid/".to_owned()),
     );
-    other.put("/public", MockResponse::Public(set.clone()));
-    other.put("/private", MockResponse::Private(set.clone()));
-    other.put("/openid/v1/jwks", MockResponse::Private(set));
+    other.set_response("/public", MockResponse::Public(set.clone()));
+    other.set_response("/private", MockResponse::Private(set.clone()));
+    other.set_response("/openid/v1/jwks", MockResponse::Private(set));
     let foreign = json!({ "issuer": "https://else.invalid", "jwks_uri": at(&other, "/public") });
-    own.put(
+    own.set_response(
         &format!("/foreign{OIDC_DISCOVERY_PATH}"),
         MockResponse::Public(foreign),
     );

@@ -32,7 +32,7 @@ async fn smallest_voter_sets_memory_limit_even_while_it_is_down() -> Result<()> 
     let warning = full.fill_until_warned().await?;
     ensure!(warning.contains("node 2"), "{warning}");
     full.fill(6).await?;
-    full.check_alarm_state().await?;
+    full.check_only_new_claims_refused().await?;
 
     let (leader, _) = full.cluster.leader().await?;
     for lost in [leader, 2] {
@@ -170,14 +170,14 @@ async fn check_fill_restart_release(
     let mut full =
         MemoryLimitedCluster::start([limit.clone(), limit.clone(), limit], claims).await?;
     full.fill(connections).await?;
-    full.check_alarm_state().await?;
+    full.check_only_new_claims_refused().await?;
     full.print_memory_usage();
     full.cluster.kill_all()?;
     full.cluster.start_all()?;
     for id in full.cluster.ids() {
         full.cluster.wait_ready_within(id, WAIT_TIMEOUT).await?;
     }
-    full.check_alarm_state().await?;
+    full.check_only_new_claims_refused().await?;
     full.release_all().await?;
     full.cluster.require_same_digest().await?;
     full.print_memory_usage();
@@ -347,12 +347,12 @@ impl MemoryLimitedCluster {
             });
         }
         while let Some(sender) = senders.join_next().await {
-            sender?.with_context(|| self.logs())?;
+            sender?.with_context(|| self.log_tails())?;
         }
         Ok(())
     }
 
-    async fn check_alarm_state(&self) -> Result<()> {
+    async fn check_only_new_claims_refused(&self) -> Result<()> {
         for id in self.cluster.ids() {
             self.expect_claim_refused(id).await?;
             self.wait_for_warning(id, "memory alarm").await?;
@@ -400,7 +400,7 @@ impl MemoryLimitedCluster {
             }
             Ok(())
         };
-        tokio::try_join!(release(1), release(2), release(3)).with_context(|| self.logs())?;
+        tokio::try_join!(release(1), release(2), release(3)).with_context(|| self.log_tails())?;
         self.wait_until_claim_accepted("after-releases").await?;
         for id in self.cluster.ids() {
             wait::until("the alarm has ended", WAIT_TIMEOUT, || async {
@@ -408,7 +408,7 @@ impl MemoryLimitedCluster {
                 (alarm.ok()? < 1.0).then_some(())
             })
             .await
-            .with_context(|| self.logs())?;
+            .with_context(|| self.log_tails())?;
         }
         Ok(())
     }
@@ -427,7 +427,7 @@ impl MemoryLimitedCluster {
             },
         )
         .await
-        .with_context(|| self.logs())
+        .with_context(|| self.log_tails())
     }
 
     /// Prints how close the nodes came to their limits.
@@ -448,7 +448,7 @@ impl MemoryLimitedCluster {
         }
     }
 
-    fn logs(&self) -> String {
+    fn log_tails(&self) -> String {
         let tails = self.cluster.ids().into_iter().map(|id| {
             let log = self.cluster.node_output(id);
             let lines: Vec<_> = log.lines().collect();

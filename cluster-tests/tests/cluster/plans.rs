@@ -258,14 +258,17 @@ async fn export_of_changed_address_plan_imports_into_same_and_new_cluster() -> R
                 &format!("import --dry-run {}", file.display()),
             )?;
         }
-        ensure!(read_pool_networks(&cluster).await? == read_pool_networks(&other).await?);
+        ensure!(
+            read_pool_cidrs_and_capacity(&cluster).await?
+                == read_pool_cidrs_and_capacity(&other).await?
+        );
         ensure!(ipamctl_ok(&ctl, &other, grown)?.contains("10.1.0.16/29"));
     }
     Ok(())
 }
 
 /// The subnets, gateways and usage of all pools.
-async fn read_pool_networks(cluster: &TestCluster) -> Result<Vec<Value>> {
+async fn read_pool_cidrs_and_capacity(cluster: &TestCluster) -> Result<Vec<Value>> {
     let list = cluster.connection(1).get("/v1/tenants/acme/pools").await?;
     let list = list.expect(200)?;
     let pools = list["items"].as_array().context("items")?.iter();

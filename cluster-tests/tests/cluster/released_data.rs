@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// Responses by path.
-type ResponsesByPath = BTreeMap<String, Value>;
+type RecordedReleaseResponses = BTreeMap<String, Value>;
 
 /// The first recorded value that is missing or different. Objects may have gained fields.
 fn first_json_difference(path: &str, recorded: &Value, now: &Value) -> Option<String> {
@@ -38,7 +38,7 @@ fn first_json_difference(path: &str, recorded: &Value, now: &Value) -> Option<St
 /// Compares a node's responses with the recorded ones, from a JSON pointer down.
 async fn compare_with_recorded(
     connection: &mut Connection,
-    recorded: &ResponsesByPath,
+    recorded: &RecordedReleaseResponses,
     pointer: &str,
 ) -> Result<()> {
     for (path, recorded) in recorded {
@@ -53,7 +53,7 @@ async fn compare_with_recorded(
 }
 
 /// The lists that neither an upgrade nor a restore changes.
-fn stable_list_responses(recorded: &ResponsesByPath) -> ResponsesByPath {
+fn upgrade_invariant_responses(recorded: &RecordedReleaseResponses) -> RecordedReleaseResponses {
     let names = ["tenants", "claims", "allocations", "history"];
     let paths = names.map(|name| format!("/v1/{name}?limit=1000"));
     paths
@@ -78,7 +78,7 @@ async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> 
 
 async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
     for (name, size) in [("one", 1), ("three", 3)] {
-        let recorded: ResponsesByPath = data.json(&format!("{name}.json"))?;
+        let recorded: RecordedReleaseResponses = data.json(&format!("{name}.json"))?;
         let home = TempDir::with_prefix("ipam-released-")?;
         data.unpack(name, home.path())?;
         let cluster = start_cluster_from_data(size, home.path()).await?;
@@ -101,7 +101,12 @@ async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
         };
         let upgraded = wait::until("the upgrade", Duration::from_secs(30), upgrade).await?;
         ensure!(upgraded.expect(200)?["stateVersion"] == allocator::rules::NEWEST);
-        compare_with_recorded(&mut admin, &stable_list_responses(&recorded), "/items").await?;
+        compare_with_recorded(
+            &mut admin,
+            &upgrade_invariant_responses(&recorded),
+            "/items",
+        )
+        .await?;
     }
     Ok(())
 }
@@ -130,7 +135,7 @@ async fn backups_of_released_versions_are_restored_without_loss() -> Result<()> 
 }
 
 async fn check_released_backup(data: ReleasedData, revision: u64) -> Result<()> {
-    let (file, recorded): (_, ResponsesByPath) =
+    let (file, recorded): (_, RecordedReleaseResponses) =
         (data.file("ipamd.backup"), data.json("one.json")?);
     let env = raft_store::env::RealEnv::new();
     let backup = raft_store::backup::Backup::read(raft_store::env::Env::fs(&env).as_ref(), &file)?;
@@ -144,5 +149,10 @@ async fn check_released_backup(data: ReleasedData, revision: u64) -> Result<()> 
     ensure!(output.status.success(), "{output:?}");
     let cluster = start_cluster_from_data(1, home.path()).await?;
     let mut admin = connect(&cluster, 1, &data.json("tokens.json")?);
-    compare_with_recorded(&mut admin, &stable_list_responses(&recorded), "/items").await
+    compare_with_recorded(
+        &mut admin,
+        &upgrade_invariant_responses(&recorded),
+        "/items",
+    )
+    .await
 }

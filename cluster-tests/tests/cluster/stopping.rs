@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn wait_until_shutdown_queued(cluster: &TestCluster, id: u64) -> Result<()> {
+async fn wait_until_awaiting_stop_turn(cluster: &TestCluster, id: u64) -> Result<()> {
     wait::until("the node waits for its turn", WAIT_TIMEOUT, || async move {
         let health = cluster.connection(id).get("/readyz").await.ok()?;
         let text = String::from_utf8_lossy(&health.body).into_owned();
@@ -40,7 +40,7 @@ async fn simultaneous_shutdowns_keep_quorum_while_one_node_hangs() -> Result<()>
         leaving.push((*id, process));
     }
     for id in &others {
-        wait_until_shutdown_queued(&cluster, *id).await?;
+        wait_until_awaiting_stop_turn(&cluster, *id).await?;
     }
 
     // Recover the hung node, as a liveness probe would.

@@ -23,14 +23,14 @@ const REVISIONS_PER_ROUND: usize = 3 * UNBATCHED_CLAIM_COUNT + 1 + BATCH_SIZE + 
 const UNBATCHED_CLAIM_COUNT: usize = 8;
 const BATCH_SIZE: usize = 3;
 /// The number of event ranges that are read in parallel.
-const PARALLEL_RANGE_COUNT: usize = 8;
+const PARALLEL_WATCHER_COUNT: usize = 8;
 /// The deadline for one write, including retries.
 const API_WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause before a retry.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The number of revisions, after each of which the watcher reconnects.
-fn revisions_min() -> usize {
+fn revisions_to_generate_min() -> usize {
     cluster_tests::quick_or_full(500, 10_000)
 }
 
@@ -116,7 +116,7 @@ async fn write_and_collect_events(
     tenant: &Tenant,
 ) -> Result<Vec<(String, String)>> {
     let mut live = WatchEventStream::open(cluster.address(1), WATCH_URL_PATH, None).await?;
-    let rounds = revisions_min().div_ceil(WRITER_COUNT * REVISIONS_PER_ROUND);
+    let rounds = revisions_to_generate_min().div_ceil(WRITER_COUNT * REVISIONS_PER_ROUND);
     let mut writers = JoinSet::new();
     let addresses = cluster.addresses().into_iter().cycle();
     for (number, address) in addresses.take(WRITER_COUNT).enumerate() {
@@ -165,7 +165,10 @@ fn check_event_order(seen: &[(String, String)]) -> Result<()> {
         let whole = ["allocated", "confirmed", "released"];
         ensure!(*kinds == whole, "{name}: {kinds:?}");
     }
-    ensure!(revisions >= revisions_min(), "only {revisions} revisions");
+    ensure!(
+        revisions >= revisions_to_generate_min(),
+        "only {revisions} revisions"
+    );
     Ok(())
 }
 
@@ -197,10 +200,10 @@ async fn watch_resumed_after_each_event_delivers_every_event_once() -> Result<()
     let seen = Arc::new(write_and_collect_events(&cluster, &tenant).await?);
     check_event_order(&seen)?;
     let mut ranges = JoinSet::new();
-    for number in 0..PARALLEL_RANGE_COUNT {
+    for number in 0..PARALLEL_WATCHER_COUNT {
         // The ranges overlap by one event, so the watcher reconnects after every event.
-        let start = seen.len() * number / PARALLEL_RANGE_COUNT;
-        let end = (seen.len() * (number + 1) / PARALLEL_RANGE_COUNT + 1).min(seen.len());
+        let start = seen.len() * number / PARALLEL_WATCHER_COUNT;
+        let end = (seen.len() * (number + 1) / PARALLEL_WATCHER_COUNT + 1).min(seen.len());
         let (nodes, seen) = (cluster.addresses(), Arc::clone(&seen));
         ranges.spawn(watch_reconnecting_per_event(nodes, seen, start..end));
     }

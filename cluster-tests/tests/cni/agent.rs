@@ -33,7 +33,7 @@ impl AgentHost {
         Ok(Self { host, config })
     }
 
-    fn container(&self, id: &str) -> ContainerInterface {
+    fn container_interface(&self, id: &str) -> ContainerInterface {
         ContainerInterface {
             namespace: self.host.folder.path().join("netns").join(id),
             ..ContainerInterface::new(id)
@@ -41,8 +41,8 @@ impl AgentHost {
     }
 
     /// Adds a pod. A symlink to this process's network namespace stands in for the pod's.
-    fn add(&self, id: &str) -> Result<()> {
-        let container = self.container(id);
+    fn add_pod(&self, id: &str) -> Result<()> {
+        let container = self.container_interface(id);
         if !container.namespace.exists() {
             symlink("/proc/self/ns/net", &container.namespace)?;
         }
@@ -52,7 +52,7 @@ impl AgentHost {
 
     /// Removes a pod without a DEL.
     fn orphan_pod(&self, id: &str) -> Result<()> {
-        Ok(fs::remove_file(self.container(id).namespace)?)
+        Ok(fs::remove_file(self.container_interface(id).namespace)?)
     }
 
     fn start_agent(&self, grace: &str) -> Result<Process> {
@@ -99,9 +99,9 @@ async fn agent_releases_only_orphaned_addresses() -> Result<()> {
         AgentHost::new(&cluster, "worker-1")?,
     );
     for container in ["lives", "lost"] {
-        one.add(container)?;
+        one.add_pod(container)?;
     }
-    other.add("elsewhere")?;
+    other.add_pod("elsewhere")?;
     other.orphan_pod("elsewhere")?;
     one.orphan_pod("lost")?;
     let mut agent = one.start_agent("1s")?;
@@ -147,14 +147,14 @@ async fn agent_releases_old_pod_addresses_immediately_after_reboot() -> Result<(
     let mut cluster = TestCluster::single_node().await?;
     let machine = AgentHost::new(&cluster, "worker-1")?;
     for container in ["a", "b", "c"] {
-        machine.add(container)?;
+        machine.add_pod(container)?;
     }
     // One pod is deleted while ipamd is down. Then a power loss removes all namespaces.
     cluster.kill_all()?;
     call_cni_plugin(
         &binary::ipam_cni_path()?,
         "DEL",
-        &machine.container("a"),
+        &machine.container_interface("a"),
         &machine.config,
     )?
     .success()?;
@@ -165,7 +165,7 @@ async fn agent_releases_old_pod_addresses_immediately_after_reboot() -> Result<(
         machine.orphan_pod(container)?;
     }
     // A runtime may restart a container under the same ID. It gets a new claim.
-    machine.add("c")?;
+    machine.add_pod("c")?;
     let agent = machine.start_agent("120s")?;
     wait::until(
         "only the new pod has an address",
@@ -193,10 +193,13 @@ async fn with_0_2_0_claims_leaked_after_migration_are_freed_by_gc_and_agent() ->
     let mut machine = AgentHost::new(&cluster, "worker-1")?;
     machine.config["ipam"]["network_name"] = json!("storage");
     let old = |command: &str, id: &str| {
-        let container = machine.container(id);
+        let container = machine.container_interface(id);
         call_cni_plugin(&released.ipam_cni(), command, &container, &machine.config)?.success()
     };
-    symlink("/proc/self/ns/net", machine.container("lives").namespace)?;
+    symlink(
+        "/proc/self/ns/net",
+        machine.container_interface("lives").namespace,
+    )?;
     for id in ["by-agent", "by-gc", "lives"] {
         old("ADD", id)?;
     }

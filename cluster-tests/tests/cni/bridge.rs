@@ -17,7 +17,9 @@ use crate::harness::{
 use crate::netns::NetworkNamespace;
 
 /// Runs a test, its ipamd nodes and its plugins in a new network namespace.
-pub(crate) fn in_host_namespace(test: impl AsyncFnOnce(TestCluster) -> Result<()>) -> Result<()> {
+pub(crate) fn in_new_network_namespace(
+    test: impl AsyncFnOnce(TestCluster) -> Result<()>,
+) -> Result<()> {
     let machine = NetworkNamespace::new()?;
     // Only this test uses the thread, and its child processes inherit the namespace.
     machine.enter()?;
@@ -74,7 +76,7 @@ impl Pod {
     }
 }
 
-const REQUIREMENTS: &[Requirement] = &[
+const BRIDGE_TEST_REQUIREMENTS: &[Requirement] = &[
     Requirement::Root,
     Requirement::Namespaces,
     Requirement::CniPlugins,
@@ -83,8 +85,8 @@ const REQUIREMENTS: &[Requirement] = &[
 #[test]
 #[ignore = "needs root and Debian's containernetworking-plugins"]
 fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
-    require(REQUIREMENTS)?;
-    in_host_namespace(async |mut cluster| {
+    require(BRIDGE_TEST_REQUIREMENTS)?;
+    in_new_network_namespace(async |mut cluster| {
         let host = SimulatedHost::new(&cluster, "worker-1")?;
         let ranges = json!({ "ranges": [[{ "subnet": "10.22.0.0/24" }]], "routes": [{ "dst": "0.0.0.0/0" }] });
         let mut config = host.config("podnet", &ranges);
@@ -141,8 +143,8 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
 #[test]
 #[ignore = "needs root and Debian's containernetworking-plugins"]
 fn a_ptp_container_gets_an_address_of_each_family() -> Result<()> {
-    require(REQUIREMENTS)?;
-    in_host_namespace(async |cluster| {
+    require(BRIDGE_TEST_REQUIREMENTS)?;
+    in_new_network_namespace(async |cluster| {
         let mut connection = cluster.connection(1);
         let post =
             async |connection: &mut cluster_tests::http::Connection, path: &str, body: Value| {

@@ -121,7 +121,7 @@ impl RecoveryFixture {
     }
 
     /// Starts a pod. Fails if a running pod has the address that it gets.
-    fn add(&mut self, host: usize, pod: &str) -> Result<Value> {
+    fn add_pod(&mut self, host: usize, pod: &str) -> Result<Value> {
         symlink("/proc/self/ns/net", self.path(host, "netns").join(pod))?;
         let answer = self
             .call("ADD", host, pod, &self.config(host, pod))?
@@ -133,7 +133,7 @@ impl RecoveryFixture {
         Ok(answer)
     }
 
-    fn delete(&mut self, host: usize, pod: &str) -> Result<()> {
+    fn delete_pod(&mut self, host: usize, pod: &str) -> Result<()> {
         self.call("DEL", host, pod, &self.config(host, pod))?
             .success()?;
         self.orphan_pod(host, pod)
@@ -258,22 +258,22 @@ impl RecoveryFixture {
 /// Addresses and blocks change hands after a backup, which is then restored twice.
 async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -> Result<()> {
     for pod in ["named-stays", "named-ends", "blocks-stays", "blocks-ends"] {
-        fixture.add(0, pod)?;
+        fixture.add_pod(0, pod)?;
     }
-    fixture.add(2, "named-only")?;
+    fixture.add_pod(2, "named-only")?;
     fixture.backup().await?;
-    fixture.delete(0, "named-ends")?;
-    fixture.delete(0, "blocks-ends")?;
-    fixture.delete(2, "named-only")?;
+    fixture.delete_pod(0, "named-ends")?;
+    fixture.delete_pod(0, "blocks-ends")?;
+    fixture.delete_pod(2, "named-only")?;
     for network in networks {
         for number in 0..3 {
-            fixture.add(1, &format!("{network}-b{number}"))?;
-            fixture.add(0, &format!("{network}-a{number}"))?;
+            fixture.add_pod(1, &format!("{network}-b{number}"))?;
+            fixture.add_pod(0, &format!("{network}-a{number}"))?;
         }
     }
-    fixture.add(1, "named-lost")?;
+    fixture.add_pod(1, "named-lost")?;
     fixture.orphan_pod(1, "named-lost")?;
-    fixture.add(1, "named-pending")?;
+    fixture.add_pod(1, "named-pending")?;
     fixture.cluster.kill_all()?;
     fixture
         .call(
@@ -315,10 +315,10 @@ async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -
     fixture.end_recovery().await?;
     for network in networks {
         for number in 0..3 {
-            fixture.add(2, &format!("{network}-c{number}"))?;
+            fixture.add_pod(2, &format!("{network}-c{number}"))?;
         }
-        fixture.add(1, &format!("{network}-new"))?;
-        fixture.delete(1, &format!("{network}-b0"))?;
+        fixture.add_pod(1, &format!("{network}-new"))?;
+        fixture.delete_pod(1, &format!("{network}-b0"))?;
     }
     fixture.wait_until_ledger_matches().await?;
     // The records have the generations of the restored cluster.
@@ -362,20 +362,20 @@ async fn with_0_2_0_agents_recover_addresses_from_plugin_records() -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> Result<()> {
     let mut fixture = RecoveryFixture::new(2, "admin").await?;
-    fixture.add(0, "sticky-db-1")?;
+    fixture.add_pod(0, "sticky-db-1")?;
     fixture.backup().await?;
-    fixture.delete(0, "sticky-db-1")?;
-    let answer = fixture.add(1, "sticky-db-2")?;
-    fixture.add(1, "tenant-a")?;
+    fixture.delete_pod(0, "sticky-db-1")?;
+    let answer = fixture.add_pod(1, "sticky-db-2")?;
+    fixture.add_pod(1, "tenant-a")?;
     let pool = json!({ "name": "fresh", "cidrs": ["10.7.0.0/24"] });
     fixture
         .admin_connection()
         .post("/v1/tenants/default/pools", &pool)
         .await?
         .expect(201)?;
-    fixture.add(1, "fresh-a")?;
+    fixture.add_pod(1, "fresh-a")?;
     // Only the runtime's cache knows this one.
-    let cached = fixture.add(1, "fresh-cached")?;
+    let cached = fixture.add_pod(1, "fresh-cached")?;
     fixture.write_cni_cache_entry(1, "fresh-cached", &fixture.config(1, "fresh"), &cached)?;
     fs::remove_file(
         fixture.hosts[1]
@@ -383,7 +383,7 @@ async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> R
             .join("networks/fresh/held/fresh-cached:eth0"),
     )?;
     // host-local gave this one its address.
-    fixture.add(1, "named-a")?;
+    fixture.add_pod(1, "named-a")?;
     symlink("/proc/self/ns/net", fixture.path(1, "netns/named-imported"))?;
     let host_local = json!({ "name": "named", "ipam": { "type": "host-local" } });
     fixture.write_cni_cache_entry(
@@ -396,9 +396,9 @@ async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> R
         .ledger
         .insert("named-imported".to_owned(), "10.1.0.77/24".to_owned());
     // The last pod of its host: no other namespace proves that it is gone.
-    fixture.add(0, "named-lost")?;
+    fixture.add_pod(0, "named-lost")?;
     fixture.orphan_pod(0, "named-lost")?;
-    fixture.add(1, "named-collected")?;
+    fixture.add_pod(1, "named-collected")?;
     fixture.cluster.kill_all()?;
     fixture.restore().await?;
 
@@ -442,29 +442,29 @@ async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> R
     fixture.call("CHECK", 1, "sticky-db-2", &check)?.success()?;
     fixture.end_recovery().await?;
     for pod in ["tenant-b", "fresh-b", "sticky-web-1"] {
-        fixture.add(0, pod)?;
+        fixture.add_pod(0, pod)?;
     }
-    fixture.delete(1, "named-imported")?;
+    fixture.delete_pod(1, "named-imported")?;
     fixture.wait_until_ledger_matches().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn late_agent_recovers_free_addresses_and_reports_conflicts() -> Result<()> {
     let mut fixture = RecoveryFixture::new(2, "node").await?;
-    fixture.add(1, "named-first")?;
-    fixture.add(0, "named-old")?;
-    fixture.delete(1, "named-first")?;
+    fixture.add_pod(1, "named-first")?;
+    fixture.add_pod(0, "named-old")?;
+    fixture.delete_pod(1, "named-first")?;
     fixture.backup().await?;
-    fixture.delete(0, "named-old")?;
+    fixture.delete_pod(0, "named-old")?;
     // `heir` gets the address that the backup has for `old`.
     for pod in ["named-taken", "named-heir", "named-free"] {
-        fixture.add(0, pod)?;
+        fixture.add_pod(0, pod)?;
     }
     fixture.cluster.kill_all()?;
     fixture.restore().await?;
     fixture.end_recovery().await?;
     let taken = fixture.ledger.remove("named-taken").context("an address")?;
-    fixture.add(1, "named-new")?;
+    fixture.add_pod(1, "named-new")?;
     ensure!(fixture.ledger["named-new"] == taken);
 
     let _agent = fixture.start_agent(0, "120s")?;
@@ -476,7 +476,7 @@ async fn late_agent_recovers_free_addresses_and_reports_conflicts() -> Result<()
     );
     fixture.wait_until_ledger_matches().await?;
     // Its DEL has a generation of the lost cluster, and must not release the other pod's address.
-    fixture.delete(0, "named-taken")?;
+    fixture.delete_pod(0, "named-taken")?;
     fixture.wait_for_host_reports("default", &[(2, 0)]).await?;
     fixture.wait_until_ledger_matches().await
 }
@@ -485,7 +485,7 @@ async fn late_agent_recovers_free_addresses_and_reports_conflicts() -> Result<()
 async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restore() -> Result<()> {
     let mut fixture = RecoveryFixture::new(2, "node").await?;
     for pod in ["named-twin", "named-free", "blocks-free", "blocks-ends"] {
-        fixture.add(0, pod)?;
+        fixture.add_pod(0, pod)?;
     }
     fixture.orphan_pod(0, "blocks-ends")?;
     fs::write(fixture.path(0, "admin"), ADMIN_TOKEN)?;
@@ -496,7 +496,7 @@ async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restor
         .output()?;
     ensure!(release.status.success(), "{release:?}");
     let address = fixture.ledger.remove("named-twin");
-    fixture.add(1, "named-new")?;
+    fixture.add_pod(1, "named-new")?;
     ensure!(fixture.ledger.get("named-new") == address.as_ref());
 
     let _agent = fixture.start_agent(0, "120s")?;
@@ -507,7 +507,7 @@ async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restor
     let metrics = String::from_utf8_lossy(&metrics.body);
     ensure!(metrics.contains("\nipam_pod_address_conflicts 1\n"));
 
-    fixture.delete(0, "named-twin")?;
+    fixture.delete_pod(0, "named-twin")?;
     fixture.wait_for_host_reports("default", &[]).await?;
     fixture.wait_until_ledger_matches().await
 }

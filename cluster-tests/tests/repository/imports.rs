@@ -14,14 +14,14 @@ pub(crate) type Imports = BTreeMap<String, BTreeSet<String>>;
 
 /// Which re-exports are followed to the module that defines the item.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum ReExports {
+pub(crate) enum FollowedReExports {
     All,
     /// A module may pass on an item of a lower layer as its own.
     OfRoot,
 }
 
 /// Reads the imports of the crate in `directory`.
-pub(crate) fn scan_crate_imports(directory: &Path, follow: ReExports) -> Imports {
+pub(crate) fn scan_crate_imports(directory: &Path, follow: FollowedReExports) -> Imports {
     let source = directory.join("src");
     let modules = rust_files(&source).into_iter().filter_map(|file| {
         let relative = file.strip_prefix(&source).ok()?.with_extension("");
@@ -44,7 +44,7 @@ pub(crate) fn scan_crate_imports(directory: &Path, follow: ReExports) -> Imports
 /// Finds the imports in the source text of each module.
 pub(crate) fn scan_module_imports(
     modules: &BTreeMap<String, String>,
-    follow: ReExports,
+    follow: FollowedReExports,
 ) -> Imports {
     let scanned: BTreeMap<&str, _> = modules
         .iter()
@@ -57,7 +57,7 @@ pub(crate) fn scan_module_imports(
                 .rfind(|length| scanned.contains_key(&*path[..*length].join("::")))
                 .expect("the crate has a root");
             let module = path[..length].join("::");
-            let is_followed = follow == ReExports::All || length == 0;
+            let is_followed = follow == FollowedReExports::All || length == 0;
             let mut used = scanned[&*module].iter().filter(|_| is_followed);
             match used.find(|(name, _)| name.is_some() && name.as_ref() == path.get(length)) {
                 Some((_, target)) if !path.starts_with(target) => {
@@ -105,7 +105,7 @@ fn find_crate_paths(
 fn expand_use_tree(text: &str, base: &[String]) -> Vec<(String, ItemPath)> {
     let text = text.trim_start();
     let Some(group) = text.strip_prefix('{') else {
-        let (segment, rest) = split_identifier(text);
+        let (segment, rest) = split_leading_identifier(text);
         let path = match segment {
             "crate" => Vec::new(),
             "super" => base[..base.len().saturating_sub(1)].to_vec(),
@@ -117,7 +117,7 @@ fn expand_use_tree(text: &str, base: &[String]) -> Vec<(String, ItemPath)> {
         }
         let alias = rest
             .strip_prefix(" as ")
-            .map(|rest| split_identifier(rest).0);
+            .map(|rest| split_leading_identifier(rest).0);
         let name = alias.or(path.last().map(String::as_str));
         return vec![(name.unwrap_or_default().to_owned(), path)];
     };
@@ -141,7 +141,7 @@ fn expand_use_tree(text: &str, base: &[String]) -> Vec<(String, ItemPath)> {
     paths
 }
 
-fn split_identifier(text: &str) -> (&str, &str) {
+fn split_leading_identifier(text: &str) -> (&str, &str) {
     text.split_at(text.len() - text.trim_start_matches(is_identifier_char).len())
 }
 
@@ -158,7 +158,7 @@ fn imports_are_found_in_every_form_of_path() {
     let modules = [("x", "use hidden::H as Renamed;"), ("x::user", user)];
     let modules = empty.into_iter().chain(modules);
     let modules = modules.map(|(module, text)| (module.to_owned(), text.to_owned()));
-    let imports = scan_module_imports(&modules.collect(), ReExports::All);
+    let imports = scan_module_imports(&modules.collect(), FollowedReExports::All);
     let expected = ["a", "b", "x::hidden", "x::user::child"].map(str::to_owned);
     assert_eq!(imports["x::user"], expected.into());
 }

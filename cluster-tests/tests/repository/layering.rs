@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::imports::{self, Imports, ReExports};
+use crate::imports::{self, FollowedReExports, Imports};
 use crate::sources::{crate_directories, workspace_root};
 
 /// A layer, and the earlier layers that it must not use either.
@@ -88,8 +88,10 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
 fn layers_import_only_from_lower_layers() {
     let mut forbidden = BTreeSet::new();
     for (crate_name, layers) in LAYERS {
-        let imports =
-            imports::scan_crate_imports(&workspace_root().join(crate_name), ReExports::OfRoot);
+        let imports = imports::scan_crate_imports(
+            &workspace_root().join(crate_name),
+            FollowedReExports::OfRoot,
+        );
         for (layer, _) in *layers {
             assert!(imports.contains_key(*layer), "{crate_name} has no {layer}");
         }
@@ -118,8 +120,11 @@ fn layers_import_only_from_lower_layers() {
 fn no_crate_has_an_import_cycle() {
     let mut found = Vec::new();
     for directory in crate_directories() {
-        let cycles = find_import_cycles(&imports::scan_crate_imports(&directory, ReExports::All))
-            .into_iter();
+        let cycles = find_import_cycles(&imports::scan_crate_imports(
+            &directory,
+            FollowedReExports::All,
+        ))
+        .into_iter();
         found.extend(cycles.map(|cycle| format!("{}: {cycle}", directory.display())));
     }
     assert!(found.is_empty(), "import cycles: {found:#?}");
@@ -137,7 +142,7 @@ fn import_cycle_through_a_re_export_is_reported() {
         let modules = modules.map(|(module, text)| (module.to_owned(), text.to_owned()));
         Vec::from_iter(find_import_cycles(&imports::scan_module_imports(
             &modules.into(),
-            ReExports::All,
+            FollowedReExports::All,
         )))
     };
     assert_eq!(cycles_with("use super::A;"), ["a -> b -> c -> a"]);

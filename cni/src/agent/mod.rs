@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 use crate::arguments::AgentArgs;
 use crate::call::Attachment;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostContext, attachment_from_labels, claim_record};
+use crate::host::{HostNetworkContext, attachment_from_labels, claim_record};
 use crate::state::{AttachmentRecord, ClaimRecord, NetworkStateDir, boot_id};
 use crate::{build_async_runtime, install, log_to_stderr, pending_deletes};
 
@@ -104,7 +104,7 @@ async fn run_agent_pass(
             continue;
         };
         let swept = async {
-            let host = HostContext::new(state_dir, &network, server, REQUEST_TIMEOUT)?;
+            let host = HostNetworkContext::new(state_dir, &network, server, REQUEST_TIMEOUT)?;
             pending_deletes::flush_pending_deletes(&host, None).await?;
             release_orphaned_claims(&host, &pods, arguments.grace, orphaned_since).await
         };
@@ -174,7 +174,7 @@ impl LocalPods {
 
 /// Frees the orphaned addresses of one network.
 async fn release_orphaned_claims(
-    host: &HostContext,
+    host: &HostNetworkContext,
     pods: &LocalPods,
     grace: Duration,
     orphaned_since: &mut OrphanedSince,
@@ -235,7 +235,7 @@ async fn release_orphaned_claims(
 }
 
 /// Creates a record for an imported claim, which has no host ID, if its container runs on this host.
-fn adopt_imported_claim(host: &HostContext, pods: &LocalPods, claim: &api::views::Claim) {
+fn adopt_imported_claim(host: &HostNetworkContext, pods: &LocalPods, claim: &api::views::Claim) {
     if claim.labels.0.contains_key(crate::identity::HOST_ID_LABEL) {
         return;
     }

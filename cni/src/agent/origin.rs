@@ -16,10 +16,10 @@ use crate::claim_batch::ClaimTarget;
 use crate::config::addresses::{AddressOrigin, NodeBlock};
 use crate::config::subnet::{SubnetPoolSpec, is_range_pool_space};
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostContext, attachment_from_labels, claim_record, fetch_all_pages};
+use crate::host::{HostNetworkContext, attachment_from_labels, claim_record, fetch_all_pages};
 use crate::log_to_stderr;
 use crate::range_pools::{
-    NetworkPools, network_space_name, pool_contains_address, subnet_pool_name,
+    NetworkPoolProvisioner, network_space_name, pool_contains_address, subnet_pool_name,
 };
 use crate::shared_space::{NOTICE_FOR_SPACE_LABEL, SharedSpace};
 use crate::state::ClaimRecord;
@@ -32,7 +32,7 @@ const RECOVERY_NODE_BLOCKS_MAX: u16 = 64;
 /// A claim for the address, without a name or an owner, and whether its pool is a guess. Creates the pool of a range if the
 /// backup lacks it.
 pub(super) async fn build_recovery_claim(
-    host: &HostContext,
+    host: &HostNetworkContext,
     listed: &[Claim],
     cached: Option<&CachedAttachment>,
     index: usize,
@@ -68,7 +68,7 @@ pub(super) async fn build_recovery_claim(
         AddressOrigin::Pool(pool) => ClaimTarget::Pool(pool),
         AddressOrigin::Block(pool, block) => node_block_target(pool, block),
         AddressOrigin::Range(subnet) => {
-            let mut pools = NetworkPools::for_host(host);
+            let mut pools = NetworkPoolProvisioner::for_host(host);
             if is_guess {
                 pools.template.annotations = Labels::from([(GUESSED_POOL_ANNOTATION, "true")]);
             }
@@ -116,7 +116,7 @@ fn node_block_target(parent: PoolRef, block: NodeBlock) -> ClaimTarget {
 
 /// Completes the records that lack addresses, origins or labels, from the claims that the cluster has.
 pub(super) async fn backfill_attachment_records(
-    host: &HostContext,
+    host: &HostNetworkContext,
     listed: &[Claim],
 ) -> Result<(), CniError> {
     for stored in host.state.all_records() {
@@ -148,7 +148,7 @@ pub(super) async fn backfill_attachment_records(
             }
         }
         if record != stored
-            && let Some(_lock) = host.state.lock_for_agent(REQUEST_TIMEOUT).await
+            && let Some(_lock) = host.state.lock_out_plugin_calls(REQUEST_TIMEOUT).await
             && host.state.read_record(&attachment) == Some(stored)
             && let Err(error) = host.state.save_record(&record)
         {
@@ -160,11 +160,11 @@ pub(super) async fn backfill_attachment_records(
 
 /// The origin of an address in this pool. None if the pool itself is a guess.
 pub(super) async fn origin_from_pool(
-    host: &HostContext,
+    host: &HostNetworkContext,
     name: &PoolRef,
     address: Address,
 ) -> Result<Option<AddressOrigin>, CniError> {
-    let pools = NetworkPools::for_host(host);
+    let pools = NetworkPoolProvisioner::for_host(host);
     let show = async |name: &PoolRef| match name.tenant {
         Some(_) => Ok(None),
         None => pools.find_pool(&name.name).await,
@@ -177,7 +177,7 @@ pub(super) async fn origin_from_pool(
     }
     let block = node_block_settings(&pool).filter(|_| is_pool_owned_by_host(host, &pool));
     let (Some(block), Some(parent)) = (block, &pool.parent) else {
-        let range = subnet_for_pool(host, &pool, address).map(AddressOrigin::Range);
+        let range = subnet_spec_for_pool(host, &pool, address).map(AddressOrigin::Range);
         return Ok(Some(
             range.unwrap_or_else(|| AddressOrigin::Pool(name.clone())),
         ));
@@ -186,7 +186,7 @@ pub(super) async fn origin_from_pool(
         .await?
         .filter(crate::range_pools::has_node_slices);
     Ok(Some(
-        match range.and_then(|pool| subnet_for_pool(host, &pool, address)) {
+        match range.and_then(|pool| subnet_spec_for_pool(host, &pool, address)) {
             Some(subnet) => AddressOrigin::Range(SubnetPoolSpec {
                 slice: Some(block.prefix_length),
                 ..subnet
@@ -197,7 +197,11 @@ pub(super) async fn origin_from_pool(
 }
 
 /// The range for which the plugin would create this pool.
-fn subnet_for_pool(host: &HostContext, pool: &Pool, address: Address) -> Option<SubnetPoolSpec> {
+fn subnet_spec_for_pool(
+    host: &HostNetworkContext,
+    pool: &Pool,
+    address: Address,
+) -> Option<SubnetPoolSpec> {
     let cidr = pool
         .status
         .cidrs
@@ -224,7 +228,7 @@ fn node_block_settings(pool: &Pool) -> Option<NodeBlock> {
     })
 }
 
-fn is_pool_owned_by_host(host: &HostContext, pool: &Pool) -> bool {
+fn is_pool_owned_by_host(host: &HostNetworkContext, pool: &Pool) -> bool {
     pool.owner
         .as_ref()
         .is_some_and(|owner| owner.as_str() == host.node)
@@ -232,7 +236,7 @@ fn is_pool_owned_by_host(host: &HostContext, pool: &Pool) -> bool {
 
 /// Infers the origin from the pools that contain the address. Without one, it assumes a range of the network.
 async fn guess_address_origin(
-    host: &HostContext,
+    host: &HostNetworkContext,
     address: Address,
     subnet: Prefix,
 ) -> Result<AddressOrigin, CniError> {
@@ -304,7 +308,7 @@ async fn guess_address_origin(
 
 /// The pools that contain the address, as far as this token may see them.
 async fn list_pools_containing(
-    host: &HostContext,
+    host: &HostNetworkContext,
     address: Address,
 ) -> Result<Vec<Pool>, CniError> {
     let filter = Filter::new().by("contains", address.to_string());
@@ -317,7 +321,9 @@ async fn list_pools_containing(
     let roles = host.client.whoami_show().await?.body.roles;
     let mut pools = Vec::new();
     for name in roles.iter().flat_map(|role| &role.pools) {
-        let pool = NetworkPools::for_host(host).find_pool(name).await?;
+        let pool = NetworkPoolProvisioner::for_host(host)
+            .find_pool(name)
+            .await?;
         pools.extend(pool.filter(|pool| pool_contains_address(pool, address)));
     }
     Ok(pools)

@@ -20,7 +20,8 @@ use super::{AttachmentLiveness, LocalPods, REQUEST_TIMEOUT, origin};
 use crate::call::Attachment;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{
-    HostContext, attachment_from_labels, claim_record, conflicting_allocation, is_tenant_missing,
+    HostNetworkContext, attachment_from_labels, claim_record, conflicting_allocation,
+    is_tenant_missing,
 };
 use crate::identity::AttachmentIdentity;
 use crate::state::{AttachmentRecord, ClaimRecord, LOCK_POLL_INTERVAL, NetworkStateDir};
@@ -49,7 +50,7 @@ pub(super) async fn recover_networks(
     pods: &LocalPods,
     reports: &mut SentRecoveryReports,
 ) -> bool {
-    let mut groups: BTreeMap<_, (TenantRecovery, Vec<HostContext>)> = BTreeMap::new();
+    let mut groups: BTreeMap<_, (TenantRecovery, Vec<HostNetworkContext>)> = BTreeMap::new();
     let mut unreachable: Vec<(String, String)> = Vec::new();
     for (network, state) in networks {
         let Some(server) = state.load_connection_config() else {
@@ -57,7 +58,7 @@ pub(super) async fn recover_networks(
         };
         let tenant = server.tenant.clone();
         let asked = async {
-            let host = HostContext::new(state_dir, network, server, REQUEST_TIMEOUT)?;
+            let host = HostNetworkContext::new(state_dir, network, server, REQUEST_TIMEOUT)?;
             Ok::<_, CniError>((host.fetch_recovery_state().await?, host))
         };
         match asked.await {
@@ -110,7 +111,7 @@ pub(super) async fn recover_networks(
 
 /// Claims the addresses of running pods that ipamd does not hold for them, and reports the conflicts if they have changed.
 async fn recover_unknown_addresses(
-    hosts: &[HostContext],
+    hosts: &[HostNetworkContext],
     status: &TenantRecovery,
     pods: &LocalPods,
 ) -> Result<(), CniError> {
@@ -174,7 +175,7 @@ fn are_all_addresses_claimed(record: &AttachmentRecord, listed: &[Claim]) -> boo
 }
 
 async fn recover_after_restore(
-    hosts: &[HostContext],
+    hosts: &[HostNetworkContext],
     status: &TenantRecovery,
     pods: &LocalPods,
     mut outcome: RecoveryPassResult,
@@ -224,7 +225,7 @@ async fn recover_after_restore(
 
 /// Fails only on temporary errors. A problem that needs an operator is recorded as a conflict.
 async fn recover_network(
-    host: &HostContext,
+    host: &HostNetworkContext,
     pods: &LocalPods,
     outcome: &mut RecoveryPassResult,
 ) -> Result<(), CniError> {
@@ -249,7 +250,7 @@ async fn recover_network(
 }
 
 async fn recover_attachment(
-    host: &HostContext,
+    host: &HostNetworkContext,
     pods: &LocalPods,
     listed: &[Claim],
     attachment: &Attachment,
@@ -274,7 +275,7 @@ async fn recover_attachment(
             }
         }));
     }
-    let lock = host.state.lock_for_agent(REQUEST_TIMEOUT).await;
+    let lock = host.state.lock_out_plugin_calls(REQUEST_TIMEOUT).await;
     let _lock = lock
         .ok_or_else(|| CniError::new(CniErrorCode::TryAgain, "the records could not be locked"))?;
     match live_attachment_record(host, pods, listed, attachment) {
@@ -331,7 +332,7 @@ async fn recover_attachment(
 
 /// Sends a recovery claim. An open pool displaces nothing, so this releases outdated claims of this host that are in the way.
 async fn send_recovery_claim(
-    host: &HostContext,
+    host: &HostNetworkContext,
     pods: &LocalPods,
     listed: &[Claim],
     request: &ClaimCreate,
@@ -387,7 +388,7 @@ async fn send_recovery_claim(
 }
 
 /// Whether the claim's attachment has ended, or has another address now.
-fn is_claim_outdated(host: &HostContext, pods: &LocalPods, claim: &Claim) -> bool {
+fn is_claim_outdated(host: &HostNetworkContext, pods: &LocalPods, claim: &Claim) -> bool {
     let record =
         attachment_from_labels(claim).and_then(|one| live_attachment_record(host, pods, &[], &one));
     record.is_none_or(|record| {
@@ -405,7 +406,7 @@ fn is_attachment_in_use(pods: &LocalPods, network: &str, record: &AttachmentReco
 
 /// The record of an attachment that is in use, completed from the runtime's cache and from the backup's claims.
 fn live_attachment_record(
-    host: &HostContext,
+    host: &HostNetworkContext,
     pods: &LocalPods,
     listed: &[Claim],
     attachment: &Attachment,

@@ -16,10 +16,10 @@ use crate::call::CniCall;
 use crate::config::addresses::AddressConfig;
 use crate::config::{CniConfig, resolver};
 use crate::failure::CniError;
-use crate::host::{HostContext, claim_record};
+use crate::host::{HostNetworkContext, claim_record};
 use crate::identity::AttachmentIdentity;
 use crate::pending_deletes;
-use crate::range_pools::{NetworkPools, network_space_name, subnet_pool_name};
+use crate::range_pools::{NetworkPoolProvisioner, network_space_name, subnet_pool_name};
 use crate::result::{AddResult, InterfaceAddress};
 use crate::shared_space::{self, gateway_taken_error, is_live_pod_allocation};
 use crate::state::{AttachmentRecord, ClaimRecord, boot_id, namespace_dir_inode};
@@ -32,7 +32,7 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
     let (state_dir, server) = (config.parse_state_dir()?, config.parse_connection_config()?);
     let (network, version) = (config.network.clone(), config.version);
     let addresses = config.parse_addresses_for_add(&args)?;
-    let host = HostContext::new(&state_dir, &network, server, REQUEST_TIMEOUT)?;
+    let host = HostNetworkContext::new(&state_dir, &network, server, REQUEST_TIMEOUT)?;
     let holder = AttachmentIdentity {
         network: &network,
         node: &host.node,
@@ -43,7 +43,7 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         holder.owner(&args, host.server.sticky)?,
         holder.labels(&args),
     );
-    let _lock = host.state.lock_for_call(REQUEST_TIMEOUT).await;
+    let _lock = host.state.lock_shared_for_call(REQUEST_TIMEOUT).await;
     pending_deletes::flush_pending_deletes(&host, Some(&call.attachment)).await?;
     let boot = boot_id();
     let mut before = host.state.read_record(&call.attachment);
@@ -93,13 +93,13 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         release_created_claims(&host, &claims).await;
         return Err(CniError::from_file_error(&state_dir, &error));
     }
-    host.save_last_endpoint();
+    host.save_responding_endpoint();
     Ok(result.to_json(version))
 }
 
 /// Checks the configured gateways that the pools do not reserve, for example after `gateway` was changed.
 async fn check_configured_gateways(
-    host: &HostContext,
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
     claims: &[AllocatedAddress],
     result: &AddResult,
@@ -121,8 +121,8 @@ async fn check_configured_gateways(
             ));
             continue;
         }
-        let held = shared_space::probe_address_allocation(
-            &NetworkPools::for_host(host),
+        let held = shared_space::find_allocation_by_dry_run(
+            &NetworkPoolProvisioner::for_host(host),
             &pool.name,
             gateway,
             &host.node,

@@ -7,7 +7,7 @@ use api::views::Claim;
 use crate::call::CniCall;
 use crate::config::CniConfig;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostContext, claim_record};
+use crate::host::{HostNetworkContext, claim_record};
 use crate::identity::AttachmentIdentity;
 use crate::state::AttachmentRecord;
 
@@ -17,7 +17,7 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
     let args = call.parse_cni_args()?;
     let (state_dir, server) = (config.parse_state_dir()?, config.parse_connection_config()?);
     let previous = config.parse_prev_result_addresses()?;
-    let host = HostContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)?;
+    let host = HostNetworkContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)?;
     let holder = AttachmentIdentity {
         network: &host.network,
         node: &host.node,
@@ -45,7 +45,7 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
 }
 
 async fn verify_attachment_claims(
-    host: &HostContext,
+    host: &HostNetworkContext,
     record: &AttachmentRecord,
     previous: &[String],
 ) -> Result<(), CniError> {

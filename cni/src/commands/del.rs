@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::call::CniCall;
 use crate::config::CniConfig;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::HostContext;
+use crate::host::HostNetworkContext;
 use crate::identity::AttachmentIdentity;
 use crate::pending_deletes;
 use crate::state::{AttachmentRecord, NetworkStateDir};
@@ -18,11 +18,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(), CniError> {
     let state_dir = config.parse_state_dir()?;
     let state = NetworkStateDir::new(&state_dir, &config.network);
-    let _lock = state.lock_for_call(REQUEST_TIMEOUT).await;
+    let _lock = state.lock_shared_for_call(REQUEST_TIMEOUT).await;
     let known = state.read_record(&call.attachment);
-    let host = config
-        .parse_connection_config()
-        .and_then(|server| HostContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT));
+    let host = config.parse_connection_config().and_then(|server| {
+        HostNetworkContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)
+    });
     let host = match (host, &known) {
         (Ok(host), _) => host,
         // A configuration or token that has become invalid must not block pod deletion.
@@ -42,7 +42,7 @@ pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(),
     let failure = match host.release_attachment(&record).await {
         Ok(None) => {
             host.state.remove_record(&call.attachment);
-            host.save_last_endpoint();
+            host.save_responding_endpoint();
             // They stay queued if this fails.
             drop(pending_deletes::flush_pending_deletes(&host, None).await);
             return Ok(());
@@ -60,7 +60,10 @@ pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(),
 }
 
 /// A record for an attachment that has none on this host. Its claims are looked up by owner.
-fn placeholder_record(call: &CniCall, host: &HostContext) -> Result<AttachmentRecord, CniError> {
+fn placeholder_record(
+    call: &CniCall,
+    host: &HostNetworkContext,
+) -> Result<AttachmentRecord, CniError> {
     let holder = AttachmentIdentity {
         network: &host.network,
         node: &host.node,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::call::Attachment;
 use crate::config::CniConfig;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostContext, claim_record};
+use crate::host::{HostNetworkContext, claim_record};
 use crate::pending_deletes;
 use crate::state::ClaimRecord;
 
@@ -21,11 +21,11 @@ pub(super) async fn cni_gc(mut config: CniConfig) -> Result<(), CniError> {
             interface: valid.interface,
         })
         .collect();
-    let host = HostContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)?;
-    let _lock = host.state.lock_for_call(REQUEST_TIMEOUT).await;
+    let host = HostNetworkContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)?;
+    let _lock = host.state.lock_shared_for_call(REQUEST_TIMEOUT).await;
     pending_deletes::flush_pending_deletes(&host, None).await?;
     let own = host.list_own_claims().await?;
-    host.save_last_endpoint();
+    host.save_responding_endpoint();
     // Drops stale records that have no claim, so that the agent does not recover them after a restore.
     for record in host.state.all_records() {
         let attachment = record.attachment();

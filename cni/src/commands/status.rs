@@ -11,7 +11,7 @@ use crate::config::addresses::{AddressConfig, AddressSources};
 use crate::config::subnet::SubnetPoolSpec;
 use crate::config::{CniConfig, StatusFailureCondition};
 use crate::failure::{CniError, CniErrorCode, POOL_FULL_HINT};
-use crate::host::HostContext;
+use crate::host::HostNetworkContext;
 use crate::range_pools::{
     has_node_slices, migration_target_space, network_space_name, sibling_pool_names,
     subnet_pool_name,
@@ -27,7 +27,7 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
     let fails = config.parse_status_failure_conditions()?;
     let network = config.network.clone();
     let addresses = config.parse_addresses_for_non_add()?;
-    let host = HostContext::new(&state_dir, &network, server, REQUEST_TIMEOUT)?;
+    let host = HostNetworkContext::new(&state_dir, &network, server, REQUEST_TIMEOUT)?;
     if fails.is_empty() {
         return Ok(());
     }
@@ -39,7 +39,7 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
     }
     if pools.is_empty() {
         let asked = host.client.whoami_show().await;
-        host.save_last_endpoint();
+        host.save_responding_endpoint();
         return fail_if_unreachable(&fails, asked.err());
     }
     let end = Instant::now() + REQUEST_TIMEOUT;
@@ -60,7 +60,7 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
                     break;
                 }
             };
-            host.save_last_endpoint();
+            host.save_responding_endpoint();
             if let (Some(moved), Some(subnet)) = (migration_target_space(&pool), &subnet) {
                 names.push(subnet_pool_name(moved, subnet.cidr.0));
                 continue;
@@ -93,7 +93,7 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
 /// The pools that every ADD needs, with their tenants. Range sets with several subnets are left out, since any of their
 /// pools will do.
 fn required_pools(
-    host: &HostContext,
+    host: &HostNetworkContext,
     addresses: &AddressConfig,
 ) -> Vec<(Name, String, Option<SubnetPoolSpec>)> {
     match &addresses.sources {

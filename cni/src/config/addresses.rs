@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::fields::JsonFieldReader;
-use super::limits::RangeLimits;
+use super::limits::TopLevelRangeLimits;
 use super::range::{SubnetRange, describe_range_set};
-use super::subnet::{SubnetPoolSpec, WhereaboutsLayout};
+use super::subnet::{SubnetPoolSpec, WhereaboutsPoolSettings};
 use super::{CniConfig, flat_file, host_local, requested, resolver, whereabouts};
 use crate::failure::CniError;
 use crate::version::CniVersion;
@@ -106,9 +106,9 @@ pub(crate) struct AddressConfig {
     pub(crate) routes: Option<Vec<Route>>,
     /// Overrides the DNS settings of the pools.
     pub(crate) dns: Option<Dns>,
-    pub(crate) layout: WhereaboutsLayout,
+    pub(crate) layout: WhereaboutsPoolSettings,
     /// They apply to named pools; ranges include them already.
-    pub(crate) limits: RangeLimits,
+    pub(crate) limits: TopLevelRangeLimits,
 }
 
 impl AddressConfig {
@@ -186,7 +186,7 @@ impl CniConfig {
         let mut routes: Option<Vec<Route>> = self.ipam.take("routes")?;
         for route in routes.iter_mut().flatten() {
             route.gw.take_if(|gw| gw.is_empty());
-            check_route(route)?;
+            validate_route(route)?;
         }
         let resolver: Option<PathBuf> = self.ipam.take("resolvConf")?;
         let mut dns: Option<Dns> = self.ipam.take("dns")?;
@@ -197,7 +197,7 @@ impl CniConfig {
                 stated.as_ref(),
             );
         }
-        let layout = WhereaboutsLayout::from_ipam_section(&mut self.ipam)?;
+        let layout = WhereaboutsPoolSettings::from_ipam_section(&mut self.ipam)?;
         let (sets, limits) = self.parse_range_sets(&mut runtime)?;
         let sources = self.parse_address_sources(sets)?;
         self.reject_unknown_keys()?;
@@ -209,7 +209,7 @@ impl CniConfig {
             layout,
             limits,
         };
-        warn_of_unused_layout_keys(&addresses);
+        warn_of_unused_whereabouts_keys(&addresses);
         Ok(addresses)
     }
 
@@ -274,7 +274,7 @@ impl CniConfig {
     fn parse_range_sets(
         &mut self,
         runtime: &mut JsonFieldReader,
-    ) -> Result<(Vec<Vec<SubnetRange>>, RangeLimits), CniError> {
+    ) -> Result<(Vec<Vec<SubnetRange>>, TopLevelRangeLimits), CniError> {
         let top = host_local::RawRange {
             subnet: self.ipam.take("subnet")?,
             range_start: self.ipam.take("rangeStart")?,
@@ -375,12 +375,12 @@ fn no_ranges_error() -> CniError {
 fn parse_range_limits(
     top: &host_local::RawRange,
     other: &whereabouts::RawRange,
-) -> Result<RangeLimits, String> {
+) -> Result<TopLevelRangeLimits, String> {
     let read = |key: &str, text: Option<&str>| {
         let address = text.map(|text| host_local::parse_address(key, text));
         address.transpose()
     };
-    let mut limits = RangeLimits::default();
+    let mut limits = TopLevelRangeLimits::default();
     if top.subnet.is_none() {
         limits
             .starts
@@ -402,7 +402,7 @@ fn parse_range_limits(
     Ok(limits)
 }
 
-fn warn_of_unused_layout_keys(addresses: &AddressConfig) {
+fn warn_of_unused_whereabouts_keys(addresses: &AddressConfig) {
     let layout = &addresses.layout;
     if layout.shared_space.is_some()
         && addresses.addresses_per_attachment() > addresses.range_sets().len()
@@ -445,7 +445,7 @@ fn check_range_set(set: &[SubnetRange]) -> Result<(), String> {
     Ok(())
 }
 
-fn check_route(route: &Route) -> Result<(), CniError> {
+fn validate_route(route: &Route) -> Result<(), CniError> {
     let (address, length) = route.dst.split_once('/').unwrap_or((&route.dst, ""));
     let is_cidr = address.parse::<Address>().is_ok() && length.parse::<u8>().is_ok();
     let gw = route

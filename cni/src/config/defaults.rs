@@ -50,7 +50,7 @@ mod tests {
     const SAMPLE_DEFAULTS_JSON: &str = r#"{"endpoints": ["https://installed"], "tenant": "acme", "tokenFile": "/token", "caFile": "/ca"}"#;
 
     /// The server settings of a network, if the defaults file has this content.
-    fn server_config_with_defaults(
+    fn parse_connection_with_defaults(
         file: Option<&str>,
         mut ipam: serde_json::Value,
     ) -> Result<ConnectionConfig, CniError> {
@@ -67,7 +67,7 @@ mod tests {
     fn network_without_endpoints_gets_installed_defaults() {
         for endpoints in [json!(null), json!([]), json!("")] {
             let ipam = json!({ "endpoints": endpoints, "tenant": "own", "caFile": "" });
-            let server = server_config_with_defaults(Some(SAMPLE_DEFAULTS_JSON), ipam).unwrap();
+            let server = parse_connection_with_defaults(Some(SAMPLE_DEFAULTS_JSON), ipam).unwrap();
             assert_eq!(server.endpoints, ["https://installed"]);
             assert_eq!(server.tenant, "own");
             assert_eq!(server.token_file, Some("/token".into()));
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn the_installed_token_is_not_sent_to_other_endpoints() {
-        let server = server_config_with_defaults(
+        let server = parse_connection_with_defaults(
             Some(SAMPLE_DEFAULTS_JSON),
             json!({ "endpoints": ["https://other"] }),
         )
@@ -93,7 +93,7 @@ mod tests {
             (None, "ipam.endpoints is missing"),
             (Some("[1]"), "defaults.json is not a JSON object"),
         ] {
-            let failure = server_config_with_defaults(file, json!({})).unwrap_err();
+            let failure = parse_connection_with_defaults(file, json!({})).unwrap_err();
             assert_eq!(failure.code, CniErrorCode::Config);
             assert!(failure.message.contains(expected), "{failure}");
         }

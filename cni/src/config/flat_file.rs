@@ -11,7 +11,7 @@ use super::whereabouts::IGNORED_WHEREABOUTS_KEYS;
 use crate::failure::{CniError, CniErrorCode};
 
 /// Keys that select addresses. They do not apply to a network that names its pools.
-const RANGE_KEYS: &[&str] = &[
+const ADDRESS_SELECTION_KEYS: &[&str] = &[
     "range",
     "ipRanges",
     "network_name",
@@ -50,7 +50,7 @@ pub(super) fn merge_flat_file_defaults(ipam: &mut JsonFieldReader) -> Result<(),
     let names_pools = ipam.has_nonempty_value("pools") || ipam.has_nonempty_value("poolSelector");
     for (key, value) in defaults {
         let is_in = |keys: &[&str]| keys.contains(&key.as_str());
-        if is_in(ROUTE_AND_DNS_KEYS) || (is_in(RANGE_KEYS) && !names_pools) {
+        if is_in(ROUTE_AND_DNS_KEYS) || (is_in(ADDRESS_SELECTION_KEYS) && !names_pools) {
             ipam.merge_default(key, value);
         } else if key == "addresses" {
             let message = format!("unsupported field in {shown}: {key}: {value}");

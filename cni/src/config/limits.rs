@@ -8,14 +8,14 @@ use super::range::SubnetRange;
 
 /// The top-level bounds, exclusions and gateway.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct RangeLimits {
+pub(crate) struct TopLevelRangeLimits {
     pub(super) starts: Vec<Address>,
     pub(super) ends: Vec<Address>,
     pub(super) exclude: Vec<(Address, Address)>,
     pub(super) gateway: Option<Address>,
 }
 
-impl RangeLimits {
+impl TopLevelRangeLimits {
     /// Narrows a range by the bounds that lie in it, and by the exclusions.
     pub(super) fn narrow_range(&self, range: &mut SubnetRange) {
         let whole = range.clone();
@@ -70,7 +70,7 @@ impl RangeLimits {
     }
 
     /// The addresses that a named pool may give, in the family of `address`.
-    pub(crate) fn allowed_range(&self, address: Address) -> SubnetRange {
+    pub(crate) fn allowed_range_for_named_pool(&self, address: Address) -> SubnetRange {
         let all = Prefix::around(address, 0).expect("0 is a prefix length");
         let mut range = SubnetRange {
             subnet: all,

@@ -17,7 +17,7 @@ const NETWORK_NAME_BYTES_MAX: usize = 200;
 
 /// whereabouts' keys that decide which pools the ranges use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct WhereaboutsLayout {
+pub(crate) struct WhereaboutsPoolSettings {
     /// The space that the network shares with others.
     pub(crate) shared_space: Option<String>,
     /// The prefix length of each host's slice.
@@ -57,7 +57,7 @@ impl SubnetPoolSpec {
     }
 }
 
-impl WhereaboutsLayout {
+impl WhereaboutsPoolSettings {
     pub(super) fn from_ipam_section(ipam: &mut JsonFieldReader) -> Result<Self, CniError> {
         let name: Option<String> = ipam.take("network_name")?;
         let checks_overlaps = ipam.take("enable_overlapping_ranges")? == Some(true);

@@ -9,7 +9,7 @@ use crate::failure::CniError;
 
 /// The host's 128-bit random ID, generated on first use. It distinguishes hosts with the same name, including clones of
 /// a disk image that never ran a pod.
-pub(crate) fn host_id(state_dir: &Path) -> Result<String, CniError> {
+pub(crate) fn load_or_create_host_id(state_dir: &Path) -> Result<String, CniError> {
     let path = state_dir.join("machine");
     let known = || {
         let text = fs::read_to_string(&path).ok()?;

@@ -28,7 +28,7 @@ use crate::call::Attachment;
 use crate::config::ConnectionConfig;
 use crate::failure::CniError;
 
-pub(crate) use host_id::{boot_id, host_id, node_name_file_path};
+pub(crate) use host_id::{boot_id, load_or_create_host_id, node_name_file_path};
 pub(crate) use record::{AttachmentRecord, ClaimRecord, namespace_dir_inode};
 
 /// How often a waiting process tries the lock of the records.
@@ -129,13 +129,13 @@ impl NetworkStateDir {
 
     /// Keeps the agent from recovering or rewriting a record during a call. After `wait_max` the call continues without
     /// the lock: a stuck agent must not block pods.
-    pub(crate) async fn lock_for_call(&self, wait_max: Duration) -> Option<File> {
+    pub(crate) async fn lock_shared_for_call(&self, wait_max: Duration) -> Option<File> {
         self.lock_records(FlockOperation::NonBlockingLockShared, wait_max)
             .await
     }
 
     /// Waits until no call is running in this network, and keeps new ones waiting.
-    pub(crate) async fn lock_for_agent(&self, wait_max: Duration) -> Option<File> {
+    pub(crate) async fn lock_out_plugin_calls(&self, wait_max: Duration) -> Option<File> {
         self.lock_records(FlockOperation::NonBlockingLockExclusive, wait_max)
             .await
     }

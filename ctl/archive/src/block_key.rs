@@ -49,7 +49,7 @@ impl AllocationKeyResolver {
     }
 
     /// Whether one of these records, after the moment, repeats a move that a restored backup lacked.
-    pub(crate) fn is_moved_in_recovery(&self, seqs: &RangeInclusive<u64>) -> bool {
+    pub(crate) fn has_later_recovery_move(&self, seqs: &RangeInclusive<u64>) -> bool {
         let mut moves = self.moves.iter();
         moves.any(|one| one.is_after && one.in_recovery && seqs.contains(&one.seq))
     }
@@ -88,7 +88,9 @@ impl AllocationKeyResolver {
         let (tenant, block) = (held.pool_tenant.as_str().as_bytes(), held.cidr.0);
         let first = self.space_before_all_moves(seq, tenant, block, held.space.as_str().as_bytes());
         let earlier = self.moves.iter().filter(|one| !one.is_after);
-        let space = earlier.fold(first, |space, one| one.swap_space(tenant, block, space));
+        let space = earlier.fold(first, |space, one| {
+            one.swap_space_if_moved(tenant, block, space)
+        });
         let space = std::str::from_utf8(space)
             .ok()
             .and_then(|it| Name::new(it).ok());
@@ -103,12 +105,19 @@ impl AllocationKeyResolver {
         space: &'a [u8],
     ) -> &'a [u8] {
         let earlier = self.moves.iter().rev().filter(|one| one.seq < seq);
-        earlier.fold(space, |space, one| one.swap_space(tenant, block, space))
+        earlier.fold(space, |space, one| {
+            one.swap_space_if_moved(tenant, block, space)
+        })
     }
 }
 
 impl SpaceMove {
-    fn swap_space<'a>(&'a self, tenant: &[u8], block: Prefix, space: &'a [u8]) -> &'a [u8] {
+    fn swap_space_if_moved<'a>(
+        &'a self,
+        tenant: &[u8],
+        block: Prefix,
+        space: &'a [u8],
+    ) -> &'a [u8] {
         let bytes = |name: &'a Name| name.as_str().as_bytes();
         let (moved, from, to) = (&self.moved, bytes(&self.moved.from), bytes(&self.moved.to));
         let applies = moved.cidrs.iter().any(|cidr| cidr.0.contains(block))

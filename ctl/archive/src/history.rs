@@ -293,10 +293,10 @@ impl Row for ArchivedAllocation {
 
     fn cells(&self, now_ms: u64) -> Vec<String> {
         /// The index of the column TO.
-        const TO_COLUMN_INDEX: usize = 4;
+        const END_TIME_COLUMN_INDEX: usize = 4;
         let mut cells = self.holding.cells(now_ms);
         if self.end_unknown {
-            "unknown".clone_into(&mut cells[TO_COLUMN_INDEX]);
+            "unknown".clone_into(&mut cells[END_TIME_COLUMN_INDEX]);
         }
         cells
     }

@@ -70,7 +70,7 @@ struct CachedLine {
 
 /// Identifies one of the lines that are kept for a block in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CachedLineSlot {
+enum EvidenceKind {
     /// The last event up to the moment,
     LastBefore,
     /// and the last with which an allocation began.
@@ -81,11 +81,11 @@ enum CachedLineSlot {
     Row,
 }
 
-const CACHED_LINE_SLOTS: [CachedLineSlot; 4] = [
-    CachedLineSlot::LastBefore,
-    CachedLineSlot::AllocationStart,
-    CachedLineSlot::FirstAfter,
-    CachedLineSlot::Row,
+const EVIDENCE_KINDS: [EvidenceKind; 4] = [
+    EvidenceKind::LastBefore,
+    EvidenceKind::AllocationStart,
+    EvidenceKind::FirstAfter,
+    EvidenceKind::Row,
 ];
 
 struct LookupCollector<'a> {
@@ -97,14 +97,14 @@ struct LookupCollector<'a> {
     /// The key of the current line.
     key: Vec<u8>,
     run: HashMap<Vec<u8>, [CachedLine; 4]>,
-    lines_by_key: BTreeMap<Vec<u8>, Vec<(CachedLineSlot, CachedLine)>>,
+    lines_by_key: BTreeMap<Vec<u8>, Vec<(EvidenceKind, CachedLine)>>,
     bytes: usize,
 }
 
 /// A kept line, parsed.
 #[derive(Debug, Clone)]
 struct AllocationEvidence {
-    slot: CachedLineSlot,
+    slot: EvidenceKind,
     seq: u64,
     at: Time,
     revision: u64,
@@ -138,7 +138,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     }
     let position = timeline.locate_queried_moment();
     if let TimelinePosition::Inside(segment, _) = &position
-        && records.keys.is_moved_in_recovery(&segment.seqs)
+        && records.keys.has_later_recovery_move(&segment.seqs)
     {
         let cidr = request.cidr;
         let text =
@@ -335,11 +335,11 @@ fn determine_holder_in_segment(
 ) -> BlockHolderVerdict {
     let of = |slot| evidence.iter().filter(move |one| one.slot == slot);
     let inside = |slot| of(slot).filter(|one| segment.seqs.contains(&one.seq));
-    let before = inside(CachedLineSlot::LastBefore).max_by_key(|one| one.seq);
-    let after = inside(CachedLineSlot::FirstAfter)
+    let before = inside(EvidenceKind::LastBefore).max_by_key(|one| one.seq);
+    let after = inside(EvidenceKind::FirstAfter)
         .filter(|one| one.seq > seq)
         .min_by_key(|one| one.seq);
-    if inside(CachedLineSlot::FirstAfter)
+    if inside(EvidenceKind::FirstAfter)
         .any(|one| one.seq <= seq && before.is_none_or(|before| before.seq < one.seq))
     {
         return BlockHolderVerdict::Unknown(UNKNOWN_BY_CLOCK_SKEW);
@@ -353,7 +353,7 @@ fn determine_holder_in_segment(
         }
         (None, Some(after)) => (!after.starts_allocation())
             .then(|| after.state_before_record(after.kind == Some(WatchType::Reclaimed))),
-        (None, None) => inside(CachedLineSlot::Row).next().cloned(),
+        (None, None) => inside(EvidenceKind::Row).next().cloned(),
     };
     // After a restore the state may be wrong until the recovery: it is only believed if nothing contradicts it.
     let is_recovered_later = after.is_some_and(|after| {
@@ -362,9 +362,9 @@ fn determine_holder_in_segment(
                 || after.frees_block
                 || after.kind == Some(WatchType::Released))
     });
-    let lost = evidence.iter().filter(|one| {
-        one.seq < *segment.seqs.start() && one.slot != CachedLineSlot::AllocationStart
-    });
+    let lost = evidence
+        .iter()
+        .filter(|one| one.seq < *segment.seqs.start() && one.slot != EvidenceKind::AllocationStart);
     let mut lost = lost.filter(|_| before.is_none());
     let Some(mut held) = held else {
         let was_held = segment.follows_restore
@@ -389,8 +389,8 @@ fn determine_holder_in_segment(
     let is_same =
         |one: &&AllocationEvidence| one.allocation.generation == held.allocation.generation;
     let (begin, row) = (
-        of(CachedLineSlot::AllocationStart).find(is_same),
-        of(CachedLineSlot::Row).find(is_same),
+        of(EvidenceKind::AllocationStart).find(is_same),
+        of(EvidenceKind::Row).find(is_same),
     );
     held.actor = begin.or(row).and_then(|one| one.actor.clone());
     held.allocation.since = begin.map_or(held.allocation.since, |begin| begin.at);
@@ -405,7 +405,7 @@ fn tenant_relative_pool_ref(request: &LookupRequest, tenant: &Name, name: &Name)
 }
 
 impl AllocationEvidence {
-    fn parse((slot, kept): &(CachedLineSlot, CachedLine)) -> Result<Self, CliError> {
+    fn parse((slot, kept): &(EvidenceKind, CachedLine)) -> Result<Self, CliError> {
         let damaged = || CliError::File(format!("record {} of the archive is damaged", kept.seq));
         let (_, record) = ArchiveRecord::parse(&kept.line).ok_or_else(damaged)?;
         let (event, allocation, actor) = match &record {
@@ -521,14 +521,14 @@ impl ArchiveScanCollector for LookupCollector<'_> {
             self.run.insert(identity.to_vec(), Default::default());
         }
         let slots = self.run.get_mut(identity).expect("it was inserted");
-        for (slot, kept) in CACHED_LINE_SLOTS.into_iter().zip(slots) {
+        for (slot, kept) in EVIDENCE_KINDS.into_iter().zip(slots) {
             let takes = match (slot, head.event) {
-                (CachedLineSlot::LastBefore, Some(_)) => !is_after,
-                (CachedLineSlot::AllocationStart, Some(event)) => {
+                (EvidenceKind::LastBefore, Some(_)) => !is_after,
+                (EvidenceKind::AllocationStart, Some(event)) => {
                     !is_after && event.starts_allocation
                 }
-                (CachedLineSlot::FirstAfter, Some(_)) => is_after && kept.line.is_empty(),
-                (CachedLineSlot::Row, None) => kept.line.is_empty(),
+                (EvidenceKind::FirstAfter, Some(_)) => is_after && kept.line.is_empty(),
+                (EvidenceKind::Row, None) => kept.line.is_empty(),
                 _ => false,
             };
             if takes {
@@ -551,7 +551,7 @@ impl ArchiveScanCollector for LookupCollector<'_> {
     fn end_record_run(&mut self) {
         #[expect(clippy::iter_over_hash_type, reason = "they go into an ordered map")]
         for (identity, slots) in self.run.drain() {
-            let kept = CACHED_LINE_SLOTS
+            let kept = EVIDENCE_KINDS
                 .into_iter()
                 .zip(slots)
                 .filter(|(_, kept)| !kept.line.is_empty());

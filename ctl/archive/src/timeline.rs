@@ -134,7 +134,7 @@ impl ArchiveTimeline {
         let last = *indexes.end();
         let mut rest = self.runs[index..=last].iter();
         let next = rest.find_map(|run| Some((run.first_point_after?, run.last_seq)));
-        let closing = || Some((self.complete_until(last)?, self.runs[last].last_seq));
+        let closing = || Some((self.first_uncovered_point(last)?, self.runs[last].last_seq));
         match next
             .or_else(closing)
             .filter(|(point, _)| *point > self.queried_time_or_revision())
@@ -369,23 +369,23 @@ impl ArchiveTimeline {
     }
 
     /// The gap record directly after a run.
-    fn gap_after(&self, index: usize) -> Option<EventGap> {
+    fn gap_record_after(&self, index: usize) -> Option<EventGap> {
         let next = self.runs.get(index + 1)?;
         next.gap
             .filter(|_| next.first_seq == self.runs[index].last_seq + 1)
     }
 
     /// The first point that is not covered by the segment that ends with a run, if more is known than its last event.
-    fn complete_until(&self, index: usize) -> Option<u64> {
+    fn first_uncovered_point(&self, index: usize) -> Option<u64> {
         if index + 1 == self.runs.len() {
             return Some(self.end?.0);
         }
-        let gap = self.gap_after(index)?;
+        let gap = self.gap_record_after(index)?;
         Some(self.select_time_or_revision(gap.from?.0, gap.from_revision))
     }
 
     fn describe_gap_after(&self, index: usize) -> String {
-        if let Some(gap) = self.gap_after(index) {
+        if let Some(gap) = self.gap_record_after(index) {
             return gap.to_string();
         }
         let (before, after) = self.runs.split_at(index + 1);

@@ -149,7 +149,7 @@ impl ArchiveWriter {
             if known != Some(*size) {
                 let offset =
                     known.filter(|known| known < size && strip_compression_suffix(name) == name);
-                let records = self.repair_and_read_checkpoint_records(name, offset.unwrap_or(0))?;
+                let records = self.repair_tail_and_read_records(name, offset.unwrap_or(0))?;
                 later.extend(records.into_iter().map(|(seq, record)| (seq, record, name)));
             }
         }
@@ -183,7 +183,7 @@ impl ArchiveWriter {
 
     /// The records of a file that a checkpoint depends on: its markers, its last event and its last record. Repairs the
     /// last line of a file that is not compressed.
-    fn repair_and_read_checkpoint_records(
+    fn repair_tail_and_read_records(
         &self,
         name: &str,
         offset: u64,

@@ -34,7 +34,7 @@ impl AddressSpan {
     }
 
     /// The smallest block that contains it.
-    pub(crate) fn enclosing(self) -> Prefix {
+    pub(crate) fn smallest_enclosing_block(self) -> Prefix {
         let differing = address_number(self.first) ^ address_number(self.last);
         let host_bits = u8::try_from(u128::BITS - differing.leading_zeros()).unwrap_or(u8::MAX);
         let length = Family::of(self.first).bits().saturating_sub(host_bits);
@@ -207,21 +207,21 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
 }
 
 /// The two meanings of `/21` after `10.0.0.20`: a subnet, or the next address. `None` if the number is not a usual prefix length.
-pub(crate) fn slash_suffix_interpretations(address: Address) -> Option<(Prefix, Address)> {
-    let (next, octet) = next_address_and_octet(address).filter(|(_, octet)| *octet >= 8)?;
+pub(crate) fn subnet_and_pair_readings(address: Address) -> Option<(Prefix, Address)> {
+    let (next, octet) = next_ipv4_with_last_octet(address).filter(|(_, octet)| *octet >= 8)?;
     Some((Prefix::around(address, octet)?, next))
 }
 
 /// Whether `text` has this address followed by a slash and the last octet of the next one.
-pub(crate) fn may_be_address_pair(text: &str, address: Address) -> bool {
-    next_address_and_octet(address).is_some_and(|(_, octet)| {
+pub(crate) fn has_pair_shorthand(text: &str, address: Address) -> bool {
+    next_ipv4_with_last_octet(address).is_some_and(|(_, octet)| {
         let text = text.replace(' ', "");
         text.contains(&format!("{address}/{octet}"))
     })
 }
 
 /// The next IPv4 address in the same /24, and its last octet.
-fn next_address_and_octet(address: Address) -> Option<(Address, u8)> {
+fn next_ipv4_with_last_octet(address: Address) -> Option<(Address, u8)> {
     let Address::V4(address) = address else {
         return None;
     };
@@ -233,9 +233,9 @@ fn next_address_and_octet(address: Address) -> Option<(Address, u8)> {
 /// The second address of a pair whose `/51` or `/3` cannot be a prefix length, and the bytes that it takes in `after`.
 fn parse_pair_second_address(after: &str, first: Address) -> Option<(Address, usize)> {
     let (next, octet) =
-        next_address_and_octet(first).filter(|_| after.trim_start().starts_with('/'))?;
+        next_ipv4_with_last_octet(first).filter(|_| after.trim_start().starts_with('/'))?;
     let (length, end) = parse_prefix_length_at(after, 0);
-    let is_pair = length == Some(octet) && slash_suffix_interpretations(first).is_none();
+    let is_pair = length == Some(octet) && subnet_and_pair_readings(first).is_none();
     is_pair.then_some((next, end))
 }
 

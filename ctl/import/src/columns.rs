@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::formula_escape::{escape_formula, escape_formula_or_literal};
+use crate::formula_escape::{escape_formula, escape_formula_or_conversion};
 
 /// A column: its heading, and the path of its value in the API object.
 pub(crate) type CsvColumn = (&'static str, &'static [&'static str]);
@@ -174,7 +174,7 @@ pub(crate) fn append_csv_row(text: &mut String, columns: &[CsvColumn], document:
                 append_csv_cell(text, &value.to_string());
             }
             _ if USER_TEXT_COLUMNS.contains(title) => {
-                append_csv_cell(text, &escape_formula_or_literal(&format_csv_cell(value)));
+                append_csv_cell(text, &escape_formula_or_conversion(&format_csv_cell(value)));
             }
             _ => append_csv_cell(text, &escape_formula(&format_csv_cell(value))),
         }

@@ -7,7 +7,7 @@ const NUMERIC_PUNCTUATION: &str = " .,/:+-%()$€£¥";
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 /// Words after a digit: `1e5`, `3 pm`, `2026-12-01T10:00:00Z`.
-const NUMBER_SUFFIX_WORDS: [&str; 5] = ["e", "am", "pm", "t", "z"];
+const NUMBER_AND_TIME_SUFFIXES: [&str; 5] = ["e", "am", "pm", "t", "z"];
 /// A longer whole number may come back with an exponent.
 const EXACT_DIGITS_MAX: usize = 11;
 
@@ -21,7 +21,7 @@ pub(crate) fn escape_formula(cell: &str) -> String {
 }
 
 /// Escapes a name or description that a spreadsheet would evaluate or convert.
-pub(crate) fn escape_formula_or_literal(text: &str) -> String {
+pub(crate) fn escape_formula_or_conversion(text: &str) -> String {
     if spreadsheet_may_convert(text) {
         format!("'{text}")
     } else {
@@ -58,7 +58,7 @@ fn spreadsheet_may_convert(text: &str) -> bool {
         character.is_ascii_digit() || NUMERIC_PUNCTUATION.contains(character)
     })
     .filter(|word| !word.is_empty())
-    .all(|word| is_month(word) || (begins_with_digit && NUMBER_SUFFIX_WORDS.contains(&word)))
+    .all(|word| is_month(word) || (begins_with_digit && NUMBER_AND_TIME_SUFFIXES.contains(&word)))
 }
 
 /// Whether a word in lower case is a month, or its abbreviation.
@@ -76,7 +76,7 @@ mod tests {
         let numbers = "007|1.10|.5|1e5|1,000|5%|$5|5 €|(5)|1 1/2| 7 |123456789012|true|False";
         let times = "1/2|10.1.2|mar-1|1 May|3 pm|12:30|2026-12-01|2026-12-01T10:00:00.5Z";
         for text in [computed, numbers, times].join("|").split('|') {
-            let cell = escape_formula_or_literal(text);
+            let cell = escape_formula_or_conversion(text);
             assert_eq!(cell, format!("'{text}"));
             assert_eq!(unescape_formula(&cell), text);
         }
@@ -87,7 +87,7 @@ mod tests {
         let texts =
             "|0|42|web-1|t1|may|market-1|2nd floor|it's|10.0.0.1|10-0-0-1|10.0.0.0/8|2001::1";
         for text in texts.split('|') {
-            assert_eq!(escape_formula_or_literal(text), text);
+            assert_eq!(escape_formula_or_conversion(text), text);
         }
         assert_eq!(unescape_formula("'s-Hertogenbosch"), "'s-Hertogenbosch");
     }

@@ -97,7 +97,7 @@ impl ImportTable {
     }
 
     /// Whether `headings` and the row `next` below them belong to another table: its addresses are in other columns.
-    fn has_other_column_layout(&self, headings: &[String], next: &[String]) -> bool {
+    fn is_start_of_other_table(&self, headings: &[String], next: &[String]) -> bool {
         let had_addresses = |column: usize| {
             let mut rows = (0..self.len()).rev().take(HEADING_SEARCH_ROWS);
             rows.any(|row| {
@@ -192,12 +192,12 @@ pub(crate) fn split_into_tables(
                 && !is_data
                 && is_after_gap
                 && kinds.is_empty()
-                && headings::may_be_headings(&cells)
+                && headings::may_be_unknown_header_row(&cells)
                 && rows
                     .peek_address_row()?
-                    .is_some_and(|next| grids[current].has_other_column_layout(&cells, next)))
+                    .is_some_and(|next| grids[current].is_start_of_other_table(&cells, next)))
 // A table without addresses may follow directly, if it repeats a heading.
-|| (current > 0 && !is_data && kinds.is_empty() && headings::may_be_headings(&cells) && cells.iter().zip(&grids[current].headings).any(|(new, old)| new == old && !old.is_empty()) && rows.peek_address_row()?.is_none())
+|| (current > 0 && !is_data && kinds.is_empty() && headings::may_be_unknown_header_row(&cells) && cells.iter().zip(&grids[current].headings).any(|(new, old)| new == old && !old.is_empty()) && rows.peek_address_row()?.is_none())
         {
             current = grids.len();
             is_limited = !native_format::has_native_headings(&cells);

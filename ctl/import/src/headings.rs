@@ -361,7 +361,7 @@ pub(crate) fn is_header_row(cells: &[String], stated: &[(String, String)]) -> bo
 }
 
 /// Whether a row without addresses could be unknown headings: it has three or more cells, none empty or a number.
-pub(crate) fn may_be_headings(cells: &[String]) -> bool {
+pub(crate) fn may_be_unknown_header_row(cells: &[String]) -> bool {
     let count = count_non_empty_cells(cells);
     let is_word = |cell: &String| cell.starts_with(char::is_alphabetic) || cell == "#";
     count > 2

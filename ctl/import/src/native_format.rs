@@ -17,7 +17,9 @@ use crate::columns::{
 use crate::formula_escape::unescape_formula;
 use crate::headings::{self, known_heading_meaning, match_native_column, normalize_heading};
 use crate::input::table::InputRow;
-use crate::parsed_row::{ALLOCATIONS_NOTE, ParsedRow, UNREADABLE_ROW_FIELD, parse_claim_row};
+use crate::parsed_row::{
+    ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, UNREADABLE_ROW_FIELD, parse_claim_row,
+};
 
 /// The console's column in place of `purpose` and `phase`.
 const STATE_COLUMN: &str = "state";
@@ -162,7 +164,8 @@ impl NativeColumns {
     /// A message about the whole table.
     pub(crate) fn table_note(&self) -> Option<&'static str> {
         let mut fields = self.fields.iter().flatten();
-        (!self.is_pool_table && fields.any(|field| field == "claim")).then_some(ALLOCATIONS_NOTE)
+        (!self.is_pool_table && fields.any(|field| field == "claim"))
+            .then_some(ALLOCATIONS_LACK_METADATA_NOTE)
     }
 
     pub(crate) fn parse_row(&self, row: &InputRow, tenant: &Name) -> ParsedRow {

@@ -102,10 +102,10 @@ impl LastOctetColumns {
                 let full = format!("{stem}{}", octets.trim_start_matches('.'));
                 let items = address::scan_for_addresses(&full).items;
                 // An octet outside of the network stays unreadable, which stops the import.
-                if items
-                    .iter()
-                    .all(|item| self.network.contains(item.span().enclosing()))
-                {
+                if items.iter().all(|item| {
+                    self.network
+                        .contains(item.span().smallest_enclosing_block())
+                }) {
                     let suffix = if is_partial_address(cell) {
                         self.suffix.as_str()
                     } else {

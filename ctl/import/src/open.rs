@@ -66,7 +66,7 @@ pub(crate) fn read_import_file(
     }
     let text = DecodingReader::with(source, options.encoding).map_err(wrong)?;
     let guessed = text.guessed();
-    let tables = read_and_scan_text(path, text, options, &mut each)?;
+    let tables = read_tables_and_scan_addresses(path, text, options, &mut each)?;
     if guessed.load(Ordering::Relaxed) {
         each(0, ParsedRow::Remark(ENCODING_GUESSED.to_owned()));
     }
@@ -78,7 +78,7 @@ pub(crate) fn read_import_file(
 }
 
 /// Reads a text, and scans it unless its rows are streamed.
-fn read_and_scan_text(
+fn read_tables_and_scan_addresses(
     path: &Path,
     source: impl Read,
     options: &ReadOptions,

@@ -9,7 +9,7 @@ use crate::columns::SERVER_ASSIGNED_COLUMNS;
 use crate::sanitize_names;
 
 /// Printed once per file.
-pub(crate) const ALLOCATIONS_NOTE: &str = "a list of allocations has no labels, annotations and descriptions; an export of claims has them";
+pub(crate) const ALLOCATIONS_LACK_METADATA_NOTE: &str = "a list of allocations has no labels, annotations and descriptions; an export of claims has them";
 
 /// The result of parsing one row.
 #[derive(Debug, PartialEq)]

@@ -30,7 +30,7 @@ use crate::pools::PoolBlock;
 use crate::read::has_extension;
 use crate::sanitize_names::default_claim_name;
 use crate::scanner::ScannedAddresses;
-use crate::sheet::{ImportTables, RowRequest, UnclaimedAddresses};
+use crate::sheet::{AddressesLeftFree, ImportTables, UnvalidatedRequest};
 use crate::spaces::SpacePoolCache;
 use crate::step::{ImportStep, RowRef};
 
@@ -188,8 +188,8 @@ impl<'a> ImportPipeline<'a> {
             .sheets
             .resolve_rows(&mut self.spaces.pools, &self.import.columns);
         let mut stops = self.sheets.unreadable_row_messages();
-        for mut finding in self.sheets.find_unclaimed_addresses(&self.spaces.pools) {
-            self.drop_allocated_examples(&mut finding).await?;
+        for mut finding in self.sheets.find_addresses_left_free(&self.spaces.pools) {
+            self.drop_allocated_addresses(&mut finding).await?;
             let list = if finding.is_fatal {
                 &mut stops
             } else {
@@ -246,9 +246,9 @@ impl<'a> ImportPipeline<'a> {
     }
 
     /// An address that is allocated already cannot stay free.
-    async fn drop_allocated_examples(
+    async fn drop_allocated_addresses(
         &self,
-        finding: &mut UnclaimedAddresses,
+        finding: &mut AddressesLeftFree,
     ) -> Result<(), CliError> {
         if !finding.examples_are_exhaustive() {
             return Ok(());
@@ -336,13 +336,15 @@ impl<'a> ImportPipeline<'a> {
         Ok(())
     }
 
-    async fn process_request(&mut self, queued: RowRequest) -> Result<(), CliError> {
+    async fn process_request(&mut self, queued: UnvalidatedRequest) -> Result<(), CliError> {
         match queued {
-            RowRequest::Pool(location, fields) => {
+            UnvalidatedRequest::Pool(location, fields) => {
                 self.validate_and_add_pool(location, fields)?;
             }
-            RowRequest::Row(location, parsed) => self.process_parsed_row(location, parsed).await?,
-            RowRequest::Step(step) => self.ready_steps.push_back(step),
+            UnvalidatedRequest::Row(location, parsed) => {
+                self.process_parsed_row(location, parsed).await?;
+            }
+            UnvalidatedRequest::Step(step) => self.ready_steps.push_back(step),
         }
         Ok(())
     }
@@ -356,7 +358,7 @@ impl<'a> ImportPipeline<'a> {
             ParsedRow::Claim(fields) => self.build_claim_step(location, fields).await?,
             ParsedRow::Pool(fields) => return self.process_native_pool(location, fields).await,
             ParsedRow::Class(fields) => {
-                let location = with_name_and_cidr(location, &fields);
+                let location = named_row_ref(location, &fields);
                 match class_requests::validate_class_request(fields, self.context.tenant()?) {
                     Ok(class) => {
                         self.new_classes.push((location, class));
@@ -381,7 +383,7 @@ impl<'a> ImportPipeline<'a> {
         location: RowRef,
         fields: Map<String, Value>,
     ) -> Result<bool, CliError> {
-        let location = with_name_and_cidr(location, &fields);
+        let location = named_row_ref(location, &fields);
         let checked = NewPool::new(&location, fields, self.context.tenant()?);
         let is_valid = checked.is_ok();
         match checked {
@@ -456,7 +458,7 @@ impl<'a> ImportPipeline<'a> {
         mut fields: Map<String, Value>,
     ) -> Result<ImportStep, CliError> {
         set_default_claim_name(&mut fields);
-        let mut location = with_name_and_cidr(location, &fields);
+        let mut location = named_row_ref(location, &fields);
         fields.remove("formerly");
         location.generation = fields
             .remove("generation")
@@ -534,7 +536,7 @@ impl<'a> ImportPipeline<'a> {
 
 /// One or two blocks that cover a range, and not much more.
 fn covering_blocks(range: AddressSpan) -> Vec<Prefix> {
-    let whole = range.enclosing();
+    let whole = range.smallest_enclosing_block();
     if whole.family().bits() - whole.length() <= 8 {
         return vec![whole];
     }
@@ -547,10 +549,13 @@ fn covering_blocks(range: AddressSpan) -> Vec<Prefix> {
         first: half(range.last).first(),
         ..range
     };
-    vec![low.enclosing(), high.enclosing()]
+    vec![
+        low.smallest_enclosing_block(),
+        high.smallest_enclosing_block(),
+    ]
 }
 
-fn with_name_and_cidr(location: RowRef, fields: &Map<String, Value>) -> RowRef {
+fn named_row_ref(location: RowRef, fields: &Map<String, Value>) -> RowRef {
     let of = |field| {
         fields
             .get(field)

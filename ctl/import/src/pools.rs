@@ -36,7 +36,7 @@ impl PoolBlock {
     }
 
     /// The blocks of a pool that exists.
-    pub(crate) fn blocks_of_pool(pool: &Pool) -> impl Iterator<Item = (Prefix, Self)> {
+    pub(crate) fn blocks_of_existing_pool(pool: &Pool) -> impl Iterator<Item = (Prefix, Self)> {
         let status = &pool.status;
         // A pool of wider blocks reserves no single addresses.
         let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
@@ -96,14 +96,17 @@ impl ImportPoolIndex {
             .extend(pools.iter().map(|pool| pool.name.to_string()));
         self.spaces.insert(
             space.clone(),
-            pools.iter().flat_map(PoolBlock::blocks_of_pool).collect(),
+            pools
+                .iter()
+                .flat_map(PoolBlock::blocks_of_existing_pool)
+                .collect(),
         );
     }
 
     pub(crate) fn set_forced_pool(&mut self, pool: Option<&Pool>) {
         self.forced_pool_blocks = Some(
             pool.into_iter()
-                .flat_map(PoolBlock::blocks_of_pool)
+                .flat_map(PoolBlock::blocks_of_existing_pool)
                 .collect(),
         );
     }

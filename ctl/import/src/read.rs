@@ -23,7 +23,7 @@ use crate::input::json;
 use crate::input::table::{CsvReader, HEADING_SEARCH_ROWS, InputRow};
 use crate::native_format;
 use crate::octets::LastOctetColumns;
-use crate::parsed_row::{ALLOCATIONS_NOTE, ParsedRow, parse_claim_row};
+use crate::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, parse_claim_row};
 use crate::systems::{self, SourceSystem};
 
 /// Bytes that are read at once, and from which the format is recognized.
@@ -137,7 +137,10 @@ fn read_by_format(
             }
             if !has_warned && (item["kind"] == "Allocation" || !item["claim"].is_null()) {
                 has_warned = true;
-                each(0, ParsedRow::Remark(ALLOCATIONS_NOTE.to_owned()));
+                each(
+                    0,
+                    ParsedRow::Remark(ALLOCATIONS_LACK_METADATA_NOTE.to_owned()),
+                );
             }
             emit_object_rows(item, options, |parsed| each(line, parsed))
         };

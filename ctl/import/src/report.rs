@@ -96,7 +96,7 @@ impl ImportReport {
                 let titles = ["file", "line", "name", "cidr", "outcome", "code", "detail"];
                 writer
                     .write_all(format_csv_row(titles).as_bytes())
-                    .map_err(report_write_error)?;
+                    .map_err(report_file_error)?;
                 Some(writer)
             }
         };
@@ -245,13 +245,13 @@ impl ImportReport {
             detail,
         ];
         file.write_all(format_csv_row(record).as_bytes())
-            .map_err(report_write_error)
+            .map_err(report_file_error)
     }
 
     /// Closes the report file. Fails if any row was refused or all were skipped.
     pub(crate) fn finish_and_check_outcomes(&mut self) -> Result<(), CliError> {
         if let Some(file) = &mut self.file {
-            file.flush().map_err(report_write_error)?;
+            file.flush().map_err(report_file_error)?;
         }
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         let counts = self.counts();
@@ -284,7 +284,7 @@ fn format_refusal(location: &RowRef, code: &str, detail: &str) -> String {
     format!("error: {at}: {what}{detail} ({code})")
 }
 
-fn report_write_error(source: io::Error) -> CliError {
+fn report_file_error(source: io::Error) -> CliError {
     CliError::Local {
         what: "cannot write the report".to_owned(),
         source,

@@ -58,7 +58,7 @@ pub(crate) fn default_claim_name(cidr: &str) -> String {
 }
 
 /// Whether `held` is the name that the row had before the sheet was corrected, when its name was missing, unique or repeated.
-pub(crate) fn is_name_variant(held: &str, name: &str, cidr: &str) -> bool {
+pub(crate) fn is_pre_edit_name(held: &str, name: &str, cidr: &str) -> bool {
     let plain = |name: &str| match name.strip_suffix(&address_suffix(cidr)) {
         Some(plain) => plain.to_owned(),
         None => name.to_owned(),
@@ -161,7 +161,7 @@ mod tests {
             ("web", "import-10.0.0.7-32", false),
         ] {
             assert_eq!(
-                is_name_variant(held, name, "10.0.0.7/32"),
+                is_pre_edit_name(held, name, "10.0.0.7/32"),
                 same,
                 "{held} {name}"
             );

@@ -9,7 +9,7 @@ use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
 use api::views::ResolvedCidr;
 use ctl_core::failure::exit_code_for;
 
-use crate::sanitize_names::is_name_variant;
+use crate::sanitize_names::is_pre_edit_name;
 
 /// One thing that an import does. A row may lead to several: a range is several blocks.
 #[derive(Debug)]
@@ -182,5 +182,5 @@ impl RowRef {
 pub fn is_name_of_row(location: &RowRef, name: &str) -> bool {
     name == location.name
         || name == location.former_name
-        || (location.is_from_sheet && is_name_variant(name, &location.name, &location.cidr))
+        || (location.is_from_sheet && is_pre_edit_name(name, &location.name, &location.cidr))
 }

@@ -15,12 +15,12 @@ const SHOWN_LINES_MAX: usize = 10;
 /// A program with its arguments, or nothing to run.
 #[derive(Debug)]
 pub(crate) struct HookCommand {
-    words: Vec<CommandArgument>,
+    words: Vec<HookArgument>,
     directory: PathBuf,
 }
 
 #[derive(Debug)]
-enum CommandArgument {
+enum HookArgument {
     Text(String),
     Zone,
     File,
@@ -48,11 +48,11 @@ impl HookCommand {
     ) -> Result<Self, String> {
         const ARGUMENT_PLACEHOLDERS: [&str; 4] = ["{zone}", "{file}", "{candidate}", "{changes}"];
         let parse_word = |word: String| match word.as_str() {
-            "{zone}" if has_zones => Ok(CommandArgument::Zone),
+            "{zone}" if has_zones => Ok(HookArgument::Zone),
             "{zone}" => Err("only a [[dns]] output has a {zone}".to_owned()),
-            "{file}" => Ok(CommandArgument::File),
-            "{candidate}" => Ok(CommandArgument::Candidate),
-            "{changes}" => Ok(CommandArgument::Changes),
+            "{file}" => Ok(HookArgument::File),
+            "{candidate}" => Ok(HookArgument::Candidate),
+            "{changes}" => Ok(HookArgument::Changes),
             _ if ARGUMENT_PLACEHOLDERS
                 .iter()
                 .any(|known| word.contains(known)) =>
@@ -61,7 +61,7 @@ impl HookCommand {
                     "a placeholder must be a whole argument, unlike in {word:?}"
                 ))
             }
-            _ => Ok(CommandArgument::Text(word)),
+            _ => Ok(HookArgument::Text(word)),
         };
         Ok(Self {
             words: words
@@ -74,10 +74,10 @@ impl HookCommand {
 
     /// The groups of files for which the command runs once: each file alone if an argument names a single file, otherwise all.
     pub(crate) fn batches<'a, T>(&self, files: &'a [T]) -> impl Iterator<Item = &'a [T]> {
-        let names_one = |word: &CommandArgument| {
+        let names_one = |word: &HookArgument| {
             matches!(
                 word,
-                CommandArgument::Zone | CommandArgument::File | CommandArgument::Candidate
+                HookArgument::Zone | HookArgument::File | HookArgument::Candidate
             )
         };
         let is_per_file = self.words.iter().any(names_one);
@@ -90,13 +90,13 @@ impl HookCommand {
         for word in &self.words {
             let subjects = batch.iter();
             match word {
-                CommandArgument::Text(text) => words.push(text.into()),
-                CommandArgument::Zone => words.extend(subjects.map(|one| one.zone.into())),
-                CommandArgument::File => words.extend(subjects.map(|one| one.file.into())),
-                CommandArgument::Candidate => {
+                HookArgument::Text(text) => words.push(text.into()),
+                HookArgument::Zone => words.extend(subjects.map(|one| one.zone.into())),
+                HookArgument::File => words.extend(subjects.map(|one| one.file.into())),
+                HookArgument::Candidate => {
                     words.extend(subjects.map(|one| one.candidate.into()));
                 }
-                CommandArgument::Changes => {
+                HookArgument::Changes => {
                     words.extend(subjects.flat_map(|one| [one.file.into(), one.candidate.into()]));
                 }
             }

@@ -82,7 +82,7 @@ pub(crate) fn build_dhcp_subnets<'a>(
         .retain(|_, subnet| subnet.options.gateway.is_some() || subnet.host_and_range_count() > 0);
     remove_nested_subnets(&mut subnets, warnings);
     for subnet in subnets.values_mut() {
-        subnet.remove_duplicates(warnings);
+        subnet.remove_duplicate_macs(warnings);
     }
     let hosts = subnets.values().flat_map(|subnet| &subnet.hosts);
     let published = hosts.map(|fixed| (fixed.host, fixed.pool));
@@ -209,7 +209,7 @@ impl<'a> DhcpSubnet<'a> {
         }
     }
 
-    fn remove_duplicates(&mut self, warnings: &mut Vec<String>) {
+    fn remove_duplicate_macs(&mut self, warnings: &mut Vec<String>) {
         let mut oldest: HashMap<&str, &InventoryHost> = HashMap::with_capacity(self.hosts.len());
         for fixed in &self.hosts {
             let holder = oldest.entry(fixed.mac).or_insert(fixed.host);

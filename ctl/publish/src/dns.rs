@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use allocator::prefix::Family;
 
 use crate::config::ZoneConfig;
-use crate::draft::{FileDraft, ZoneHead, record_keys};
+use crate::draft::{FileDraft, ZoneTextAroundSerial, generated_record_keys};
 use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
 use crate::names::{is_reverse_dns_name, name_and_parent_domains, reverse_name};
 use crate::zone_file::StaticZone;
@@ -61,13 +61,13 @@ impl<'a> ZoneDrafts<'a> {
             let (name, path) = (zone.name.as_str(), zone.static_file.display());
             let text = std::fs::read_to_string(&zone.static_file)
                 .map_err(|error| format!("cannot read {path}: {error}"))?;
-            if record_keys(&text).is_some() {
+            if generated_record_keys(&text).is_some() {
                 return Err(format!("{path} is a published file, not a static one"));
             }
             let records =
                 StaticZone::parse(&text, name).map_err(|reason| format!("{path}: {reason}"))?;
             let (static_serial, span) = records.serial.clone();
-            let head = ZoneHead {
+            let head = ZoneTextAroundSerial {
                 name,
                 before_serial: format!(
                     "; A copy of {path}. Edit that file.\n$ORIGIN {name}.\n$TTL {ttl_seconds}\n{}",

@@ -13,7 +13,7 @@ const GENERATED_MARKER: &str = " ipamctl publish wrote the following lines. Do n
 #[derive(Debug)]
 pub(crate) struct FileDraft<'a> {
     pub(crate) file: &'a Path,
-    pub(crate) zone: Option<ZoneHead<'a>>,
+    pub(crate) zone: Option<ZoneTextAroundSerial<'a>>,
     /// Whether its records count for the guard against removals.
     pub(crate) has_removal_limit: bool,
     /// The marker, and then one record in each line. A record's key ends at its first comma or tab.
@@ -22,7 +22,7 @@ pub(crate) struct FileDraft<'a> {
 
 /// The operator's part of a zone, split at the serial.
 #[derive(Debug)]
-pub(crate) struct ZoneHead<'a> {
+pub(crate) struct ZoneTextAroundSerial<'a> {
     pub(crate) name: &'a str,
     pub(crate) before_serial: String,
     pub(crate) static_serial: u32,
@@ -31,7 +31,7 @@ pub(crate) struct ZoneHead<'a> {
 
 impl<'a> FileDraft<'a> {
     /// A file without records.
-    pub(crate) fn new(file: &'a Path, zone: Option<ZoneHead<'a>>) -> Self {
+    pub(crate) fn new(file: &'a Path, zone: Option<ZoneTextAroundSerial<'a>>) -> Self {
         let comment = if zone.is_some() { ';' } else { '#' };
         Self {
             file,
@@ -66,7 +66,7 @@ impl<'a> FileDraft<'a> {
 }
 
 /// The keys of a file's records; `None` if something else wrote the file.
-pub(crate) fn record_keys(text: &str) -> Option<impl Iterator<Item = &str>> {
+pub(crate) fn generated_record_keys(text: &str) -> Option<impl Iterator<Item = &str>> {
     let (_, records) = text.split_once(GENERATED_MARKER)?;
     let keys = records
         .lines()

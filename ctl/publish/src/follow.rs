@@ -18,7 +18,7 @@ use crate::mirror::InventoryMirror;
 use crate::publisher::Publisher;
 
 /// How often a follower asks the cluster for its revision, looks for edited files, and repeats what has failed.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_AND_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// The exit code of a refused credential. Only a new process reads a new one.
 const FORBIDDEN_EXIT_CODE: i32 = 3;
@@ -107,16 +107,16 @@ async fn publish_changes(
     publishers: &mut [Publisher<'_>],
 ) -> Result<Infallible, CliError> {
     let mut has_changed = true;
-    let mut probe_at = Instant::now() + PROBE_INTERVAL;
+    let mut probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
     loop {
         let is_probe = Instant::now() >= probe_at;
         for publisher in &mut *publishers {
-            if has_changed || (is_probe && publisher.is_due()) {
+            if has_changed || (is_probe && publisher.needs_republish()) {
                 publisher.publish(mirror.inventory()).await;
             }
         }
         if is_probe {
-            probe_at = Instant::now() + PROBE_INTERVAL;
+            probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
         }
         mirror.wait_until_stale(probe_at).await?;
         has_changed = mirror.refresh().await?;

@@ -76,8 +76,9 @@ impl Inventory {
         space: &Name,
         selector: &PoolSelector,
     ) -> Result<InventorySelection<'_>, String> {
-        let is_selected =
-            |pool: &&InventoryPool| pool.space == *space && self.matches(pool, selector);
+        let is_selected = |pool: &&InventoryPool| {
+            pool.space == *space && self.pool_matches_selector(pool, selector)
+        };
         let pools: Vec<&InventoryPool> = self.pools.values().filter(is_selected).collect();
         if pools.is_empty() {
             return Err(format!("no pool of the space {space} is selected"));
@@ -100,7 +101,7 @@ impl Inventory {
     }
 
     /// A pool also has the labels of its ancestors, so that hosts stay selected when a child pool takes them in.
-    fn matches(&self, pool: &InventoryPool, selector: &PoolSelector) -> bool {
+    fn pool_matches_selector(&self, pool: &InventoryPool, selector: &PoolSelector) -> bool {
         let value_of = |key: &String| {
             let lineage = successors(Some(pool), |pool| self.pools.get(pool.parent.as_ref()?));
             // The bound ends a cycle, which a list that was read during renames can contain.

@@ -21,7 +21,7 @@ use crate::inventory::{Inventory, InventoryHost, InventoryPool};
 /// After the first event, further events are gathered for this long.
 const DEBOUNCE_TIME: Duration = Duration::from_millis(100);
 /// How long the events from the time of a read may take to arrive. Other tenants' revisions bring none.
-const CATCH_UP_TIME: Duration = Duration::from_millis(300);
+const WATCH_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 /// With more changed claims, all claims are listed.
 const SINGLE_READS_MAX: usize = 500;
 /// Under constant change, a consistent inventory is published after this many rounds of reads.
@@ -115,7 +115,7 @@ impl InventoryMirror {
             self.stale.everything |= !is_consistent || revision < self.seen_revision;
             if may_lack_hosts {
                 let is_caught_up = |this: &Self| this.seen_revision >= revision;
-                self.receive_debounced(Instant::now() + CATCH_UP_TIME, is_caught_up)
+                self.receive_debounced(Instant::now() + WATCH_CATCH_UP_TIMEOUT, is_caught_up)
                     .await?;
             }
             if self.stale.is_empty() || (round >= REFRESH_ROUNDS_MAX && is_consistent) {

@@ -9,7 +9,7 @@ use ctl_core::output::note;
 use tokio::time::Instant;
 
 use crate::config::{OutputConfig, ServerFormat};
-use crate::draft::{FileDraft, record_keys};
+use crate::draft::{FileDraft, generated_record_keys};
 use crate::install::{self, CandidateFile};
 use crate::inventory::Inventory;
 use crate::{dhcp, dns, dnsmasq, kea};
@@ -62,7 +62,7 @@ impl<'a> Publisher<'a> {
     }
 
     /// Whether to publish although the inventory is unchanged.
-    pub(crate) fn is_due(&self) -> bool {
+    pub(crate) fn needs_republish(&self) -> bool {
         self.has_failed() || self.modified_times != self.read_modified_times()
     }
 
@@ -89,9 +89,9 @@ impl<'a> Publisher<'a> {
         for draft in &drafts {
             let previous = install::read_file_or_empty(draft.file)?;
             if let Some(text) = draft.text_if_changed(&previous) {
-                self.check_removal_limit(draft, &previous, &text)?;
+                self.check_safe_to_replace(draft, &previous, &text)?;
                 candidates.push(CandidateFile::write(draft, &text)?);
-                let count = record_keys(&text).map_or(0, Iterator::count);
+                let count = generated_record_keys(&text).map_or(0, Iterator::count);
                 let (file, records) = (draft.file.display(), counted(count, "record"));
                 reports.push(format!("wrote {file}: {records}"));
             }
@@ -104,7 +104,7 @@ impl<'a> Publisher<'a> {
     }
 
     /// Fails if `text` must not replace `previous`.
-    fn check_removal_limit(
+    fn check_safe_to_replace(
         &mut self,
         draft: &FileDraft<'_>,
         previous: &str,
@@ -115,8 +115,10 @@ impl<'a> Publisher<'a> {
         }
         let file = draft.file.display();
         let foreign = || format!("{file} was not written by ipamctl publish; --force replaces it");
-        let old: HashSet<&str> = record_keys(previous).ok_or_else(foreign)?.collect();
-        let new: HashSet<&str> = record_keys(text).into_iter().flatten().collect();
+        let old: HashSet<&str> = generated_record_keys(previous)
+            .ok_or_else(foreign)?
+            .collect();
+        let new: HashSet<&str> = generated_record_keys(text).into_iter().flatten().collect();
         let peak = self.peaks.get(draft.file).filter(|peak| {
             let is_recent = self.has_failed() || peak.at.elapsed() < PEAK_COUNT_WINDOW;
             is_recent && peak.count > old.len() && peak.expected_counts.contains(&old.len())

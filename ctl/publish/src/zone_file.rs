@@ -43,7 +43,7 @@ impl StaticZone {
                 continue;
             };
             match (first.to_ascii_uppercase().as_str(), entry.words.get(1)) {
-                ("$ORIGIN", Some((_, name))) => origin = absolute_dns_name(name, &origin),
+                ("$ORIGIN", Some((_, name))) => origin = normalize_dns_name(name, &origin),
                 ("$TTL", _) => {}
                 _ if first.starts_with('$') => {
                     let reason =
@@ -52,7 +52,7 @@ impl StaticZone {
                 }
                 _ => {
                     if entry.has_owner() {
-                        owner = absolute_dns_name(first, &origin);
+                        owner = normalize_dns_name(first, &origin);
                     }
                     zone.add(&entry, &owner, apex)
                         .map_err(|reason| at_line(start, reason))?;
@@ -175,7 +175,7 @@ fn word_length(text: &str) -> Result<usize, &'static str> {
 }
 
 /// The name in lower case, without escapes or a trailing dot.
-fn absolute_dns_name(word: &str, origin: &str) -> String {
+fn normalize_dns_name(word: &str, origin: &str) -> String {
     let mut parts = word.trim_matches('"').split('\\');
     let mut name = parts.next().unwrap_or_default().to_owned();
     for escaped in parts {

@@ -17,23 +17,23 @@ const HELP_TEMPLATE: &str =
 #[rustfmt::skip]
 const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert timeout"),
-    (POOL_COMMANDS, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
-    (POOL_COMMANDS, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
-    (POOL_COMMANDS, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
-    (POOL_COMMANDS, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty"),
-    (POOL_COMMANDS, "Sharing and classes", "share-with share-with-nobody class no-classes scope remove-scope carved-for"),
-    (POOL_COMMANDS, "Metadata", "owner annotation remove-annotation"),
-    (CLAIM_COMMANDS, "Choice of the block", "prefer within family pool-selector pool-tenant reservation"),
-    (CLAIM_COMMANDS, "Release", "grace reclaim-policy"),
-    (CLAIM_COMMANDS, "Classes", "class scope scope-range"),
-    (CLAIM_COMMANDS, "Per-host blocks", "node-block node-block-length node-blocks-max keep-empty"),
-    (CLAIM_COMMANDS, "Metadata", "annotation remove-annotation"),
+    (POOL_CREATE_AND_EDIT, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
+    (POOL_CREATE_AND_EDIT, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
+    (POOL_CREATE_AND_EDIT, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
+    (POOL_CREATE_AND_EDIT, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty"),
+    (POOL_CREATE_AND_EDIT, "Sharing and classes", "share-with share-with-nobody class no-classes scope remove-scope carved-for"),
+    (POOL_CREATE_AND_EDIT, "Metadata", "owner annotation remove-annotation"),
+    (CLAIM_CREATE_AND_EDIT, "Choice of the block", "prefer within family pool-selector pool-tenant reservation"),
+    (CLAIM_CREATE_AND_EDIT, "Release", "grace reclaim-policy"),
+    (CLAIM_CREATE_AND_EDIT, "Classes", "class scope scope-range"),
+    (CLAIM_CREATE_AND_EDIT, "Per-host blocks", "node-block node-block-length node-blocks-max keep-empty"),
+    (CLAIM_CREATE_AND_EDIT, "Metadata", "annotation remove-annotation"),
     (&["pool list", "claim list", "allocation list"], "More filters", "space family class purpose owner-prefix"),
     (&["import", "cluster recover"], "File format", "sheet encoding node"),
     (&["reconcile"], "Safeguards", "epoch sightings as-of none-live"),
 ];
-const POOL_COMMANDS: &[&str] = &["pool create", "pool edit"];
-const CLAIM_COMMANDS: &[&str] = &["claim create", "claim edit"];
+const POOL_CREATE_AND_EDIT: &[&str] = &["pool create", "pool edit"];
+const CLAIM_CREATE_AND_EDIT: &[&str] = &["claim create", "claim edit"];
 
 /// The kinds of values that `--help` explains, by value name.
 const VALUE_SYNTAX_NOTES: [(&str, &str); 3] = [

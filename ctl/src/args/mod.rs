@@ -41,7 +41,7 @@ pub(crate) use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
 pub(crate) use manifests::{ApplyArguments, ManifestFlags};
 pub(crate) use owner::{CascadeDeleteFlags, OwnerCommand, OwnerRelease};
-pub(crate) use plan::{AddressPlanCommand, ClaimGenerationFlags, PlanChangeFlags, PoolResize};
+pub(crate) use plan::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, PoolResize};
 pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use publish::PublishArguments;
 pub(crate) use reconcile::ReconcileArguments;
@@ -331,7 +331,7 @@ pub(crate) enum ClaimCommand {
     /// Widen the block in place, as a new generation
     Grow {
         #[command(flatten)]
-        claim: ClaimGenerationFlags,
+        claim: ClaimToChangeFlags,
         /// The new prefix length
         #[arg(long, value_parser = prefix_length, value_name = "LENGTH")]
         length: u8,
@@ -339,7 +339,7 @@ pub(crate) enum ClaimCommand {
     /// Give the claim to another owner, as a new generation; the block is never free
     Handover {
         #[command(flatten)]
-        claim: ClaimGenerationFlags,
+        claim: ClaimToChangeFlags,
         /// The new owner
         #[arg(long, value_name = "OWNER")]
         to: String,
@@ -347,7 +347,7 @@ pub(crate) enum ClaimCommand {
     /// Give the claim another name, as a new generation; it keeps its block
     Rename {
         #[command(flatten)]
-        claim: ClaimGenerationFlags,
+        claim: ClaimToChangeFlags,
         /// The new name
         new_name: String,
     },
@@ -357,7 +357,7 @@ pub(crate) enum ClaimCommand {
     #[command(group = clap::ArgGroup::new("target").required(true).multiple(true))]
     Move {
         #[command(flatten)]
-        claim: ClaimGenerationFlags,
+        claim: ClaimToChangeFlags,
         /// The new pool: NAME or TENANT/NAME [default: the pool that has --cidr]
         #[arg(long, group = "target", value_parser = pool_ref, value_name = "POOL")]
         pool: Option<PoolRef>,

@@ -135,7 +135,7 @@ pub(crate) struct PoolResize {
 
 /// The claim that gets a new generation.
 #[derive(Debug, Args)]
-pub(crate) struct ClaimGenerationFlags {
+pub(crate) struct ClaimToChangeFlags {
     /// Claim name
     #[arg(value_parser = name)]
     pub(crate) name: Name,

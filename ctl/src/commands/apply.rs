@@ -169,7 +169,7 @@ impl<'a> ApplyRun<'a> {
         let client = &self.context.client;
         let before = fetch_object(client, &document.key).await?;
         let plain = self
-            .fall_back_to_pool_claim(document, before.as_ref())
+            .without_missing_class(document, before.as_ref())
             .await?;
         let document = plain.as_ref().unwrap_or(document);
         let Some(before) = before else {
@@ -268,7 +268,7 @@ impl<'a> ApplyRun<'a> {
     }
 
     /// A block from a running Milo becomes a claim of its pool if its class was not migrated.
-    async fn fall_back_to_pool_claim(
+    async fn without_missing_class(
         &self,
         document: &ManifestDocument,
         before: Option<&Value>,

@@ -148,7 +148,7 @@ const POOL_CAPACITY_FIELDS: &[&str] = &[
     "reservations",
 ];
 /// Pool fields that determine which blocks it allocates.
-const POOL_LENGTH_FIELDS: &[&str] = &[
+const POOL_PREFIX_LENGTH_FIELDS: &[&str] = &[
     "cidrs",
     "minPrefixLength",
     "maxPrefixLength",
@@ -203,12 +203,12 @@ impl PlannedObjects {
             }),
             Code::PrefixLengthOutOfBounds if problem.facts.contains_key("class") => {
                 class_in_refusal(document, problem)
-                    .is_some_and(|class| self.edits(&class, POOL_LENGTH_FIELDS))
+                    .is_some_and(|class| self.edits(&class, POOL_PREFIX_LENGTH_FIELDS))
             }
             _ => match document.source() {
                 Some(source) => self.explains_pool_refusal(&source, code, problem),
                 None => self.0.keys().any(|key| {
-                    searches_pool_tenant(document, key)
+                    claim_searches_tenant_of(document, key)
                         && self.explains_pool_refusal(key, code, problem)
                 }),
             },
@@ -234,12 +234,12 @@ impl PlannedObjects {
             }
             Code::NoOfferingPool => self.creates_or_edits(pool, &["classes", "scope"]),
             Code::PoolDraining => self.creates_or_edits(pool, &["drain"]),
-            Code::PrefixLengthOutOfBounds => self.creates_or_edits(pool, POOL_LENGTH_FIELDS),
+            Code::PrefixLengthOutOfBounds => self.creates_or_edits(pool, POOL_PREFIX_LENGTH_FIELDS),
             Code::InvalidField => {
                 let fields = problem.fields();
                 let explained = |field: &str| match field.split('[').next().unwrap_or_default() {
                     "cidr" | "within" => self.creates_or_edits(pool, &["cidrs"]),
-                    "prefixLength" => self.creates_or_edits(pool, POOL_LENGTH_FIELDS),
+                    "prefixLength" => self.creates_or_edits(pool, POOL_PREFIX_LENGTH_FIELDS),
                     "ttlSeconds" => self.creates_or_edits(pool, &["maxTtlSeconds"]),
                     "graceSeconds" => {
                         self.creates_or_edits(pool, &["graceSeconds", "maxGraceSeconds"])
@@ -283,7 +283,7 @@ fn class_in_refusal(document: &ManifestDocument, problem: &Problem) -> Option<Ke
 }
 
 /// Whether a claim's selector or class searches that tenant's pools.
-fn searches_pool_tenant(document: &ManifestDocument, pool: &Key) -> bool {
+fn claim_searches_tenant_of(document: &ManifestDocument, pool: &Key) -> bool {
     if document.key.kind != Kind::Claim || document.fields.contains_key("nodeBlock") {
         return false;
     }

@@ -46,7 +46,8 @@ pub(super) async fn lookup_in_archive(
     directory: PathBuf,
     lookup_request: LookupRequest,
 ) -> Result<(), CliError> {
-    let found = run_interruptible(move || ctl_archive::lookup(&directory, &lookup_request)).await?;
+    let found =
+        run_on_blocking_thread(move || ctl_archive::lookup(&directory, &lookup_request)).await?;
     let holder = found
         .lookup
         .allocation
@@ -78,7 +79,7 @@ pub(super) async fn history_from_archive(
         owner: asked.owner.clone(),
         limit: asked.paging.limit,
     };
-    let listed = run_interruptible(move || ctl_archive::history(&directory, &wanted)).await?;
+    let listed = run_on_blocking_thread(move || ctl_archive::history(&directory, &wanted)).await?;
     match output.format() {
         Format::Json | Format::Yaml => output.document(&listed, "", |_| String::new())?,
         Format::Table | Format::Wide | Format::Name => output.list(&listed.items, None)?,
@@ -94,7 +95,7 @@ pub(super) async fn history_from_archive(
 }
 
 /// Reads on another thread, so that Ctrl-C is noticed.
-async fn run_interruptible<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> T {
+async fn run_on_blocking_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(read).await;
     done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }

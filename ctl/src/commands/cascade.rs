@@ -8,7 +8,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 
-use super::owner::{as_of_retry_hint, resolve_fence_revision};
+use super::owner::{as_of_retry_hint, resolve_as_of_revision};
 use crate::args::CascadeDeleteFlags;
 use crate::confirm::confirm;
 
@@ -21,7 +21,7 @@ pub(super) async fn pool_delete_cascade(
     destroy: ConfirmFlags,
 ) -> Result<(), CliError> {
     let tenant = context.tenant()?;
-    let as_of = resolve_fence_revision(context, tenant, cascade.as_of).await?;
+    let as_of = resolve_as_of_revision(context, tenant, cascade.as_of).await?;
     confirm(
         &format!("pool {pool}, its child pools and all their claims will be deleted"),
         pool.as_str(),

@@ -22,7 +22,7 @@ pub(super) async fn run_claim_command(
     match command {
         ClaimCommand::Create(create) => {
             let mut document = claim_create_request(&create)?;
-            if let Some(cidr) = cidr_without_pool(&create)? {
+            if let Some(cidr) = cidr_needing_pool_lookup(&create)? {
                 document.pool =
                     Some(super::pool_of_block::find_pool_for_block(context, cidr).await?);
             }
@@ -100,7 +100,7 @@ async fn claim_list(context: &Context, asked: ClaimList) -> Result<(), CliError>
 }
 
 /// `--cidr`, if no other flag selects the pool. `--family` alone selects the default class.
-fn cidr_without_pool(create: &ClaimCreate) -> Result<Option<&str>, CliError> {
+fn cidr_needing_pool_lookup(create: &ClaimCreate) -> Result<Option<&str>, CliError> {
     let has_class = create.class.is_some() || create.family.is_some();
     if has_class || create.pool.is_some() || create.pool_selector.is_some() {
         return Ok(None);

@@ -16,14 +16,14 @@ use crate::args::ConfigCommand;
 
 /// A cluster, as it is listed.
 #[derive(Debug, Serialize)]
-struct ClusterRow {
+struct ConfigContextRow {
     name: String,
     current: bool,
     endpoints: String,
     tenant: String,
 }
 
-impl Row for ClusterRow {
+impl Row for ConfigContextRow {
     const COLUMNS: &'static [Column] = columns!("NAME" "CURRENT" "ENDPOINTS" "TENANT"; wide);
 
     fn name(&self) -> String {
@@ -50,9 +50,9 @@ pub(super) fn run_config_command(global: &Global, command: ConfigCommand) -> Res
     })?;
     let mut file = read_config_file(&path)?;
     match command {
-        ConfigCommand::List => return list_clusters(&file, global.output),
+        ConfigCommand::List => return list_config_contexts(&file, global.output),
         ConfigCommand::Use { name } => {
-            require_cluster(&file, &name)?;
+            require_context_in_config(&file, &name)?;
             file["context"] = value(&name);
             write_config_file(&path, &file)?;
             output::note(&format!("cluster {name} is now the default"));
@@ -66,7 +66,7 @@ pub(super) fn run_config_command(global: &Global, command: ConfigCommand) -> Res
             output::note(&format!("cluster {name} saved in {}", path.display()));
         }
         ConfigCommand::Delete { name } => {
-            require_cluster(&file, &name)?;
+            require_context_in_config(&file, &name)?;
             if let Some(contexts) = file["contexts"].as_table_like_mut() {
                 contexts.remove(&name);
             }
@@ -84,7 +84,7 @@ fn current_context(file: &DocumentMut) -> Option<&str> {
     file.get("context")?.as_str()
 }
 
-fn require_cluster(file: &DocumentMut, name: &str) -> Result<(), CliError> {
+fn require_context_in_config(file: &DocumentMut, name: &str) -> Result<(), CliError> {
     let contexts = file.get("contexts").and_then(Item::as_table_like);
     if contexts.is_some_and(|contexts| contexts.contains_key(name)) {
         return Ok(());
@@ -94,20 +94,20 @@ fn require_cluster(file: &DocumentMut, name: &str) -> Result<(), CliError> {
     Err(CliError::NotFound(reason))
 }
 
-fn list_clusters(file: &DocumentMut, format: Format) -> Result<(), CliError> {
+fn list_config_contexts(file: &DocumentMut, format: Format) -> Result<(), CliError> {
     let contexts = file.get("contexts").and_then(Item::as_table_like);
     let text = |item: Option<&Item>| {
         let text = item.and_then(Item::as_str);
         text.unwrap_or_default().to_owned()
     };
-    let listed: Vec<ClusterRow> = contexts
+    let listed: Vec<ConfigContextRow> = contexts
         .into_iter()
         .flat_map(|contexts| contexts.iter())
         .map(|(name, item)| {
             let endpoints = item.get("endpoints").and_then(Item::as_array);
             let endpoints = endpoints.into_iter().flat_map(|urls| urls.iter());
             let endpoints: Vec<&str> = endpoints.filter_map(|url| url.as_str()).collect();
-            ClusterRow {
+            ConfigContextRow {
                 current: current_context(file) == Some(name),
                 name: name.to_owned(),
                 endpoints: endpoints.join(","),

@@ -142,7 +142,7 @@ impl Inventory {
     }
 
     /// The pool that an operator opens for a claim's sake: for a host's block, that is the parent.
-    pub(super) fn pool_to_open(&self, pool: &str) -> String {
+    pub(super) fn parent_if_node_block(&self, pool: &str) -> String {
         let block = self.pools.get(pool).filter(|pool| is_node_block_pool(pool));
         let parent = block.and_then(|block| block.parent.as_ref());
         parent.map_or_else(|| pool.to_owned(), PoolRef::to_string)

@@ -22,7 +22,7 @@ pub(super) async fn run_owner_command(
 
 async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), CliError> {
     let tenant = context.tenant()?;
-    let as_of_revision = resolve_fence_revision(context, tenant, asked.as_of).await?;
+    let as_of_revision = resolve_as_of_revision(context, tenant, asked.as_of).await?;
     let whose = if asked.prefix {
         format!("{} and all owners under it", asked.owner)
     } else {
@@ -90,7 +90,7 @@ pub(super) fn print_release_result(context: &Context, sum: &OwnerReleased) -> Re
 }
 
 /// The revision that fences a release: `--as-of`, or else the current revision, which is printed before anything is sent.
-pub(super) async fn resolve_fence_revision(
+pub(super) async fn resolve_as_of_revision(
     context: &Context,
     tenant: &Name,
     stated: Option<u64>,

@@ -11,7 +11,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, joined};
 
-use crate::args::{AddressPlanCommand, ClaimGenerationFlags, PlanChangeFlags, PoolResize};
+use crate::args::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, PoolResize};
 use crate::confirm::confirm;
 
 pub(super) async fn run_address_plan_command(
@@ -101,7 +101,7 @@ pub(super) async fn run_address_plan_command(
             (name, "renamed", preview, answer)
         }
     };
-    print_plan_change(context, &name, done, preview, &answer.body)
+    print_address_plan_change(context, &name, done, preview, &answer.body)
 }
 
 async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliError> {
@@ -141,7 +141,7 @@ async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliErro
     }
     let client = context.writer(preview.dry_run);
     let answer = client.pool_resize(tenant, name, &request).await?;
-    print_plan_change(context, name, "resized", preview, &answer.body)
+    print_address_plan_change(context, name, "resized", preview, &answer.body)
 }
 
 /// Shows the settings that would be lost, and merges only what it has shown.
@@ -173,10 +173,10 @@ async fn pool_merge(
     }
     let client = context.writer(preview.dry_run);
     let answer = client.pool_merge(tenant, kept, &request).await?;
-    print_plan_change(context, kept, "merged", preview, &answer.body)
+    print_address_plan_change(context, kept, "merged", preview, &answer.body)
 }
 
-fn print_plan_change(
+fn print_address_plan_change(
     context: &Context,
     name: &Name,
     done: &str,
@@ -216,7 +216,7 @@ pub(super) fn print_alias_note(pool: &Pool) {
 
 pub(super) async fn claim_grow(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
     length: u8,
 ) -> Result<(), CliError> {
     let request = ClaimGrow {
@@ -232,7 +232,7 @@ pub(super) async fn claim_grow(
 
 pub(super) async fn claim_handover(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
     owner: String,
 ) -> Result<(), CliError> {
     let request = ClaimHandover {
@@ -248,7 +248,7 @@ pub(super) async fn claim_handover(
 
 pub(super) async fn claim_rename(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
     name: String,
 ) -> Result<(), CliError> {
     let request = ClaimRename {
@@ -266,7 +266,7 @@ pub(super) async fn claim_rename(
 
 pub(super) async fn claim_move(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
     pool: Option<PoolRef>,
     cidr: Option<String>,
 ) -> Result<(), CliError> {
@@ -285,7 +285,7 @@ pub(super) async fn claim_move(
 /// Shows the result of a change that starts a new generation unless there was nothing to do.
 fn print_claim_change(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
     answer: &Answer<Claim>,
     generation: u64,
     done: &str,
@@ -303,7 +303,7 @@ fn print_claim_change(
 /// The generation that the user named, or else the claim's current one.
 async fn resolve_claim_generation(
     context: &Context,
-    claim: &ClaimGenerationFlags,
+    claim: &ClaimToChangeFlags,
 ) -> Result<u64, CliError> {
     if let Some(generation) = claim.generation {
         return Ok(generation);

@@ -22,7 +22,7 @@ use crate::args::ReconcileArguments;
 use crate::confirm::confirm;
 
 /// Allocations per request. Even with the longest names, they fit the server's body size limit.
-const BATCH_SIZE: usize = 1_000;
+const ALLOCATIONS_PER_REQUEST_MAX: usize = 1_000;
 
 /// The report that `--report` writes and `--apply` reads. The API's response is accepted too.
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,7 +55,10 @@ async fn reconcile_with_live_owners(
     let live = read_live_owners(asked, live)?;
     output::note(&match live.len() {
         0 => "the file has no entries".to_owned(),
-        count => format!("the file lists {count}: {}", format_first_entries(&live)),
+        count => format!(
+            "the file lists {count}: {}",
+            format_first_few_entries(&live)
+        ),
     });
     let scope = asked.prefix.clone().unwrap_or_else(|| {
         let labels = asked.labels.iter();
@@ -75,7 +78,11 @@ async fn reconcile_with_live_owners(
     } else {
         (Some(live), None)
     };
-    let report = asked.report.as_deref().map(ReportFile::open).transpose()?;
+    let report = asked
+        .report
+        .as_deref()
+        .map(ReconcileReportFile::open)
+        .transpose()?;
     let epoch = asked.epoch.unwrap_or_else(|| {
         let epoch = clock::now_ms();
         output::note(&format!("epoch {epoch}"));
@@ -125,7 +132,7 @@ async fn reconcile_with_live_owners(
             tenant: Some(tenant.clone()),
             reconciled: found.clone(),
         }),
-        Some(file) => Err(file.not_written_error()),
+        Some(file) => Err(file.repeated_epoch_error()),
         None => Ok(()),
     };
     let would = if dry_run {
@@ -195,7 +202,7 @@ async fn release_from_report(
         already_ended: 0,
         revision: report.reconciled.revision,
     };
-    for part in holdings.chunks(BATCH_SIZE) {
+    for part in holdings.chunks(ALLOCATIONS_PER_REQUEST_MAX) {
         let request = OwnerRelease {
             holdings: Some(part.iter().map(to_allocation_ref).collect()),
             ..OwnerRelease::default()
@@ -255,7 +262,7 @@ fn read_live_owners(asked: &ReconcileArguments, path: &Path) -> Result<Vec<Strin
 }
 
 /// The first few entries, so that the user can check how the file was read.
-fn format_first_entries(entries: &[String]) -> String {
+fn format_first_few_entries(entries: &[String]) -> String {
     let first: Vec<&str> = entries.iter().take(3).map(String::as_str).collect();
     let more = if entries.len() > first.len() {
         ", …"
@@ -266,12 +273,12 @@ fn format_first_entries(entries: &[String]) -> String {
 }
 
 /// The file of `--report`. It is opened before anything is released, and truncated only when there is a report to write.
-struct ReportFile {
+struct ReconcileReportFile {
     path: PathBuf,
     file: File,
 }
 
-impl ReportFile {
+impl ReconcileReportFile {
     fn open(path: &Path) -> Result<Self, CliError> {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(false).open(path);
@@ -280,7 +287,7 @@ impl ReportFile {
                 path: path.to_owned(),
                 file,
             }),
-            Err(source) => Err(report_write_error(path, source)),
+            Err(source) => Err(cannot_write_report_error(path, source)),
         }
     }
 
@@ -295,11 +302,11 @@ impl ReportFile {
         };
         emptied
             .and_then(|()| self.file.write_all(text.as_bytes()))
-            .map_err(|source| report_write_error(&self.path, source))
+            .map_err(|source| cannot_write_report_error(&self.path, source))
     }
 
     /// Writes nothing for a repeated epoch, whose response does not list what was released.
-    fn not_written_error(self) -> CliError {
+    fn repeated_epoch_error(self) -> CliError {
         let path = self.path.display();
         CliError::Partial(format!(
             "{path} was not written: this epoch was used before, and a repeat does not list what was released"
@@ -307,7 +314,7 @@ impl ReportFile {
     }
 }
 
-fn report_write_error(path: &Path, source: io::Error) -> CliError {
+fn cannot_write_report_error(path: &Path, source: io::Error) -> CliError {
     CliError::Local {
         what: format!("cannot write {}", path.display()),
         source,

@@ -93,7 +93,7 @@ async fn release_by_name(
             }
         }
     }
-    release_targets(context, tenant, release, targets, &mut outcomes).await;
+    release_each_target(context, tenant, release, targets, &mut outcomes).await;
     print_release_outcomes(context, release, outcomes)
 }
 
@@ -121,12 +121,12 @@ async fn release_by_selector(
         generation: claim.generation,
     });
     let mut outcomes = ReleaseOutcomes::default();
-    release_targets(context, tenant, release, targets.collect(), &mut outcomes).await;
+    release_each_target(context, tenant, release, targets.collect(), &mut outcomes).await;
     print_release_outcomes(context, release, outcomes)
 }
 
 /// Releases the claims one by one. Stops if the cluster becomes unavailable.
-async fn release_targets(
+async fn release_each_target(
     context: &Context,
     tenant: &Name,
     release: &ClaimRelease,

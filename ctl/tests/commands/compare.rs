@@ -48,7 +48,7 @@ async fn run_compare(text: &str, flags: &str) -> CommandOutput {
 }
 
 /// The kind and the last octet of each finding.
-async fn run_compare_findings(text: &str, flags: &str) -> String {
+async fn compare_findings_summary(text: &str, flags: &str) -> String {
     let outcome = run_compare(text, &format!("{flags} -o json")).await;
     let result: Value = serde_json::from_str(&outcome.stdout).expect(&outcome.stderr);
     let items = result["items"].as_array().unwrap();
@@ -113,7 +113,11 @@ async fn compare_accepts_csv_json_lease_files_and_scans() {
             "unseen .2",
         ),
     ] {
-        assert_eq!(run_compare_findings(text, flags).await, expected, "{text}");
+        assert_eq!(
+            compare_findings_summary(text, flags).await,
+            expected,
+            "{text}"
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests that destructive commands need confirmation and refuse empty selectors.
 
 use super::mock_node::MockNode;
-use super::{run_as_acme, run_with_arguments};
+use super::{run_as_acme, run_ipamctl_with_arguments};
 
 #[tokio::test]
 async fn empty_selector_is_rejected() {
@@ -24,7 +24,7 @@ async fn empty_selector_is_rejected() {
         &["plan", "-f", "a.yaml", "--prune", "-l", " "],
     ] {
         let words = [&["--tenant", "acme"], words].concat();
-        let outcome = run_with_arguments(&node.url, &words, &[]).await;
+        let outcome = run_ipamctl_with_arguments(&node.url, &words, &[]).await;
         assert_eq!(outcome.code, 2, "{words:?}: {}", outcome.stderr);
         outcome.assert_stderr("everything");
     }

@@ -57,7 +57,7 @@ impl RandomFileGenerator {
         }
     }
 
-    fn table(&mut self) -> String {
+    fn delimited_table(&mut self) -> String {
         let keys: Vec<&str> = COLUMN_NAMES
             .choose_multiple(&mut self.random, 4)
             .copied()
@@ -88,7 +88,7 @@ impl RandomFileGenerator {
         object.into()
     }
 
-    fn text(&mut self) -> String {
+    fn key_value_text(&mut self) -> String {
         let statements = (0..8).map(|_| {
             let key = self.pick(&COLUMN_NAMES);
             format!(
@@ -112,9 +112,9 @@ async fn import_of_random_files_never_drops_an_address_silently() {
             written: Vec::new(),
         };
         let (text, flags) = match kind {
-            0 => (generator.table(), ""),
+            0 => (generator.delimited_table(), ""),
             1 => (generator.object(2).to_string(), ""),
-            _ => (generator.text(), "--from text"),
+            _ => (generator.key_value_text(), "--from text"),
         };
         let (input, report) = (write_temp_file(&text), write_temp_file(""));
         let line = format!(

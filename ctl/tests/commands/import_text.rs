@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::import_cases::dry_run_import_text;
 
 /// The block, name and MAC address of each claim, without the pool's prefix and the generated names.
-async fn claims_from_text(text: &str) -> String {
+async fn dry_run_claims_summary(text: &str) -> String {
     let (outcome, requests) = dry_run_import_text(text, "--from text").await;
     assert_eq!(outcome.code, 0, "{text}: {}", outcome.stderr);
     assert!(
@@ -71,7 +71,7 @@ async fn text_import_takes_unambiguous_name_and_mac_from_line_or_element() {
             ".5 a 02:00:00:00:00:05",
         ),
     ] {
-        assert_eq!(claims_from_text(text).await, expected, "{text}");
+        assert_eq!(dry_run_claims_summary(text).await, expected, "{text}");
     }
 }
 
@@ -150,7 +150,7 @@ async fn text_import_recognizes_range_and_address_role_keywords() {
         ("dns-server 10.82.0.53 10.82.0.54\n# 10.82.0.9", ".53, .54"),
         ("inet 10.82.0.5/24 brd 10.82.0.255 peer 192.0.2.1", ".5"),
     ] {
-        assert_eq!(claims_from_text(text).await, expected, "{text}");
+        assert_eq!(dry_run_claims_summary(text).await, expected, "{text}");
     }
 }
 

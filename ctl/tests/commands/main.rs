@@ -46,11 +46,11 @@ impl CommandOutput {
 
 async fn run_ipamctl(endpoint: &str, line: &str, environment: &[(&str, &str)]) -> CommandOutput {
     let words: Vec<&str> = line.split_whitespace().collect();
-    run_with_arguments(endpoint, &words, environment).await
+    run_ipamctl_with_arguments(endpoint, &words, environment).await
 }
 
 /// Runs `ipamctl` without a terminal, with only the given environment variables.
-async fn run_with_arguments(
+async fn run_ipamctl_with_arguments(
     endpoint: &str,
     words: &[&str],
     environment: &[(&str, &str)],

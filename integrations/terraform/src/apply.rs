@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::attributes::ResourceKind;
 use crate::convert::{self, differing_attributes};
 use crate::diagnostic::{Diagnostic, ProviderError};
-use crate::existing::{require_adoptable, require_matches_plan};
+use crate::existing::{require_adoptable, require_existing_matches_plan};
 use crate::marker::{self, ObjectOwnership};
-use crate::refresh::{lease_warning, without_gateway_adjustments};
+use crate::refresh::{unconfigured_lease_warning, without_gateway_pinning};
 use crate::remote::RemoteObject;
 use crate::reshape::{self, ReshapeStep};
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
@@ -25,7 +25,7 @@ pub(crate) fn with_generated_identity(
 ) -> Result<Value, Diagnostic> {
     let workspace = parse_name_attribute("workspace", &session.workspace)?;
     let mut named = planned.clone();
-    named["marker"] = marker::generate_marker(&workspace).into();
+    named["marker"] = marker::generate_ownership_marker(&workspace).into();
     if let Some(prefix) = planned["name_prefix"]
         .as_str()
         .filter(|_| is_unknown(&planned["name"]))
@@ -66,7 +66,7 @@ pub(crate) async fn create_resource(
             .into());
         }
     }
-    request["annotations"][marker::MARKER_ANNOTATION] = planned["marker"].clone();
+    request["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION] = planned["marker"].clone();
     let mut attempt = 1;
     let object = loop {
         match create_or_take_over(session, &remote, planned, &request, replaces, warnings).await {
@@ -92,7 +92,7 @@ pub(crate) async fn create_resource(
             .at_attribute(&size.name)
             .into());
     }
-    warnings.extend(lease_warning(&object));
+    warnings.extend(unconfigured_lease_warning(&object));
     Ok(fill_unknown_values(planned, &current))
 }
 
@@ -121,16 +121,16 @@ async fn create_or_take_over(
         return Ok(None);
     };
     remote.refuse_former_pool_name(&existing)?;
-    let current = remote.to_attributes(&without_gateway_adjustments(&existing, &Value::Null));
+    let current = remote.to_attributes(&without_gateway_pinning(&existing, &Value::Null));
     if current["marker"] == planned["marker"] {
         return Ok(Some(existing));
     }
     if marker::identity_attributes(&current) != *replaces {
         require_adoptable(session, remote, &current)?;
     }
-    require_matches_plan(remote, planned, &current, is_match)?;
+    require_existing_matches_plan(remote, planned, &current, is_match)?;
     let mut patch = build_object_patch(remote.kind, &current, planned, &existing);
-    patch["annotations"][marker::MARKER_ANNOTATION] = planned["marker"].clone();
+    patch["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION] = planned["marker"].clone();
     let edited = none_if_retryable(remote.edit(&existing, &patch).await)?;
     if edited.is_some() {
         let detail = format!(
@@ -164,7 +164,7 @@ pub(crate) async fn update_resource(
     }
     for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(&mut remote, known).await?;
-        let current = remote.to_attributes(&without_gateway_adjustments(&object, prior));
+        let current = remote.to_attributes(&without_gateway_pinning(&object, prior));
         // A resize also adjusts exclusions, the subnet and the gateway.
         let before = if steps.is_empty() { prior } else { &current };
         let mut patch = build_object_patch(kind, before, planned, &object);

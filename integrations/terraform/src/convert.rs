@@ -133,7 +133,7 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
     resource["marker"] = annotations
         .and_then(|all| {
             all.remove(marker::NEXT_OWNER_ANNOTATION);
-            all.remove(marker::MARKER_ANNOTATION)
+            all.remove(marker::OWNERSHIP_MARKER_ANNOTATION)
         })
         .into();
     if kind == ResourceKind::Tenant {
@@ -160,13 +160,13 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
     }
     resource["space"] = status["space"].clone();
     resource["family"] = status["family"].clone();
-    resource["cidr_settings"] = entry_details_by_key(
+    resource["cidr_settings"] = long_form_entries_by_key(
         &object["cidrs"],
         "cidr",
         |one| json!({ "subnet": one["subnet"], "gateway": one["gateway"] }),
     );
     resource["exclude_reasons"] =
-        entry_details_by_key(&object["exclude"], "addresses", |one| one["reason"].clone());
+        long_form_entries_by_key(&object["exclude"], "addresses", |one| one["reason"].clone());
     resource
 }
 
@@ -186,7 +186,7 @@ fn set_cidr_attributes(resource: &mut Value, cidr: &Value) {
 }
 
 /// The details of a list's entries that are objects, by their `key`. Null if there are none.
-fn entry_details_by_key(list: &Value, key: &str, details: impl Fn(&Value) -> Value) -> Value {
+fn long_form_entries_by_key(list: &Value, key: &str, details: impl Fn(&Value) -> Value) -> Value {
     let long =
         list_items(list).filter_map(|one| Some((one[key].as_str()?.to_owned(), details(one))));
     Some(long.collect::<JsonObject>())

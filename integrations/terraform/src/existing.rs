@@ -54,7 +54,7 @@ pub(crate) async fn check_create_against_existing(
         return Ok(marker::identity_attributes(&current));
     }
     require_adoptable(session, &remote, &current)?;
-    require_matches_plan(&remote, planned, &current, true)?;
+    require_existing_matches_plan(&remote, planned, &current, true)?;
     let summary = format!(
         "The existing {} {} will be adopted",
         kind.noun(),
@@ -93,7 +93,7 @@ pub(crate) fn require_adoptable(
 }
 
 /// Refuses an existing object that is not what the plan asks for. `is_match`: ipamd has accepted the request as a repetition.
-pub(crate) fn require_matches_plan(
+pub(crate) fn require_existing_matches_plan(
     remote: &RemoteObject<'_>,
     planned: &Value,
     current: &Value,

@@ -12,7 +12,7 @@ use allocator::name::{LABEL_VALUE_BYTES_MAX, Name};
 use serde_json::Value;
 
 /// The annotation that holds the marker.
-pub(crate) const MARKER_ANNOTATION: &str = "terraform.ipamd/marker";
+pub(crate) const OWNERSHIP_MARKER_ANNOTATION: &str = "terraform.ipamd/marker";
 
 /// The annotation that names the next owner while a resource hands its claim over. After an interrupted apply, it tells that
 /// handover from one outside Terraform.
@@ -33,7 +33,7 @@ pub(crate) enum ObjectOwnership {
 }
 
 /// A new marker.
-pub(crate) fn generate_marker(workspace: &Name) -> String {
+pub(crate) fn generate_ownership_marker(workspace: &Name) -> String {
     format!("{workspace}/{}", random_suffix())
 }
 

@@ -49,10 +49,13 @@ pub(crate) fn validate_config_offline(
     if config["tenant"].is_string() {
         parse_name_attribute("tenant", &config["tenant"])?;
     }
-    if !config["annotations"][marker::MARKER_ANNOTATION].is_null() {
+    if !config["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION].is_null() {
         return Err(invalid_attribute_error(
             "annotations",
-            format!("The provider sets {} itself.", marker::MARKER_ANNOTATION),
+            format!(
+                "The provider sets {} itself.",
+                marker::OWNERSHIP_MARKER_ANNOTATION
+            ),
         )
         .into());
     }
@@ -70,7 +73,7 @@ pub(crate) fn validate_config_offline(
         }
     }
     for attribute in kind.attributes() {
-        if let Some(keys) = valid_keys_of_empty_object(&attribute.kind, &config[&attribute.name]) {
+        if let Some(keys) = keys_hint_for_empty_object(&attribute.kind, &config[&attribute.name]) {
             let detail = format!(
                 "An object has none of its keys: {keys}. Terraform drops other keys, so check their spelling."
             );
@@ -99,13 +102,13 @@ pub(crate) fn validate_config_offline(
 }
 
 /// The valid keys of the first object in a value that sets none of them.
-fn valid_keys_of_empty_object(kind: &AttributeType, value: &Value) -> Option<String> {
+fn keys_hint_for_empty_object(kind: &AttributeType, value: &Value) -> Option<String> {
     match kind {
         AttributeType::List(item) => {
-            list_items(value).find_map(|one| valid_keys_of_empty_object(item, one))
+            list_items(value).find_map(|one| keys_hint_for_empty_object(item, one))
         }
         AttributeType::Map(item) => {
-            map_entries(value).find_map(|(_, one)| valid_keys_of_empty_object(item, one))
+            map_entries(value).find_map(|(_, one)| keys_hint_for_empty_object(item, one))
         }
         AttributeType::Object(attributes)
             if value.is_object() && map_entries(value).all(|(_, one)| one.is_null()) =>

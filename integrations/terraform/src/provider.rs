@@ -70,7 +70,7 @@ impl Provider {
     }
 
     /// Records a resource of the state. Terraform shows each to the provider before it plans it, even a tainted one.
-    pub(crate) fn record_resource_in_state(&self, kind: ResourceKind, state: &Value) {
+    pub(crate) fn record_prior_state_identity(&self, kind: ResourceKind, state: &Value) {
         if let Some(id) = state["id"].as_str() {
             let mut run = lock_mutex(&self.run);
             run.identities
@@ -108,7 +108,7 @@ impl Provider {
         let ticket = replacement.unwrap_or_else(marker::random_suffix);
         let held_id = prior["id"].as_str().filter(|_| private.lost.is_none());
         if config.is_null() {
-            self.record_deletion(kind, prior, held_id)?;
+            self.record_planned_deletion(kind, prior, held_id)?;
             return Ok(held_id.map_or(Ok(()), |id| {
                 self.reserve_resource_id(kind, id, &ticket, true)
             })?);
@@ -130,7 +130,7 @@ impl Provider {
             PlanToApplyNote::Replacing.remove_notes_of_other_processes();
         }
         if !has_id && !config["name"].is_null() {
-            self.record_resource_without_id(kind, config["name"].as_str())?;
+            self.record_planned_unknown_id(kind, config["name"].as_str())?;
         }
         let others = lock_mutex(&self.run).other_changes.clone();
         let ResourcePlan { mut state, replace } = plan::plan_resource(
@@ -151,7 +151,7 @@ impl Provider {
                 .warnings
                 .extend(replacement::replacement_warning(kind, prior, &replace));
             if state["name"] != prior["name"] {
-                self.record_deletion(kind, prior, held_id)?;
+                self.record_planned_deletion(kind, prior, held_id)?;
             }
             self.reserve_resource_id(kind, old, &ticket, id.as_deref() != Some(old))?;
             if kind == ResourceKind::Pool {
@@ -206,7 +206,7 @@ impl Provider {
         Ok(())
     }
 
-    fn record_deletion(
+    fn record_planned_deletion(
         &self,
         kind: ResourceKind,
         prior: &Value,
@@ -221,7 +221,7 @@ impl Provider {
         names.try_for_each(|(_, name)| refuse_ambiguous_deletion(kind, id, name.as_deref()))
     }
 
-    fn record_resource_without_id(
+    fn record_planned_unknown_id(
         &self,
         kind: ResourceKind,
         name: Option<&str>,

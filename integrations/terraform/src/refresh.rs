@@ -30,9 +30,9 @@ pub(crate) async fn refresh_state(
         private.lost = Some(lost_ownership_error(kind, state, &object, relation));
         return Ok((state.clone(), private));
     }
-    let mut current = remote.to_attributes(&without_gateway_adjustments(&object, state));
+    let mut current = remote.to_attributes(&without_gateway_pinning(&object, state));
     crate::host::move_labels_to_attributes(&mut current, state);
-    warnings.extend(lease_warning(&object));
+    warnings.extend(unconfigured_lease_warning(&object));
     let changed = differing_attributes(kind, state, &current);
     for attribute in kind.attributes() {
         let name = &attribute.name;
@@ -113,7 +113,7 @@ pub(crate) async fn import_resource(
     let remote = RemoteObject::from_attributes(session, kind, &names)?;
     let object = remote.fetch().await?;
     remote.refuse_former_pool_name(&object)?;
-    let mut state = remote.to_attributes(&without_gateway_adjustments(&object, &Value::Null));
+    let mut state = remote.to_attributes(&without_gateway_pinning(&object, &Value::Null));
     if let Some(workspace) =
         marker::creator_workspace(&state).filter(|other| session.workspace != *other)
     {
@@ -137,7 +137,7 @@ pub(crate) async fn import_resource(
 }
 
 /// A warning if the pool has given a claim a lease that its configuration does not mention.
-pub(crate) fn lease_warning(claim: &Value) -> Option<Diagnostic> {
+pub(crate) fn unconfigured_lease_warning(claim: &Value) -> Option<Diagnostic> {
     let end = claim["status"]["expiresAt"]
         .as_str()
         .filter(|_| claim["ttlSeconds"].is_null())?;
@@ -150,7 +150,7 @@ pub(crate) fn lease_warning(claim: &Value) -> Option<Diagnostic> {
 }
 
 /// A pool without the changes that ipamd makes to keep gateways in place when the pool grows. They are not drift.
-pub(crate) fn without_gateway_adjustments(object: &Value, state: &Value) -> Value {
+pub(crate) fn without_gateway_pinning(object: &Value, state: &Value) -> Value {
     let mut object = object.clone();
     if let Some(exclude) = object.get_mut("exclude").and_then(Value::as_array_mut) {
         exclude.retain(|one| {

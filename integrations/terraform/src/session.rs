@@ -222,12 +222,12 @@ fn build_client(config: &Value) -> Result<Client, Diagnostic> {
         let path = Path::new(&path);
         trust = trust.showing(if path.is_dir() {
             [
-                read_attribute_file("cert", &path.join("tls.crt"))?,
-                read_attribute_file("cert", &path.join("tls.key"))?,
+                read_configured_file("cert", &path.join("tls.crt"))?,
+                read_configured_file("cert", &path.join("tls.key"))?,
             ]
             .concat()
         } else {
-            read_attribute_file("cert", path)?
+            read_configured_file("cert", path)?
         });
         if let Some(problem) = trust.certificate_problem() {
             return Err(invalid_attribute_error(
@@ -290,7 +290,7 @@ fn read_inline_or_file(
         )),
         Some(text) => Ok(Some((inline, text.as_bytes().to_vec()))),
         None => path_from_config_or_env(config, file, default)
-            .map(|path| Ok((file, read_attribute_file(file, Path::new(&path))?)))
+            .map(|path| Ok((file, read_configured_file(file, Path::new(&path))?)))
             .transpose(),
     }
 }
@@ -302,7 +302,7 @@ fn path_from_config_or_env(config: &Value, attribute: &str, default: &str) -> Op
         .or_else(|| environment_variable(default))
 }
 
-fn read_attribute_file(attribute: &str, path: &Path) -> Result<Vec<u8>, Diagnostic> {
+fn read_configured_file(attribute: &str, path: &Path) -> Result<Vec<u8>, Diagnostic> {
     fs::read(path).map_err(|error| {
         invalid_attribute_error(
             attribute,

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::completion::ResultSender;
 use super::forward::{ForwardWindow, ForwardedBatch};
 use super::intake::{QueuedCommand, SubmissionQueue, refuse_commands};
-use super::queue::{BatchQueue, COMMANDS_PER_ENTRY_MAX, QueueItem};
+use super::queue::{BatchQueue, BatchQueueItem, COMMANDS_PER_ENTRY_MAX};
 use super::{CommandResponse, ProposalError};
 use crate::clock::LogClock;
 use crate::consensus::route::{LeaderRoute, LeaderRouter};
@@ -44,7 +44,7 @@ const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// How long the first leader waits for all members to report their clocks and supported state versions. Without those reports, the
 /// cluster starts with the first state version.
-const VERSION_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+const MEMBER_VERSIONS_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Deadline for internal commands.
 const INTERNAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -196,7 +196,7 @@ impl BatcherDriver {
         };
         self.forwards.set_leader(leader);
         let now = Instant::now();
-        if self.intake.lock_queue().batch_ready_at(now) > now {
+        if self.intake.lock_queue().client_wait_ends_at(now) > now {
             return;
         }
         while self.forwards.can_send(now) {
@@ -243,7 +243,7 @@ impl BatcherDriver {
         match (self.leader_term, queue.next_deadline()) {
             (None, Some(deadline)) => {
                 let send_at = self.forwards.next_send_at(now);
-                let gathered = queue.batch_ready_at(now);
+                let gathered = queue.client_wait_ends_at(now);
                 send_at.map_or(deadline, |at| deadline.min(at.max(gathered)))
             }
             (None, None) => now + CLOCK_TICK_INTERVAL,
@@ -252,7 +252,7 @@ impl BatcherDriver {
                 deadline.min(now + QUORUM_POLL_INTERVAL)
             }
             (Some(_), Some(deadline)) => {
-                let ready = queue.ready_at(now).unwrap_or(tick);
+                let ready = queue.next_entry_ready_at(now).unwrap_or(tick);
                 deadline.min(tick).min(ready)
             }
             (Some(_), None) if !self.is_cluster_formed => now + QUORUM_POLL_INTERVAL,
@@ -327,7 +327,7 @@ impl BatcherDriver {
         if answer.swept == Swept::default() {
             return;
         }
-        let revisions = changed_revisions(answer);
+        let revisions = command_revision_range(answer);
         let after = EventId::end_of(revisions.start().saturating_sub(1));
         let events = self.dependencies.applied.read(|state| {
             let limit = usize::try_from(EXPIRIES_PER_COMMAND_MAX).unwrap_or(usize::MAX);
@@ -336,7 +336,7 @@ impl BatcherDriver {
         // Events that were already dropped from the history cannot be logged.
         for event in events.iter().flat_map(|page| &page.items) {
             if revisions.contains(&event.id.revision) {
-                events::log_expiry(event);
+                events::log_lease_or_grace_expiry(event);
             }
         }
     }
@@ -357,7 +357,7 @@ impl BatcherDriver {
         let status = self.dependencies.consensus.status();
         let all_applied = self.dependencies.applied.at().index == status.last_log_index();
         let version = (self.dependencies.supported_version)();
-        let has_waited = self.role_since.elapsed() >= VERSION_REPORT_TIMEOUT;
+        let has_waited = self.role_since.elapsed() >= MEMBER_VERSIONS_WAIT_MAX;
         let version = version.or_else(|| has_waited.then_some(rules::FIRST));
         // An object created before the majority's wall time is known would be dated 1970 forever.
         let is_timed = has_waited || self.dependencies.clock.knows_wall_time();
@@ -379,7 +379,7 @@ impl BatcherDriver {
     }
 
     /// Proposes one entry. From here on, its commands are never proposed again.
-    async fn propose(&mut self, term: u64, batch: Vec<QueueItem<QueuedCommand>>) {
+    async fn propose(&mut self, term: u64, batch: Vec<BatchQueueItem<QueuedCommand>>) {
         let now = Instant::now();
         let last_deadline = batch.iter().map(|item| item.deadline).max().unwrap_or(now);
         let mut encoded = Vec::with_capacity(batch.len());
@@ -475,7 +475,7 @@ impl BatcherDriver {
 }
 
 /// The revisions that a command changed: more than one only for a batch that is not atomic.
-fn changed_revisions(answer: &Answer) -> RangeInclusive<u64> {
+fn command_revision_range(answer: &Answer) -> RangeInclusive<u64> {
     let of_part = |part: &Outcome| match part {
         Outcome::ClaimCreated(claim) | Outcome::ClaimReleased(claim) => Some(claim.revision),
         _ => None,
@@ -507,12 +507,12 @@ impl QueuedCommand {
 }
 
 /// Wraps an internal command; `None` if it cannot be encoded, which should never happen.
-fn internal_queue_item(command: Command) -> Option<QueueItem<QueuedCommand>> {
+fn internal_queue_item(command: Command) -> Option<BatchQueueItem<QueuedCommand>> {
     let envelope = Envelope::of_node(command);
     let command = EncodedCommand::encode(&envelope)
         .inspect_err(|error| tracing::error!(%error, "an internal command could not be encoded"))
         .ok()?;
-    Some(QueueItem {
+    Some(BatchQueueItem {
         bytes: command.size(),
         deadline: Instant::now() + INTERNAL_COMMAND_TIMEOUT,
         command: QueuedCommand {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::completion::{CommandResult, ResultSender};
 use super::intake::QueuedCommand;
-use super::queue::{PIPELINE_DELAY, QueueItem};
+use super::queue::{BatchQueueItem, PIPELINE_DELAY};
 use super::{CommandResponse, ProposalError, REPLY_GRACE_PER_HOP};
 use crate::metrics::stages;
 use crate::peers::wire::{ForwardReply, NotProposed, Proposal, Reply, Request};
@@ -92,7 +92,7 @@ impl ForwardedBatch {
     pub(super) fn new(
         leader: u64,
         link: PeerLink,
-        batch: Vec<QueueItem<QueuedCommand>>,
+        batch: Vec<BatchQueueItem<QueuedCommand>>,
     ) -> ForwardedBatch {
         let now = Instant::now();
         let mut last_deadline = now;

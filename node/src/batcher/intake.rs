@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::ProposalError;
 use super::capacity::QueuePermit;
 use super::completion::{CommandResult, ResultSender};
-use super::queue::{BatchQueue, QueueItem};
+use super::queue::{BatchQueue, BatchQueueItem};
 use crate::peers::wire::NotProposed;
 
 /// The shared queue.
@@ -43,7 +43,7 @@ impl SubmissionQueue {
     /// Submits commands that arrived together.
     pub(super) fn push(
         &self,
-        items: impl IntoIterator<Item = QueueItem<QueuedCommand>>,
+        items: impl IntoIterator<Item = BatchQueueItem<QueuedCommand>>,
         driver: &mpsc::Sender<()>,
     ) {
         let now = Instant::now();
@@ -99,7 +99,7 @@ impl SubmissionQueue {
 
 /// Reports to the caller that the command was not proposed, and why.
 pub(super) fn refuse_commands(
-    items: impl IntoIterator<Item = QueueItem<QueuedCommand>>,
+    items: impl IntoIterator<Item = BatchQueueItem<QueuedCommand>>,
     reason: NotProposed,
 ) {
     for item in items {

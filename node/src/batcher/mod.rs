@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout_at};
 use self::capacity::{QueueCapacity, QueuePermit};
 use self::completion::ResultSender;
 use self::intake::{QueuedCommand, SubmissionQueue};
-use self::queue::QueueItem;
+use self::queue::BatchQueueItem;
 use crate::metrics::stages;
 use crate::peers::wire::NotProposed;
 
@@ -147,8 +147,8 @@ fn new_queue_item(
     done: ResultSender,
     permit: QueuePermit,
     is_forwarded: bool,
-) -> QueueItem<QueuedCommand> {
-    QueueItem {
+) -> BatchQueueItem<QueuedCommand> {
+    BatchQueueItem {
         bytes: command.size(),
         deadline,
         command: QueuedCommand {

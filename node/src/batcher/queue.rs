@@ -30,7 +30,7 @@ pub(crate) const PIPELINE_DELAY: Duration = Duration::from_millis(3);
 
 /// A queued command.
 #[derive(Debug)]
-pub(crate) struct QueueItem<T> {
+pub(crate) struct BatchQueueItem<T> {
     /// Its encoded size.
     pub(crate) bytes: usize,
     /// When its caller stops waiting.
@@ -42,7 +42,7 @@ pub(crate) struct QueueItem<T> {
 /// The queued commands, and the number of entries in flight.
 #[derive(Debug)]
 pub(crate) struct BatchQueue<T> {
-    items: VecDeque<QueueItem<T>>,
+    items: VecDeque<BatchQueueItem<T>>,
     /// Number of entries in flight.
     entries: usize,
     last_entry_at: Option<Instant>,
@@ -64,7 +64,7 @@ impl<T> BatchQueue<T> {
     }
 
     /// Queues a command. The caller limits the queue's length.
-    pub(crate) fn push(&mut self, now: Instant, item: QueueItem<T>) {
+    pub(crate) fn push(&mut self, now: Instant, item: BatchQueueItem<T>) {
         self.first_deadline = Some(
             self.first_deadline
                 .map_or(item.deadline, |first| first.min(item.deadline)),
@@ -75,14 +75,14 @@ impl<T> BatchQueue<T> {
 
     /// Whether an entry may be proposed now.
     pub(crate) fn can_propose_entry(&self, now: Instant) -> bool {
-        self.ready_at(now).is_some_and(|at| at <= now)
+        self.next_entry_ready_at(now).is_some_and(|at| at <= now)
     }
 
     /// When an entry may be proposed; `None` if the queue is empty or the maximum is in flight.
-    pub(crate) fn ready_at(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn next_entry_ready_at(&self, now: Instant) -> Option<Instant> {
         match (self.items.len(), self.entries) {
             (0, _) | (_, ENTRIES_IN_FLIGHT_MAX..) => None,
-            (_, 0) => Some(self.batch_ready_at(now)),
+            (_, 0) => Some(self.client_wait_ends_at(now)),
             (PIPELINE_COMMANDS_MIN.., 1) => Some(now),
             _ => Some(self.last_entry_at.map_or(now, |at| at + PIPELINE_DELAY)),
         }
@@ -91,12 +91,12 @@ impl<T> BatchQueue<T> {
     /// When the first queued command may be proposed or expires; `None` if the queue is empty.
     pub(crate) fn next_ready_or_expiry_time(&self, now: Instant) -> Option<Instant> {
         let first_deadline = self.first_deadline?;
-        let ready_at = self.ready_at(now);
+        let ready_at = self.next_entry_ready_at(now);
         Some(ready_at.map_or(first_deadline, |at| at.min(first_deadline)))
     }
 
     /// When the wait for returning clients ends.
-    pub(crate) fn batch_ready_at(&self, now: Instant) -> Instant {
+    pub(crate) fn client_wait_ends_at(&self, now: Instant) -> Instant {
         self.returning_clients.batch_ready_at(now, self.items.len())
     }
 
@@ -107,7 +107,10 @@ impl<T> BatchQueue<T> {
 
     /// Takes the commands of the next entry, which is then in flight; `None` if none may be proposed now. Call [`BatchQueue::take_overdue_commands`]
     /// first.
-    pub(crate) fn take_batch_and_begin_entry(&mut self, now: Instant) -> Option<Vec<QueueItem<T>>> {
+    pub(crate) fn take_batch_and_begin_entry(
+        &mut self,
+        now: Instant,
+    ) -> Option<Vec<BatchQueueItem<T>>> {
         if !self.can_propose_entry(now) {
             return None;
         }
@@ -116,7 +119,7 @@ impl<T> BatchQueue<T> {
     }
 
     /// Takes the next batch in arrival order; `None` if the queue is empty.
-    pub(crate) fn take_batch(&mut self) -> Option<Vec<QueueItem<T>>> {
+    pub(crate) fn take_batch(&mut self) -> Option<Vec<BatchQueueItem<T>>> {
         let mut bytes = 0;
         let count = self
             .items
@@ -155,7 +158,7 @@ impl<T> BatchQueue<T> {
     }
 
     /// Removes the commands that are past their deadline.
-    pub(crate) fn take_overdue_commands(&mut self, now: Instant) -> Vec<QueueItem<T>> {
+    pub(crate) fn take_overdue_commands(&mut self, now: Instant) -> Vec<BatchQueueItem<T>> {
         if self.first_deadline.is_none_or(|first| first > now) {
             return Vec::new();
         }
@@ -167,7 +170,7 @@ impl<T> BatchQueue<T> {
     }
 
     /// Removes all commands.
-    pub(crate) fn drain(&mut self) -> Vec<QueueItem<T>> {
+    pub(crate) fn drain(&mut self) -> Vec<BatchQueueItem<T>> {
         self.first_deadline = None;
         self.items.drain(..).collect()
     }
@@ -192,8 +195,8 @@ mod tests {
 
     const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
-    fn test_queue_item(deadline: Instant, bytes: usize, command: usize) -> QueueItem<usize> {
-        QueueItem {
+    fn test_queue_item(deadline: Instant, bytes: usize, command: usize) -> BatchQueueItem<usize> {
+        BatchQueueItem {
             bytes,
             deadline,
             command,
@@ -279,9 +282,9 @@ mod tests {
         let now = Instant::now();
         let mut queue = queue_with_sizes(&[1]);
         assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
-        assert_eq!(queue.ready_at(now), None, "nothing waits");
+        assert_eq!(queue.next_entry_ready_at(now), None, "nothing waits");
         push_commands(&mut queue, now, 10);
-        assert_eq!(queue.ready_at(now), Some(now + PIPELINE_DELAY));
+        assert_eq!(queue.next_entry_ready_at(now), Some(now + PIPELINE_DELAY));
         assert_eq!(take_next_batch_len(&mut queue, now), None);
         queue.finish_entry();
         assert_eq!(take_next_batch_len(&mut queue, now), Some(10));
@@ -326,7 +329,7 @@ mod tests {
         let mut queue = queue_with_sizes(&[1]);
         queue.record_responses(now, 10);
         let until = now + BATCH_DELAY_BASE;
-        assert_eq!(queue.ready_at(now), Some(until));
+        assert_eq!(queue.next_entry_ready_at(now), Some(until));
         assert_eq!(take_next_batch_len(&mut queue, until), Some(1));
         queue.finish_entry();
         // They are not awaited the next time either.
@@ -370,7 +373,11 @@ mod tests {
         }
         assert_eq!(went.len(), ENTRIES_IN_FLIGHT_MAX);
         assert_eq!(went[..3], [(0, 1), (3, 3), (6, 3)]);
-        assert_eq!(queue.ready_at(now), None, "as many are out as may be");
+        assert_eq!(
+            queue.next_entry_ready_at(now),
+            None,
+            "as many are out as may be"
+        );
         queue.finish_entry();
         assert!(queue.can_propose_entry(now + Duration::from_millis(100)));
     }

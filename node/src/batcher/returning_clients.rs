@@ -1,7 +1,7 @@
 //! A batching heuristic: briefly delays the next log entry for clients that just got a response and will probably send again.
 //!
 //! Most clients send their next request at once. So the next entry waits for most of them, for at most [`batch_delay_max`]. Otherwise
-//! clients would split into alternating groups, each also waiting for the other group's entry. If there are only a [`SMALL_CLIENT_GROUP_SIZES`], and
+//! clients would split into alternating groups, each also waiting for the other group's entry. If there are only a [`FULLY_AWAITED_GROUP_SIZES`], and
 //! they have usually been on time, it waits for all: a client that misses an entry waits for two.
 
 use std::ops::RangeInclusive;
@@ -20,12 +20,12 @@ fn batch_delay_max(answered: usize) -> Duration {
 
 /// The group sizes for which all clients can return in time. Smaller groups need no wait, and prove nothing: the requests may be
 /// from other clients.
-const SMALL_CLIENT_GROUP_SIZES: RangeInclusive<usize> = 3..=16;
+const FULLY_AWAITED_GROUP_SIZES: RangeInclusive<usize> = 3..=16;
 
 /// The value of [`ReturningClients::on_time_rate`] if small groups always return in time, and the threshold above which the whole group
 /// is awaited.
-const CLIENT_ON_TIME_RATE_MAX: u32 = 1_024;
-const CLIENT_ON_TIME_RATE_THRESHOLD: u32 = CLIENT_ON_TIME_RATE_MAX * 3 / 5;
+const CLIENT_ON_TIME_RATE_SCALE: u32 = 1_024;
+const CLIENT_ON_TIME_RATE_THRESHOLD: u32 = CLIENT_ON_TIME_RATE_SCALE * 3 / 5;
 
 /// How many of the returning clients to wait for. Not all: one that stays away would delay the others every time.
 fn awaited_client_count(all: usize) -> usize {
@@ -55,9 +55,9 @@ impl ReturningClients {
     /// Records that this many results are being sent.
     pub(super) fn record_responses(&mut self, now: Instant, count: usize) {
         if self.missing_count == 0 || self.wait_until.is_none_or(|until| until <= now) {
-            if SMALL_CLIENT_GROUP_SIZES.contains(&self.answered_count) {
+            if FULLY_AWAITED_GROUP_SIZES.contains(&self.answered_count) {
                 let in_time = if self.missing_count == 0 {
-                    CLIENT_ON_TIME_RATE_MAX
+                    CLIENT_ON_TIME_RATE_SCALE
                 } else {
                     0
                 };
@@ -73,7 +73,7 @@ impl ReturningClients {
     /// When that many queued commands may be proposed.
     pub(super) fn batch_ready_at(&self, now: Instant, waiting: usize) -> Instant {
         let all = waiting + self.missing_count;
-        let awaited = if SMALL_CLIENT_GROUP_SIZES.contains(&all)
+        let awaited = if FULLY_AWAITED_GROUP_SIZES.contains(&all)
             && self.on_time_rate >= CLIENT_ON_TIME_RATE_THRESHOLD
         {
             all

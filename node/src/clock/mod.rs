@@ -51,7 +51,7 @@ impl LogClock {
 
     /// Records that this node is leader in `term`. Returns the monotonic time at which that leadership began.
     pub(crate) fn begin_term(&self, term: u64) -> Duration {
-        let now = self.leadership_clock_time(self.env.monotonic());
+        let now = self.monotonic_unless_planted_bug(self.env.monotonic());
         let mut leader_term = self.leader_term.lock();
         match *leader_term {
             Some(current) if current.term == term => current.started_at,
@@ -73,10 +73,10 @@ impl LogClock {
     pub(crate) fn stamp(&self, term: u64) -> Stamp {
         let started_at = self.begin_term(term);
         let now = self.env.monotonic();
-        let measured = self.leadership_clock_time(now);
+        let measured = self.monotonic_unless_planted_bug(now);
         #[cfg(feature = "planted-bugs")]
         let LeaderTerm { term, started_at } = self
-            .double_counted_term()
+            .planted_bug_recounted_term()
             .unwrap_or(LeaderTerm { term, started_at });
         Stamp {
             clock_term: term,
@@ -88,14 +88,14 @@ impl LogClock {
 
     /// For the planted bug of that name: the leadership whose time is counted a second time.
     #[cfg(feature = "planted-bugs")]
-    fn double_counted_term(&self) -> Option<LeaderTerm> {
+    fn planted_bug_recounted_term(&self) -> Option<LeaderTerm> {
         planted(Bug::TimeCountedTwice)
             .then(|| self.previous_term.lock().take())
             .flatten()
     }
 
     /// The time that measures a leadership: `now`, unless a planted bug changes it.
-    fn leadership_clock_time(&self, now: Duration) -> Duration {
+    fn monotonic_unless_planted_bug(&self, now: Duration) -> Duration {
         if planted(Bug::WallClockForExpiry) {
             return Duration::from_millis(self.env.wall_ms());
         }

@@ -94,7 +94,7 @@ impl RaftLog {
 }
 
 /// The vote that a node starts with: a vote for itself is reported as requested but not granted.
-fn vote_after_restart(vote: Vote, node: u64) -> Vote {
+fn with_self_vote_uncommitted(vote: Vote, node: u64) -> Vote {
     let own = vote.leader_id.node_id == node;
     Vote {
         committed: vote.committed && (!own || planted(Bug::TermResumed)),
@@ -146,7 +146,7 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let vote = self.log.read_vote().await?;
-        Ok(vote.map(|vote| vote_after_restart(vote, self.node_id)))
+        Ok(vote.map(|vote| with_self_vote_uncommitted(vote, self.node_id)))
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
@@ -196,7 +196,7 @@ mod tests {
             } else {
                 Vote::new(7, leader)
             };
-            let read = vote_after_restart(vote, 1);
+            let read = with_self_vote_uncommitted(vote, 1);
             assert_eq!(read.committed, expected, "voted for {leader}");
             assert_eq!(read.leader_id, vote.leader_id, "no term is voted in twice");
         }

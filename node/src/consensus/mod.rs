@@ -196,7 +196,7 @@ impl Consensus {
     }
 
     /// The pre-vote: whether this node hears no leader, and its log is not longer than one that ends with `last`.
-    pub(crate) fn would_vote(&self, last: Option<LogIdRecord>) -> bool {
+    pub(crate) fn would_grant_pre_vote(&self, last: Option<LogIdRecord>) -> bool {
         let lease = self.timers.election().1;
         let status = self.status();
         let hears_one = self

@@ -85,7 +85,7 @@ impl Members {
     }
 
     /// One more than the index of its entry; 0 before the first.
-    pub(crate) fn version(&self) -> u64 {
+    pub(crate) fn membership_version(&self) -> u64 {
         self.id.map_or(0, |id| id.index + 1)
     }
 

@@ -25,7 +25,7 @@ const LOG_TAIL_LINES: usize = 12;
 
 /// The addresses and paths of a node.
 #[derive(Debug, Clone)]
-pub(super) struct NodeAddresses {
+pub(super) struct DevNodeLayout {
     /// Its id.
     pub(super) id: u64,
     /// Its HTTP address.
@@ -41,7 +41,7 @@ pub(super) struct NodeAddresses {
 /// A running node.
 #[derive(Debug)]
 pub(super) struct NodeProcess {
-    pub(super) addrs: NodeAddresses,
+    pub(super) addrs: DevNodeLayout,
     child: Child,
 }
 
@@ -49,7 +49,7 @@ impl NodeProcess {
     /// Starts a node.
     pub(super) fn start(
         program: &Path,
-        addrs: NodeAddresses,
+        addrs: DevNodeLayout,
         cluster: &str,
         secrets: Option<&DevSecretsDirectory>,
         issuers: &[String],

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::children::NodeAddresses;
+use super::children::DevNodeLayout;
 use super::client::{DemoError, DevClient, json_to_text, post_json};
 use super::company;
 use super::secrets::DevSecretsDirectory;
@@ -95,7 +95,7 @@ fn demo_claims() -> Vec<Value> {
 
 /// The text printed once the cluster is up: its addresses, its contents, and commands to paste.
 pub(super) fn format_startup_guide(
-    addresses: &[(NodeAddresses, Option<u32>)],
+    addresses: &[(DevNodeLayout, Option<u32>)],
     shown: &[String],
     secrets: Option<&DevSecretsDirectory>,
     directory: &Path,

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 
-use children::{NodeAddresses, NodeProcess};
+use children::{DevNodeLayout, NodeProcess};
 use client::DevClient;
 use secrets::DevSecretsDirectory;
 
@@ -138,7 +138,7 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     let mut interrupted = ShutdownSignals::install_handlers()?;
     // Dropping the guard removes the temporary directory with the nodes' data.
     let (directory, _temporary) = prepare_work_directory(flags.data_dir.as_deref())?;
-    let addresses = assign_node_addresses(&flags, &directory)?;
+    let addresses = assign_node_layouts(&flags, &directory)?;
     let cluster = addresses
         .iter()
         .map(|addrs| format!("{}={}", addrs.id, addrs.peer))
@@ -271,10 +271,7 @@ fn prepare_work_directory(
 
 /// Assigns addresses and paths to the nodes. Each address is bound once, so that a port in use is
 /// reported before any process starts.
-fn assign_node_addresses(
-    flags: &DevFlags,
-    directory: &Path,
-) -> Result<Vec<NodeAddresses>, DevError> {
+fn assign_node_layouts(flags: &DevFlags, directory: &Path) -> Result<Vec<DevNodeLayout>, DevError> {
     let listen = flags.listen;
     if !listen.ip().is_loopback() {
         return Err(DevError::NotLoopback(listen));
@@ -299,7 +296,7 @@ fn assign_node_addresses(
     (0..flags.nodes)
         .map(|index| {
             let id = u64::from(index) + 1;
-            Ok(NodeAddresses {
+            Ok(DevNodeLayout {
                 id,
                 http: bind(index * 10)?,
                 peer: bind(index * 10 + 1)?,

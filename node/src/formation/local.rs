@@ -146,7 +146,7 @@ impl LocalIdentity for LocalNode {
             cluster: self.cluster_id(),
             node: self.node_id,
             instance: self.instance,
-            membership: self.members().version(),
+            membership: self.members().membership_version(),
             http_url: self.http_url.clone(),
             named: self.initial_members.keys().copied().collect(),
         }

@@ -24,7 +24,9 @@ use tokio::time::sleep;
 
 use crate::consensus::{Consensus, RaftStopped};
 use crate::error_chain::format_error_chain;
-use crate::peers::handshake::{MAJORITY_LOST_HINT, NodeInfo, Refusal, Welcome, add_member_hint};
+use crate::peers::handshake::{
+    MAJORITY_DATA_LOST_HINT, NodeInfo, Refusal, Welcome, add_member_hint,
+};
 use crate::peers::{DialError, Net, probe_node_identity};
 
 pub(crate) use local::LocalNode;
@@ -66,7 +68,7 @@ impl ClusterFormation {
     pub(crate) async fn run(self) {
         let mut cluster = self.local.cluster_id_watch();
         loop {
-            let reason = match self.probe_members_once().await {
+            let reason = match self.try_form_cluster_once().await {
                 Ok(None) => break,
                 Ok(Some(reason)) => reason,
                 Err(error) => error.to_string(),
@@ -92,7 +94,7 @@ impl ClusterFormation {
     }
 
     /// Probes the other members once. Returns the reason to wait, or `None` once this node has a log.
-    async fn probe_members_once(&self) -> Result<Option<String>, RaftStopped> {
+    async fn try_form_cluster_once(&self) -> Result<Option<String>, RaftStopped> {
         if self.consensus.is_initialized().await? {
             return Ok(None);
         }
@@ -134,7 +136,7 @@ impl ClusterFormation {
                             knows_you_as.is_some_and(|id| id != self.local.instance_id());
                         if was_member && empty * 2 >= self.initial_members.len() {
                             return Err(format!(
-                                "the cluster {cluster:032x} has node {me} as a member with another data directory; {MAJORITY_LOST_HINT}"
+                                "the cluster {cluster:032x} has node {me} as a member with another data directory; {MAJORITY_DATA_LOST_HINT}"
                             ));
                         }
                         return Err(self.existing_cluster_wait_reason(cluster, knows_you_as));

@@ -263,7 +263,10 @@ async fn serve_connection(
         let (request, unread) = drain_body::make_body_drainable(request, limits);
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller.clone());
-        let (meter, version) = (RequestMemoryMeter::new(server.budget()), request.version());
+        let (meter, version) = (
+            RequestMemoryMeter::new(server.response_budget()),
+            request.version(),
+        );
         request.extensions_mut().insert(meter.clone());
         let answering = router.clone().oneshot(request);
         let expiry = caller

@@ -172,15 +172,18 @@ pub(crate) async fn acquire_request_slots<'a>(
         .identity
         .as_ref()
         .map(|known| known.fairness_key());
-    let share = server.fairness().acquire(tenant, token, lane).await;
+    let share = server
+        .fair_share_limiter()
+        .acquire(tenant, token, lane)
+        .await;
     let share = share.ok()?;
     // Boxed, to keep the future of other requests small.
     let slot = match server.try_acquire_slot() {
         Some(slot) => slot,
-        None if share.may_exceed_node_limit() => {
+        None if share.may_bypass_in_flight_limit() => {
             Box::pin(server.acquire_slot_within(fairness::SLOT_WAIT_TIMEOUT)).await?
         }
-        None => Box::pin(queue_for_slot(server, call)).await?,
+        None => Box::pin(queue_early_retry(server, call)).await?,
     };
     Some((share, slot))
 }
@@ -188,7 +191,10 @@ pub(crate) async fn acquire_request_slots<'a>(
 /// Handles a request that found no free slot. The first on a connection is rejected at once. A client that retries before its
 /// `Retry-After` waits for a slot until that time: rejecting it in a tight loop would take CPU from admitted requests, while
 /// waiting costs only its headers.
-async fn queue_for_slot<'a>(server: &'a Server, call: &ApiRequest) -> Option<SemaphorePermit<'a>> {
+async fn queue_early_retry<'a>(
+    server: &'a Server,
+    call: &ApiRequest,
+) -> Option<SemaphorePermit<'a>> {
     let caller = call.parts.extensions.get::<ClientConnection>();
     let caller = caller.filter(|_| call.parts.version <= Version::HTTP_11)?;
     let early = caller.retry_at().saturating_sub(call.arrived_at);

@@ -18,7 +18,7 @@ pub(crate) fn requested_pool(spec: &ClaimSpec) -> Option<(Name, Name)> {
     Some((tenant.clone(), pool.name.clone()))
 }
 
-/// Operations whose results [`record_claim_outcome`] logs. For all others, the request is logged.
+/// Operations whose results [`count_and_log_claim_outcome`] logs. For all others, the request is logged.
 pub(super) const OPERATIONS_WITH_OUTCOME_LOG: [&str; 7] = [
     "claim_create",
     "claim_release",
@@ -30,7 +30,7 @@ pub(super) const OPERATIONS_WITH_OUTCOME_LOG: [&str; 7] = [
 ];
 
 /// Counts and logs the result of a claim operation. An idempotent repeat is not logged again.
-pub(crate) fn record_claim_outcome(
+pub(crate) fn count_and_log_claim_outcome(
     server: &Server,
     call: &ApiRequest,
     outcome: &Outcome,
@@ -78,7 +78,7 @@ pub(crate) fn record_claim_outcome(
         }
         Outcome::AllocationReclaimed(allocation) => {
             lifecycle::count_reclaimed_blocks(1);
-            events::log_early_reclaim(allocation, asked);
+            events::log_manual_reclaim(allocation, asked);
         }
         Outcome::ClaimRepeated(_)
         | Outcome::ClaimAlreadyReleased(_)

@@ -85,7 +85,7 @@ impl Server {
         ));
         let feed = EventFeed::new(limits.watches_max, &budget);
         let request_id_prefix = format!("{:016x}-", env.random_u64());
-        let fairness = FairShareLimiter::new(&limits, replica.active_tenants());
+        let fairness = FairShareLimiter::new(&limits, replica.requester_activity());
         let access = AccessControl::new(Arc::clone(&env), replica.clone(), access);
         Ok(Self(Arc::new(SharedServerState {
             access,
@@ -125,7 +125,7 @@ impl Server {
     }
 
     /// The memory for responses.
-    pub(crate) fn budget(&self) -> &ResponseMemoryBudget {
+    pub(crate) fn response_budget(&self) -> &ResponseMemoryBudget {
         &self.0.budget
     }
 
@@ -160,7 +160,7 @@ impl Server {
     }
 
     /// The shares of each tenant and token.
-    pub(super) fn fairness(&self) -> &FairShareLimiter {
+    pub(super) fn fair_share_limiter(&self) -> &FairShareLimiter {
         &self.0.fairness
     }
 

@@ -22,7 +22,7 @@ use crate::replica::{ProposeError, Proposed};
 pub(crate) struct WriteResult {
     pub(super) answer: Answer,
     leader: u64,
-    full_pools: Option<FullPoolDetails>,
+    full_pools: Option<ExhaustedPoolDetails>,
 }
 
 impl WriteResult {
@@ -37,14 +37,15 @@ impl WriteResult {
 
     /// The answer as a document for `viewer`, or the refusal as a problem.
     pub(super) fn to_response(&self, viewer: Viewer<'_>) -> HandlerResult {
-        self.to_reply(viewer).map(|reply| self.encode_reply(&reply))
+        self.to_reply(viewer)
+            .map(|reply| self.reply_to_response(&reply))
     }
 
     /// As [`Self::to_response`], before it is encoded.
     pub(super) fn to_reply<'a>(&'a self, viewer: Viewer<'a>) -> Result<Reply<'a>, HandlerError> {
         Reply::of(&self.answer, viewer).map_err(|problem| {
             HandlerError::with_revision_headers(
-                self.add_full_pool_details(problem),
+                self.add_exhausted_pool_details(problem),
                 self.revision_headers(),
             )
         })
@@ -56,13 +57,14 @@ impl WriteResult {
         match self.answer.result {
             Ok(outcome) => Ok((outcome, revision)),
             Err(ref refused) => {
-                Err(self.add_full_pool_details(Problem::from_rejection(refused, revision, viewer)))
+                Err(self
+                    .add_exhausted_pool_details(Problem::from_rejection(refused, revision, viewer)))
             }
         }
     }
 
     /// Adds the details of full pools.
-    fn add_full_pool_details(&self, problem: Problem) -> Problem {
+    fn add_exhausted_pool_details(&self, problem: Problem) -> Problem {
         match &self.full_pools {
             Some(full_pools) => problem
                 .with_pools_tried(&full_pools.tried_pools)
@@ -72,7 +74,7 @@ impl WriteResult {
     }
 
     /// The last step of [`Self::to_response`].
-    pub(super) fn encode_reply(&self, reply: &Reply<'_>) -> Response {
+    pub(super) fn reply_to_response(&self, reply: &Reply<'_>) -> Response {
         let objects = match &reply.body {
             Body::Batch { results } => results.len(),
             _ => 0,
@@ -93,17 +95,17 @@ impl WriteResult {
 }
 
 /// Maximum pools checked for the time at which a block becomes free.
-const FULL_POOLS_CHECKED_MAX: usize = 16;
+const EXHAUSTED_POOLS_CHECKED_MAX: usize = 16;
 
 /// The details of pools that were full.
 #[derive(Debug)]
-struct FullPoolDetails {
+struct ExhaustedPoolDetails {
     /// All pools that were tried, if a selector chose them.
     tried_pools: Vec<(Name, Name)>,
     becoming_free: ComingFree,
 }
 
-impl FullPoolDetails {
+impl ExhaustedPoolDetails {
     /// Reads them from the local state, shortly after the refusal.
     fn from_rejection(
         server: &Server,
@@ -129,7 +131,7 @@ impl FullPoolDetails {
             } else {
                 &*tried_pools
             };
-            let becoming_free = full.iter().take(FULL_POOLS_CHECKED_MAX);
+            let becoming_free = full.iter().take(EXHAUSTED_POOLS_CHECKED_MAX);
             let becoming_free = becoming_free
                 .filter_map(|(tenant, pool)| state.coming_free(tenant, pool, *prefix_length).ok())
                 .reduce(ComingFree::or)?;
@@ -187,8 +189,8 @@ pub(crate) async fn propose_command(
     }
     call.authorization.redact_other_tenants(&mut answer.result);
     let full_pools = answer.result.as_ref().err();
-    let full_pools =
-        full_pools.and_then(|refused| FullPoolDetails::from_rejection(server, refused, selector));
+    let full_pools = full_pools
+        .and_then(|refused| ExhaustedPoolDetails::from_rejection(server, refused, selector));
     Ok(WriteResult {
         answer,
         leader,

@@ -119,7 +119,7 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
     };
     let first = listing.encode_next_chunk(request.format.list_begin(kind).into_bytes());
     if listing.is_complete {
-        return Ok(request::json_response(StatusCode::OK, first));
+        return Ok(request::raw_json_response(StatusCode::OK, first));
     }
     let auth = WatchAuth::new(&request.call.authorization, server.access().wall_ms());
     let rest = stream::unfold((listing, auth), |(mut listing, mut auth)| async move {
@@ -128,7 +128,7 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
             if listing.is_complete {
                 return None;
             }
-            listing.server.event_feed().throttle_direct_read().await;
+            listing.server.event_feed().throttle_history_read().await;
             chunk = listing.encode_next_chunk(Vec::new());
         }
         // An error breaks the connection, so that the client does not take the list for complete.
@@ -138,7 +138,7 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
             .ok_or_else(|| io::Error::other("the credential is no longer valid"));
         Some((chunk, (listing, auth)))
     });
-    Ok(request::json_response(
+    Ok(request::raw_json_response(
         StatusCode::OK,
         Body::from_stream(stream::iter([Ok(first)]).chain(rest)),
     ))

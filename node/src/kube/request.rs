@@ -170,7 +170,7 @@ impl KubeRequest<'_> {
     /// An object, in the form that the client accepts.
     pub(super) fn respond(&self, status: StatusCode, object: Value) -> Response {
         let now_ms = self.server.access().wall_ms();
-        document_response(
+        json_value_response(
             status,
             &self
                 .format
@@ -180,15 +180,15 @@ impl KubeRequest<'_> {
 }
 
 /// A response with a document.
-pub(super) fn document_response(status: StatusCode, document: &Value) -> Response {
-    json_response(
+pub(super) fn json_value_response(status: StatusCode, document: &Value) -> Response {
+    raw_json_response(
         status,
         serde_json::to_vec(document).expect("a value is JSON"),
     )
 }
 
 /// A response with a body in JSON.
-pub(super) fn json_response(status: StatusCode, body: impl Into<Body>) -> Response {
+pub(super) fn raw_json_response(status: StatusCode, body: impl Into<Body>) -> Response {
     answer::raw_response(status, HeaderValue::from_static("application/json"), body)
 }
 

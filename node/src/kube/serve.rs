@@ -247,19 +247,22 @@ fn discovery_response(path: &str, accept: &str) -> Option<Response> {
         ));
     }
     if let Some(document) = DISCOVERY_DOCUMENTS.get(path) {
-        return Some(request::json_response(StatusCode::OK, document.as_str()));
+        return Some(request::raw_json_response(
+            StatusCode::OK,
+            document.as_str(),
+        ));
     }
     // Every namespace exists. Otherwise kubectl reports a missing object as a missing namespace.
     let name = path
         .strip_prefix("api/v1/namespaces/")
         .filter(|name| api::kube::metadata::is_namespace(name))?;
     let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name }, "status": { "phase": "Active" } });
-    Some(request::document_response(StatusCode::OK, &namespace))
+    Some(request::json_value_response(StatusCode::OK, &namespace))
 }
 
 fn error_status_response(status: &Status) -> Response {
     let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = request::document_response(code, &status.document());
+    let mut response = request::json_value_response(code, &status.document());
     if let Some(seconds) = status.retry_after_seconds() {
         response.headers_mut().insert(RETRY_AFTER, seconds.into());
     }

@@ -53,7 +53,7 @@ struct KubeWatcher {
     format: Format,
     /// The walk through the existing objects, before the events.
     initial_list: Option<ObjectListCursor>,
-    start_mode: WatchStartMode,
+    start_mode: WatchInitialEvents,
     known_objects: Option<WatchTrackedObjects>,
     /// Everything up to here has been sent.
     sent_up_to: EventId,
@@ -66,7 +66,7 @@ struct KubeWatcher {
 
 /// The initial events of a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WatchStartMode {
+enum WatchInitialEvents {
     Nothing,
     Objects,
     ObjectsAndBookmark,
@@ -90,9 +90,9 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
         .resource_version()?
         .filter(|position| position.revision > 0);
     let start_mode = match query.flag("sendInitialEvents")? {
-        Some(true) => WatchStartMode::ObjectsAndBookmark,
-        None if asked.is_none() => WatchStartMode::Objects,
-        Some(false) | None => WatchStartMode::Nothing,
+        Some(true) => WatchInitialEvents::ObjectsAndBookmark,
+        None if asked.is_none() => WatchInitialEvents::Objects,
+        Some(false) | None => WatchInitialEvents::Nothing,
     };
     let duration = query
         .number("timeoutSeconds")?
@@ -102,7 +102,7 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
         return Err(Problem::stopping().into());
     }
     let applied = server.replica().applied();
-    let resumed = asked.filter(|_| start_mode == WatchStartMode::Nothing);
+    let resumed = asked.filter(|_| start_mode == WatchInitialEvents::Nothing);
     let is_reached = resumed.is_some_and(|position| position.revision <= applied.at().revision);
     let consistency = if is_reached {
         Consistency::Local
@@ -118,7 +118,7 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
         || sent_up_to.revision.saturating_add(1) < first_visible
     {
         let message = "That resourceVersion is not from this history. List again, and watch from the list's resourceVersion.";
-        return Ok(request::json_response(
+        return Ok(request::raw_json_response(
             StatusCode::OK,
             encode_error_event(&Status::new(410, message)),
         ));
@@ -133,9 +133,9 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
     .then(|| WatchTrackedObjects {
         uids: BTreeMap::new(),
         uncertain_until: 0,
-        charge: server.budget().empty_charge(BudgetAccount::Caches),
+        charge: server.response_budget().empty_charge(BudgetAccount::Caches),
     });
-    let is_walked = start_mode != WatchStartMode::Nothing || known_objects.is_some();
+    let is_walked = start_mode != WatchInitialEvents::Nothing || known_objects.is_some();
     let now = Instant::now();
     let watcher = KubeWatcher {
         server: server.clone(),
@@ -160,7 +160,7 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
         let bytes = watcher.next_chunk().await?;
         Some((Ok::<_, Infallible>(bytes), watcher))
     });
-    Ok(request::json_response(
+    Ok(request::raw_json_response(
         StatusCode::OK,
         Body::from_stream(events),
     ))
@@ -172,7 +172,7 @@ impl KubeWatcher {
         loop {
             // Before the read: the budget covers a chunk only if it is returned at once.
             if !self.is_at_head {
-                self.slot.feed().throttle_direct_read().await;
+                self.slot.feed().throttle_history_read().await;
             }
             // Any later event wakes it.
             self.latest_event.borrow_and_update();
@@ -207,7 +207,7 @@ impl KubeWatcher {
 
     async fn wait_for_events_or_timer(&mut self) {
         tokio::select! {
-            _ = self.latest_event.changed() => self.slot.wait_for_turn().await,
+            _ = self.latest_event.changed() => self.slot.wait_for_staggered_wakeup().await,
             () = sleep_until(self.bookmark_at.map_or(self.ends_at, |due| due.min(self.ends_at))) => {}
             () = self.slot.feed().shutdown_token().cancelled() => {}
             () = self.auth.wait_for_expiry() => {}
@@ -223,7 +223,7 @@ impl KubeWatcher {
             if let Some(known) = &mut self.known_objects {
                 known.insert(&object);
             }
-            if self.start_mode != WatchStartMode::Nothing {
+            if self.start_mode != WatchInitialEvents::Nothing {
                 self.write_event(bytes, "ADDED", object);
             }
         }
@@ -237,7 +237,7 @@ impl KubeWatcher {
         }
         if !cursor.is_done() {
             self.initial_list = Some(cursor);
-        } else if self.start_mode == WatchStartMode::ObjectsAndBookmark {
+        } else if self.start_mode == WatchInitialEvents::ObjectsAndBookmark {
             self.write_bookmark(
                 bytes,
                 json!({ "annotations": { "k8s.io/initial-events-end": "true" } }),

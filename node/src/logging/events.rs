@@ -98,7 +98,7 @@ pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext
 }
 
 /// An operator freed a retained block early.
-pub(crate) fn log_early_reclaim(allocation: &AllocationView, context: RequestLogContext<'_>) {
+pub(crate) fn log_manual_reclaim(allocation: &AllocationView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = allocation.tenant.as_str(),
@@ -117,7 +117,7 @@ pub(crate) fn log_early_reclaim(allocation: &AllocationView, context: RequestLog
 }
 
 /// A lease or grace period expired. There is no request, so the leader logs it.
-pub(crate) fn log_expiry(event: &EventView) {
+pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
     let what = match event.kind {
         EventKind::Expired => "expired",
         EventKind::Reclaimed => "reclaimed",

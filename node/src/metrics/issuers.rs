@@ -6,7 +6,7 @@ const ISSUER_UP_METRIC: &str = "ipam_jwt_issuer_up";
 const ISSUER_KEYS_METRIC: &str = "ipam_jwt_issuer_keys";
 
 /// Records an attempt to load an issuer's keys, and how many keys are in use after it.
-pub(crate) fn record_jwks_load(issuer: &str, succeeded: bool, keys: usize) {
+pub(crate) fn record_jwks_load_metrics(issuer: &str, succeeded: bool, keys: usize) {
     gauge!(ISSUER_UP_METRIC, "issuer" => issuer.to_owned()).set(u8::from(succeeded));
     gauge!(ISSUER_KEYS_METRIC, "issuer" => issuer.to_owned())
         .set(u32::try_from(keys).unwrap_or(u32::MAX));

@@ -26,7 +26,7 @@ pub(super) type WriteHalf = SplitSink<FramedConnection, Bytes>;
 /// How long a connection may take to be made, hello included.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the other side may take to read what is written.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+const PEER_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This node's identity, as connections need it. They may set its cluster, once.
 pub(crate) trait LocalIdentity: Send + Sync + 'static {
@@ -197,7 +197,7 @@ async fn connect_and_handshake(
         _ => DialError::Unreachable(format!("{address}: {error}")),
     };
     let mut frames = framed_connection(net.connect(address).await.map_err(broken)?);
-    write_record(&mut frames, FrameKind::Hello, hello)
+    write_handshake_message(&mut frames, FrameKind::Hello, hello)
         .await
         .map_err(broken)?;
     let answer = read_single_frame_message(&mut frames)
@@ -234,7 +234,7 @@ pub(super) async fn read_single_frame_message(
 }
 
 /// Writes a message and waits until it has left.
-pub(super) async fn write_record<T: Record>(
+pub(super) async fn write_handshake_message<T: Record>(
     frames: &mut FramedConnection,
     kind: FrameKind,
     record: &T,
@@ -272,7 +272,7 @@ pub(super) async fn message_writer_loop(
 }
 
 async fn with_write_timeout(write: impl Future<Output = io::Result<()>>) -> io::Result<()> {
-    timeout(WRITE_TIMEOUT, write)
+    timeout(PEER_WRITE_TIMEOUT, write)
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

@@ -218,7 +218,7 @@ pub(crate) const TLS_MIGRATION_HINT: &str =
     "until all nodes have certificates, start those that have one with --allow-plain";
 
 /// The remedy if too few members have data to elect a leader, which `cluster replace` needs.
-pub(crate) const MAJORITY_LOST_HINT: &str = "a majority of the members have empty or replaced data directories, so there can be no \
+pub(crate) const MAJORITY_DATA_LOST_HINT: &str = "a majority of the members have empty or replaced data directories, so there can be no \
     leader; keep the remaining data, and follow \"A majority has lost its disks\" in docs/guides/backup.md";
 
 /// The command that restores a member whose data directory is lost.
@@ -242,7 +242,7 @@ pub(crate) struct LocalHandshakeState<'a> {
 
 /// What to do with a connection that is accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum HandshakeVerdict {
+pub(crate) enum HandshakeAcceptance {
     /// Accept it.
     Accept,
     /// Join this cluster, then accept it.
@@ -253,7 +253,7 @@ pub(crate) enum HandshakeVerdict {
 pub(crate) fn check_hello(
     ours: &LocalHandshakeState<'_>,
     hello: &Hello,
-) -> Result<HandshakeVerdict, Refusal> {
+) -> Result<HandshakeAcceptance, Refusal> {
     let (us, peer) = (ours.info, &hello.info);
     if !shares_protocol_version(us, peer) {
         return Err(protocol_refusal(us));
@@ -262,7 +262,7 @@ pub(crate) fn check_hello(
         return Err(Refusal::OtherNode { node: us.node });
     }
     if hello.link == LinkKind::Probe {
-        return Ok(HandshakeVerdict::Accept);
+        return Ok(HandshakeAcceptance::Accept);
     }
     if hello.to_instance != Some(us.instance) && !planted(Bug::WipedMemberVotes) {
         return Err(Refusal::OtherInstance {
@@ -279,11 +279,11 @@ pub(crate) fn check_hello(
                 member: ours.peer_as_member.is_some(),
             });
         }
-        (None, Some(theirs)) => HandshakeVerdict::Adopt(theirs),
+        (None, Some(theirs)) => HandshakeAcceptance::Adopt(theirs),
         (Some(cluster), Some(theirs)) if cluster != theirs => {
             return Err(Refusal::OtherCluster { cluster });
         }
-        (Some(_), Some(_)) => HandshakeVerdict::Accept,
+        (Some(_), Some(_)) => HandshakeAcceptance::Accept,
     };
     check_state_versions(us, peer)?;
     if ours.peer_as_member == Some(peer.instance) || peer.membership > us.membership {
@@ -394,7 +394,7 @@ mod tests {
 
     fn check_modified_hello(
         change: impl FnOnce(&mut HandshakeCase),
-    ) -> Result<HandshakeVerdict, Refusal> {
+    ) -> Result<HandshakeAcceptance, Refusal> {
         let mut case = valid_handshake_case();
         change(&mut case);
         let ours = LocalHandshakeState {
@@ -406,7 +406,10 @@ mod tests {
 
     #[test]
     fn handshake_within_one_cluster_succeeds() {
-        assert_eq!(check_modified_hello(|_| {}), Ok(HandshakeVerdict::Accept));
+        assert_eq!(
+            check_modified_hello(|_| {}),
+            Ok(HandshakeAcceptance::Accept)
+        );
     }
 
     #[test]
@@ -504,12 +507,12 @@ mod tests {
             c.peer_as_member = None;
             c.hello.info.membership = 2;
         });
-        assert_eq!(newer, Ok(HandshakeVerdict::Accept));
+        assert_eq!(newer, Ok(HandshakeAcceptance::Accept));
         let replaced = check_modified_hello(|c| {
             c.hello.info.instance = 77;
             c.hello.info.membership = 2;
         });
-        assert_eq!(replaced, Ok(HandshakeVerdict::Accept));
+        assert_eq!(replaced, Ok(HandshakeAcceptance::Accept));
     }
 
     #[test]
@@ -518,7 +521,7 @@ mod tests {
             c.local = test_node_info(1, 11, None);
             c.peer_as_member = None;
         });
-        assert_eq!(named, Ok(HandshakeVerdict::Adopt(TEST_CLUSTER_ID)));
+        assert_eq!(named, Ok(HandshakeAcceptance::Adopt(TEST_CLUSTER_ID)));
         let under_its_old_instance = check_modified_hello(|c| {
             c.local = test_node_info(1, 99, None);
             c.peer_as_member = None;
@@ -547,7 +550,7 @@ mod tests {
                 c.hello.to_instance = None;
             })
         };
-        assert_eq!(probe(1), Ok(HandshakeVerdict::Accept));
+        assert_eq!(probe(1), Ok(HandshakeAcceptance::Accept));
         assert_eq!(probe(5), Err(Refusal::OtherNode { node: 1 }));
     }
 

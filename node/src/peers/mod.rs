@@ -30,7 +30,7 @@ pub(crate) use connection::{
 pub(crate) use directory::PeerLinkRegistry;
 pub(crate) use link::{CallError, PeerLink};
 pub(crate) use server::PeerServer;
-pub(crate) use service::{PeerRequestHandler, ServiceFuture, SnapshotSink};
+pub(crate) use service::{PeerHandlerFuture, PeerRequestHandler, SnapshotSink};
 
 #[cfg(test)]
 mod golden;

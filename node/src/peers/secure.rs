@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::connection::{PeerWithoutTls, read_single_frame_message, write_record};
+use super::connection::{PeerWithoutTls, read_single_frame_message, write_handshake_message};
 use super::frame::{FrameKind, framed_connection};
 use super::handshake::Refusal;
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin, TokioNet, tcp_connect};
@@ -53,7 +53,7 @@ impl Net for SecureNet {
 
     fn listen<'a>(&'a self, address: &'a str) -> NetFuture<'a, Box<dyn Listener>> {
         Box::pin(async move {
-            let listener = SecureListener {
+            let listener = TlsPeerListener {
                 tcp: TcpListener::bind(address).await?,
                 acceptor: self.0.clone(),
                 handshakes: JoinSet::new(),
@@ -90,14 +90,14 @@ fn is_plaintext_peer(error: &io::Error) -> bool {
     !is_refusal && ended.contains(&error.kind())
 }
 
-struct SecureListener {
+struct TlsPeerListener {
     tcp: TcpListener,
     acceptor: Acceptor,
     handshakes: JoinSet<Option<(Connection, String)>>,
     refused: Arc<LogThrottle>,
 }
 
-impl std::fmt::Debug for SecureListener {
+impl std::fmt::Debug for TlsPeerListener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SecureListener")
             .field("tcp", &self.tcp)
@@ -105,7 +105,7 @@ impl std::fmt::Debug for SecureListener {
     }
 }
 
-impl Listener for SecureListener {
+impl Listener for TlsPeerListener {
     fn accept(&mut self) -> NetFuture<'_, (BoxStream, Origin)> {
         Box::pin(async move {
             loop {
@@ -125,7 +125,7 @@ impl Listener for SecureListener {
                     arrived = arriving => {
                         let (stream, from) = arrived?;
                         stream.set_nodelay(true)?;
-                        let opening = accept_connection(self.acceptor.clone(), stream, from.to_string(), Arc::clone(&self.refused));
+                        let opening = accept_tls_or_plaintext(self.acceptor.clone(), stream, from.to_string(), Arc::clone(&self.refused));
                         self.handshakes.spawn(opening);
                     }
                 }
@@ -139,7 +139,7 @@ impl Listener for SecureListener {
 }
 
 /// The connection, if it was accepted.
-async fn accept_connection(
+async fn accept_tls_or_plaintext(
     acceptor: Acceptor,
     stream: TcpStream,
     from: String,
@@ -168,5 +168,5 @@ async fn refuse_plaintext(stream: TcpStream) -> io::Result<()> {
     frames.codec_mut().set_max_frame_length(64 << 10);
     // Closing with unread data would reset the connection and discard the answer.
     read_single_frame_message(&mut frames).await?;
-    write_record(&mut frames, FrameKind::Refused, &Refusal::TlsRequired).await
+    write_handshake_message(&mut frames, FrameKind::Refused, &Refusal::TlsRequired).await
 }

@@ -22,17 +22,18 @@ use tokio_util::task::TaskTracker;
 
 use super::connection::{
     LocalIdentity, decode_peer_message, message_writer_loop, read_message,
-    read_single_frame_message, write_record,
+    read_single_frame_message, write_handshake_message,
 };
 use super::frame::{
     FrameKind, FramedConnection, MessageAssembler, ONEWAY_MESSAGE_ID, PeerMessage,
     framed_connection,
 };
 use super::handshake::{
-    HandshakeVerdict, Hello, LinkKind, LocalHandshakeState, NodeInfo, Refusal, Welcome, check_hello,
+    HandshakeAcceptance, Hello, LinkKind, LocalHandshakeState, NodeInfo, Refusal, Welcome,
+    check_hello,
 };
 use super::net::{BoxStream, Listener, Origin};
-use super::service::{PeerRequestHandler, ServiceFuture};
+use super::service::{PeerHandlerFuture, PeerRequestHandler};
 use super::snapshot::SnapshotReceiver;
 use super::wire::{ForwardReply, NotProposed, Reply, Request};
 use crate::tls::{LogThrottle, host_of};
@@ -42,7 +43,7 @@ const CONNECTIONS_MAX: usize = 512;
 /// Maximum requests of one connection that are being answered.
 const REQUESTS_PER_CONNECTION_MAX: usize = 1_024;
 /// Decoding a request of this size noticeably delays the thread.
-const LARGE_REQUEST_BYTES: usize = 64 << 10;
+const SLOW_DECODE_REQUEST_BYTES: usize = 64 << 10;
 /// The timeout for a connecting node's hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer pings twice a second; after this silence the connection is closed.
@@ -138,18 +139,18 @@ impl PeerServer {
                     told = %refusal,
                     "peer refused"
                 );
-                write_record(frames, FrameKind::Refused, &refusal).await?;
+                write_handshake_message(frames, FrameKind::Refused, &refusal).await?;
                 return Ok(None);
             }
         };
-        if let HandshakeVerdict::Adopt(cluster) = verdict {
+        if let HandshakeAcceptance::Adopt(cluster) = verdict {
             self.local.adopt_cluster_id(cluster)?;
         }
         let welcome = Welcome {
             info: self.local.node_info(),
             knows_you_as: self.local.instance_id_of_member(hello.info.node),
         };
-        write_record(frames, FrameKind::Welcome, &welcome).await?;
+        write_handshake_message(frames, FrameKind::Welcome, &welcome).await?;
         Ok(Some(hello))
     }
 
@@ -175,7 +176,7 @@ impl PeerServer {
         Err(io::ErrorKind::PermissionDenied.into())
     }
 
-    fn validate_hello(&self, hello: &Hello) -> Result<HandshakeVerdict, Refusal> {
+    fn validate_hello(&self, hello: &Hello) -> Result<HandshakeAcceptance, Refusal> {
         let info = self.local.node_info();
         let ours = LocalHandshakeState {
             info: &info,
@@ -232,7 +233,7 @@ impl PeerServer {
             }
             let bytes = message.payload.len();
             let request: Request = decode_peer_message(&message)?;
-            if bytes >= LARGE_REQUEST_BYTES {
+            if bytes >= SLOW_DECODE_REQUEST_BYTES {
                 // Many large requests in a row would starve other connections.
                 yield_now().await;
             }
@@ -245,7 +246,7 @@ impl PeerServer {
                 }
                 continue;
             };
-            let answer: ServiceFuture<Reply> = if hello.link == LinkKind::Snapshot {
+            let answer: PeerHandlerFuture<Reply> = if hello.link == LinkKind::Snapshot {
                 let receiving = Arc::clone(&receiving);
                 Box::pin(async move { receiving.lock().await.handle_request(request).await })
             } else {

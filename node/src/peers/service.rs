@@ -8,12 +8,12 @@ use raft_store::codec::{SnapshotMetaRecord, VoteRecord};
 use super::wire::{Reply, Request};
 
 /// A future that owns what it needs.
-pub(crate) type ServiceFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+pub(crate) type PeerHandlerFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Handles requests from peers.
 pub(crate) trait PeerRequestHandler: Send + Sync + 'static {
     /// Handles a request from an accepted peer.
-    fn handle_request(&self, peer: u64, request: Request) -> ServiceFuture<Reply>;
+    fn handle_request(&self, peer: u64, request: Request) -> PeerHandlerFuture<Reply>;
 
     /// Prepares to receive a snapshot from a leader, or returns why it cannot.
     fn begin_receiving_snapshot(
@@ -21,7 +21,7 @@ pub(crate) trait PeerRequestHandler: Send + Sync + 'static {
         vote: VoteRecord,
         meta: SnapshotMetaRecord,
         bytes: u64,
-    ) -> ServiceFuture<Result<Box<dyn SnapshotSink>, Reply>>;
+    ) -> PeerHandlerFuture<Result<Box<dyn SnapshotSink>, Reply>>;
 }
 
 /// Where a snapshot's bytes go.
@@ -30,5 +30,5 @@ pub(crate) trait SnapshotSink: Send {
     fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
 
     /// Installs the complete, verified snapshot. Returns the receiver's vote, or the reason for a failure.
-    fn install(self: Box<Self>) -> ServiceFuture<Result<VoteRecord, String>>;
+    fn install(self: Box<Self>) -> PeerHandlerFuture<Result<VoteRecord, String>>;
 }

@@ -26,7 +26,7 @@ use super::frame::{
 use super::handshake::{LinkKind, NodeInfo, Refusal};
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin};
 use super::server::PeerServer;
-use super::service::{PeerRequestHandler, ServiceFuture, SnapshotSink};
+use super::service::{PeerHandlerFuture, PeerRequestHandler, SnapshotSink};
 use super::wire::{AppendReply, AppendRequest, NodeStatusReport, Reply, Request};
 use crate::tls::LogThrottle;
 
@@ -143,7 +143,7 @@ struct FakePeerService {
 }
 
 impl PeerRequestHandler for FakePeerService {
-    fn handle_request(&self, _peer: u64, request: Request) -> ServiceFuture<Reply> {
+    fn handle_request(&self, _peer: u64, request: Request) -> PeerHandlerFuture<Reply> {
         let wakeup = Arc::clone(&self.wakeup);
         let appends = Arc::clone(&self.appends);
         Box::pin(async move {
@@ -169,7 +169,7 @@ impl PeerRequestHandler for FakePeerService {
         _vote: VoteRecord,
         _meta: SnapshotMetaRecord,
         _bytes: u64,
-    ) -> ServiceFuture<Result<Box<dyn SnapshotSink>, Reply>> {
+    ) -> PeerHandlerFuture<Result<Box<dyn SnapshotSink>, Reply>> {
         let stored = Arc::clone(&self.snapshots);
         Box::pin(async move {
             Ok(Box::new(RecordingSnapshotSink {
@@ -192,7 +192,7 @@ impl SnapshotSink for RecordingSnapshotSink {
         Ok(())
     }
 
-    fn install(self: Box<Self>) -> ServiceFuture<Result<VoteRecord, String>> {
+    fn install(self: Box<Self>) -> PeerHandlerFuture<Result<VoteRecord, String>> {
         *self.stored.lock() = self.bytes;
         Box::pin(async { Ok(sample_vote()) })
     }

@@ -37,14 +37,14 @@ impl Requester {
 
 /// The active tenants and tokens on all nodes.
 #[derive(Debug, Default)]
-pub(crate) struct ActiveTenantsByNode {
-    pub(crate) tenants: ActiveTenants,
-    pub(crate) tokens: ActiveTenants,
+pub(crate) struct ClusterRequesterActivity {
+    pub(crate) tenants: ActiveRequesters,
+    pub(crate) tokens: ActiveRequesters,
 }
 
 /// The active tenants, or the active tokens.
 #[derive(Debug, Default)]
-pub(crate) struct ActiveTenants {
+pub(crate) struct ActiveRequesters {
     local: Mutex<LocalRequesterActivity>,
     reports: Mutex<BTreeMap<u64, (u64, Instant)>>,
     on_other_nodes: AtomicU64,
@@ -57,7 +57,7 @@ struct LocalRequesterActivity {
     other_requester_at: Option<Instant>,
 }
 
-impl ActiveTenants {
+impl ActiveRequesters {
     /// Records a local request.
     pub(crate) fn record_request(&self, requester: Requester, now: Instant) {
         let mut here = self.local.lock();
@@ -120,35 +120,34 @@ mod tests {
 
     use super::*;
 
-    fn request_and_check_sole_tenant(activity: &ActiveTenants, name: &str) -> bool {
+    fn request_and_is_only_active(activity: &ActiveRequesters, name: &str) -> bool {
         activity.record_request(Requester::of(name), Instant::now());
         activity.is_only_active_requester(Requester::of(name), Instant::now())
     }
 
     #[tokio::test(start_paused = true)]
     async fn tenant_is_alone_only_if_no_other_is_active_on_any_node() {
-        let (one, other) = (ActiveTenants::default(), ActiveTenants::default());
-        let report = |from: &ActiveTenants, to: &ActiveTenants| {
+        let (one, other) = (ActiveRequesters::default(), ActiveRequesters::default());
+        let report = |from: &ActiveRequesters, to: &ActiveRequesters| {
             to.record_peer_activity(7, from.local_activity(Instant::now()));
         };
         report(&one, &other);
         assert!(
-            request_and_check_sole_tenant(&one, "loud")
-                && request_and_check_sole_tenant(&other, "loud")
+            request_and_is_only_active(&one, "loud") && request_and_is_only_active(&other, "loud")
         );
         report(&other, &one);
-        assert!(request_and_check_sole_tenant(&one, "loud"), "it asks both");
-        assert!(!request_and_check_sole_tenant(&one, "quiet"));
+        assert!(request_and_is_only_active(&one, "loud"), "it asks both");
+        assert!(!request_and_is_only_active(&one, "quiet"));
         report(&one, &other);
         assert!(
-            !request_and_check_sole_tenant(&other, "loud"),
+            !request_and_is_only_active(&other, "loud"),
             "another one asks there"
         );
         advance(Duration::from_secs(4)).await;
         for activity in [&one, &other] {
             activity.merge_peer_reports();
             assert!(
-                request_and_check_sole_tenant(activity, "loud"),
+                request_and_is_only_active(activity, "loud"),
                 "the other one has gone"
             );
         }

@@ -8,14 +8,14 @@ use raft_store::codec::VoteRecord;
 
 /// The leadership whose log is known to contain the applied state. Its appends need no check.
 #[derive(Debug, Default)]
-pub(super) struct LastVerifiedLeader(pub(super) Mutex<Option<VoteRecord>>);
+pub(super) struct LogVerifiedLeader(pub(super) Mutex<Option<VoteRecord>>);
 
 /// The result of the checks of this node's state.
 #[derive(Debug, Default)]
 pub(super) struct StateCheckResult {
     pub(super) is_damaged: AtomicBool,
     pub(super) damage: Mutex<Option<StateDamage>>,
-    pub(super) verified: LastVerifiedLeader,
+    pub(super) verified: LogVerifiedLeader,
 }
 
 /// Why the state cannot be trusted.

@@ -68,7 +68,7 @@ impl ReadIndexProgress {
 
 impl FreshnessTracker {
     /// An upper bound on the age of the state. Also triggers a refresh.
-    pub(super) fn staleness_and_refresh(&self, applied: &AppliedState) -> Option<Duration> {
+    pub(super) fn staleness_and_request_refresh(&self, applied: &AppliedState) -> Option<Duration> {
         self.shared.refresh_requested.store(true, Ordering::Relaxed);
         self.staleness_bound(applied)
     }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use allocator::rules;
 
 use super::freshness::READY_STALENESS_MAX;
-use super::maintenance::VERSION_EXCHANGE_PROTOCOL_MIN;
+use super::maintenance::BINARY_VERSION_PROTOCOL_MIN;
 use super::{ClusterStatus, Health, MemberRole, MemberStatus, ReplicaInner};
 use crate::formation::FormationState;
 use crate::peers::DialError;
-use crate::peers::handshake::{MAJORITY_LOST_HINT, Refusal};
+use crate::peers::handshake::{MAJORITY_DATA_LOST_HINT, Refusal};
 
 impl ReplicaInner {
     pub(super) fn status(&self) -> ClusterStatus {
@@ -106,8 +106,8 @@ impl ReplicaInner {
             let age = confirmed.unwrap_or_else(|| self.started.elapsed());
             let leader = status.leadership.leader.filter(|leader| *leader != me);
             health.not_ready.push(stale_state_message(leader, age));
-            if self.is_majority_lost() {
-                health.not_ready.push(MAJORITY_LOST_HINT.to_owned());
+            if self.has_majority_lost_data() {
+                health.not_ready.push(MAJORITY_DATA_LOST_HINT.to_owned());
             }
             for id in status.members.all.keys() {
                 if let Some(refusal) = self.connection_error(*id) {
@@ -126,7 +126,7 @@ impl ReplicaInner {
             return Some(self.local.version_and_address().version);
         }
         let info = self.peers.peer_node_info(id)?;
-        if info.protocol_max >= VERSION_EXCHANGE_PROTOCOL_MIN {
+        if info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN {
             return Some(self.local.member_version_and_address(id)?.version);
         }
         // These releases do not report their version, but each knows another state version.
@@ -140,18 +140,20 @@ impl ReplicaInner {
     /// Why there is no connection to a member that is reachable, and what to do.
     fn connection_error(&self, id: u64) -> Option<String> {
         let error = self.peers.refusal_reason(id)?;
-        Some(if has_lost_its_data(&error) && self.is_majority_lost() {
-            // The usual advice, `cluster replace`, needs a leader.
-            format!(
-                "node {id} has a different data directory from the one registered for that member"
-            )
-        } else {
-            error.to_string()
-        })
+        Some(
+            if has_lost_its_data(&error) && self.has_majority_lost_data() {
+                // The usual advice, `cluster replace`, needs a leader.
+                format!(
+                    "node {id} has a different data directory from the one registered for that member"
+                )
+            } else {
+                error.to_string()
+            },
+        )
     }
 
     /// Whether so many voters run with another data directory that the rest are no quorum.
-    fn is_majority_lost(&self) -> bool {
+    fn has_majority_lost_data(&self) -> bool {
         let status = self.consensus.status();
         let mut voters = status.members.voter_ids();
         let count = voters.len();

@@ -19,7 +19,7 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 /// The peer protocol version that has introductions.
-pub(super) const VERSION_EXCHANGE_PROTOCOL_MIN: u16 = 3;
+pub(super) const BINARY_VERSION_PROTOCOL_MIN: u16 = 3;
 /// Interval of the rounds.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval until the majority's wall time is known. Anything written before then has no usable timestamp.
@@ -47,7 +47,7 @@ pub(super) async fn run_maintenance(replica: Weak<ReplicaInner>) {
         inner.log_reachability_changes(&mut silent);
         inner.forget_former_members();
         inner.local.persist_state_version();
-        members::finish_pending_voter_change(inner.member_change_dependencies()).await;
+        members::finish_pending_voter_change(inner.membership_changer()).await;
         inner.update_moved_member_addresses().await;
         inner.compact_log().await;
         let applied_index = inner.applied.at().index.unwrap_or(0);
@@ -96,7 +96,7 @@ impl ReplicaInner {
                 }
                 if link
                     .peer_node_info()
-                    .is_some_and(|info| info.protocol_max >= VERSION_EXCHANGE_PROTOCOL_MIN)
+                    .is_some_and(|info| info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN)
                 {
                     let introduction = Request::Introduce(self.local.version_and_address());
                     // If it is lost, the next round repeats it.
@@ -164,7 +164,7 @@ impl ReplicaInner {
     /// Closes the links to former members.
     fn forget_former_members(&self) {
         let members = &self.consensus.status().members;
-        if members.version() > 0 {
+        if members.membership_version() > 0 {
             self.peers
                 .close_links_to_non_members(|id| members.all.contains_key(&id));
             self.reports.retain(|id| members.all.contains_key(&id));
@@ -172,7 +172,7 @@ impl ReplicaInner {
     }
 
     /// The end of the shortest log among the responsive members. Unresponsive ones do not hold back the purge.
-    fn lowest_match_index(&self) -> Option<u64> {
+    fn lowest_responsive_match_index(&self) -> Option<u64> {
         let is_there = |id: u64| {
             let heard = self.peers.last_contact(id);
             heard.is_some_and(|heard| heard.elapsed() < RESPONSIVE_MEMBER_WINDOW)
@@ -194,7 +194,9 @@ impl ReplicaInner {
             return;
         };
         let oldest = self.consensus.oldest_snapshot_in_flight();
-        let needed = [oldest, self.lowest_match_index()].into_iter().flatten();
+        let needed = [oldest, self.lowest_responsive_match_index()]
+            .into_iter()
+            .flatten();
         let upto = safe_purge_index(due.index, needed.min(), control.log_too_long());
         if let Err(error) = self.consensus.trigger_log_purge(upto).await {
             tracing::debug!(%error, "the log was not purged");

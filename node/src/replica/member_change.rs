@@ -19,7 +19,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl ReplicaInner {
     /// The dependencies of a membership change.
-    pub(super) fn member_change_dependencies(&self) -> MembershipChanger {
+    pub(super) fn membership_changer(&self) -> MembershipChanger {
         MembershipChanger {
             node_id: self.local.node_id(),
             consensus: self.consensus.clone(),
@@ -84,7 +84,7 @@ impl ReplicaInner {
         mode: MemberMode,
         deadline: Instant,
     ) -> Result<Option<MembershipRecord>, MemberError> {
-        let again = self.member_change_for_retry(&change);
+        let again = self.pin_removal_to_instance(&change);
         // After an attempt with an unknown outcome, a refusal of the retry says nothing about that attempt.
         let mut in_doubt = false;
         loop {
@@ -120,7 +120,7 @@ impl ReplicaInner {
 
     /// The request for a retry after an unknown outcome. A removal then names the data directory too, to spare a new member with
     /// the same id; `None` if this node does not know the member yet.
-    pub(super) fn member_change_for_retry(&self, change: &MemberChange) -> Option<MemberChange> {
+    pub(super) fn pin_removal_to_instance(&self, change: &MemberChange) -> Option<MemberChange> {
         let MemberChange::Remove { id, instance: None } = *change else {
             return Some(change.clone());
         };
@@ -201,21 +201,14 @@ impl ReplicaInner {
         if shutdown_lock && status.leadership.is_me && status.members.voter_ids().len() > 1 {
             return self.step_down_for_removal(&turn).await;
         }
-        change_membership_on_leader(
-            self.member_change_dependencies(),
-            &turn,
-            change,
-            mode,
-            deadline,
-        )
-        .await
+        change_membership_on_leader(self.membership_changer(), &turn, change, mode, deadline).await
     }
 
     /// A leader that is being removed first transfers leadership, if the others have a quorum without it. The next leader removes
     /// it.
     async fn step_down_for_removal(&self, turn: &MembershipLockGuard<'_>) -> MemberReply {
         if let Err(reason) = self
-            .member_change_dependencies()
+            .membership_changer()
             .require_quorum_without_self()
             .await
         {

@@ -30,7 +30,7 @@ const STATE_SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between measurements of the process.
 const MEMORY_MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a budget may take to reach the log before it is sent again.
-const BUDGET_PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const MEMORY_BUDGET_PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// With less than this left below its limit, the process stops keeping freed memory.
 const LOW_MEMORY_HEADROOM_BYTES: u64 = 128 << 20;
 /// While memory is tight, answers of this size are made one at a time.
@@ -40,7 +40,7 @@ const LARGE_ANSWER_COMMAND_BYTES_MIN: usize = 512;
 /// How long such a command waits for its turn.
 const LARGE_ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The first state version with budgets.
-const BUDGET_STATE_VERSION_MIN: u32 = 4;
+const MEMORY_BUDGET_STATE_VERSION: u32 = 4;
 
 impl Replica {
     /// Watches this process's memory for as long as it is polled.
@@ -60,10 +60,10 @@ impl Replica {
             let (report, budgets) = inner.memory_report(process);
             report.publish(&inner.memory);
             report.log_warning_changes(&mut warned);
-            if let Some(command) = inner.budget_update_command(&report, &budgets) {
+            if let Some(command) = inner.memory_budget_command(&report, &budgets) {
                 // The next check retries.
                 drop(
-                    self.propose(Envelope::of_node(command), BUDGET_PROPOSE_TIMEOUT)
+                    self.propose(Envelope::of_node(command), MEMORY_BUDGET_PROPOSE_TIMEOUT)
                         .await,
                 );
             }
@@ -76,7 +76,7 @@ impl ReplicaInner {
     /// The refusal of a command that would grow the state, from a node that is full before the cluster has an alarm.
     pub(super) fn reject_if_memory_full(&self, envelope: &Envelope) -> Option<Proposed> {
         let is_full = self.memory.refuses_locally.load(Ordering::Relaxed);
-        if !is_full || self.applied.version() >= BUDGET_STATE_VERSION_MIN {
+        if !is_full || self.applied.version() >= MEMORY_BUDGET_STATE_VERSION {
             return None;
         }
         let (used_bytes, limit_bytes) = (*self.memory.report.lock())?.used_and_limit_bytes();
@@ -97,7 +97,7 @@ impl ReplicaInner {
     }
 
     /// Whether memory is tight, and the command is a batch that releases or repeats many large claims.
-    pub(super) fn has_large_answer(&self, command: &EncodedCommand) -> bool {
+    pub(super) fn needs_large_answer_lock(&self, command: &EncodedCommand) -> bool {
         if command.size() < LARGE_ANSWER_COMMAND_BYTES_MIN || !self.memory.is_over_half_of_budget()
         {
             return false;
@@ -144,7 +144,7 @@ impl ReplicaInner {
                 process,
                 used: state.memory_use(),
                 budget: state.memory_budget().unwrap_or(own),
-                is_replicated: state.version() >= BUDGET_STATE_VERSION_MIN,
+                is_replicated: state.version() >= MEMORY_BUDGET_STATE_VERSION,
                 history_bytes_max: state.settings().events_max_bytes,
             };
             (report, state.memory_budgets().to_vec())
@@ -152,7 +152,7 @@ impl ReplicaInner {
     }
 
     /// A voter keeps its own budget up to date. The leader removes those of former voters; that of a voter that is down stays.
-    fn budget_update_command(
+    fn memory_budget_command(
         &self,
         report: &MemoryReport,
         budgets: &[MemoryBudget],

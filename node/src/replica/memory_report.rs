@@ -38,7 +38,7 @@ impl LastMemoryCheck {
 pub(super) struct MemoryReport {
     pub(super) process: ProcessMemory,
     pub(super) used: MemoryUse,
-    /// The cluster's, or this node's before [`BUDGET_STATE_VERSION_MIN`].
+    /// The cluster's, or this node's before [`MEMORY_BUDGET_STATE_VERSION`].
     pub(super) budget: MemoryBudget,
     pub(super) is_replicated: bool,
     /// The configured bound on history.

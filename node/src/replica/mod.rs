@@ -68,7 +68,7 @@ pub use status::{
     ReplicaPosition,
 };
 
-use self::active_tenants::ActiveTenantsByNode;
+use self::active_tenants::ClusterRequesterActivity;
 use self::damage::StateCheckResult;
 use self::dedicated_runtime::DedicatedRuntime;
 use self::freshness::FreshnessTracker;
@@ -108,7 +108,7 @@ struct ReplicaInner {
     clock: Arc<LogClock>,
     reports: PeerReports,
     shutdown_lock: ShutdownLock,
-    active_tenants: Arc<ActiveTenantsByNode>,
+    active_tenants: Arc<ClusterRequesterActivity>,
     check: StateCheckResult,
     rebuild: StateRebuildProgress,
     memory: LastMemoryCheck,
@@ -128,11 +128,11 @@ struct ReplicaInner {
     /// Slots for the dry runs that peers request.
     dry_runs: Arc<Semaphore>,
     own_runtime: Mutex<Option<DedicatedRuntime>>,
-    store: Mutex<Option<StoreGuard>>,
+    store: Mutex<Option<StoreKeepAlive>>,
 }
 
 /// Keeps the store running until dropped.
-struct StoreGuard {
+struct StoreKeepAlive {
     control: StoreControl,
     tasks: StoreTasks,
 }
@@ -317,7 +317,7 @@ impl Replica {
     }
 
     /// The active tenants and tokens on all nodes.
-    pub(crate) fn active_tenants(&self) -> Arc<ActiveTenantsByNode> {
+    pub(crate) fn requester_activity(&self) -> Arc<ClusterRequesterActivity> {
         Arc::clone(&self.inner.active_tenants)
     }
 

@@ -32,7 +32,7 @@ impl ReplicaInner {
         }
         drop(envelope);
         let Ok(_guard) = self
-            .lock_for_large_answer(self.has_large_answer(&command))
+            .lock_for_large_answer(self.needs_large_answer_lock(&command))
             .await
         else {
             return Err(ProposeError::TooBusy);

@@ -59,7 +59,7 @@ impl ReplicaInner {
                 return Err(ReadError::MinRevisionNotReached { wanted, reached });
             }
         }
-        let mut staleness = self.freshness.staleness_and_refresh(&self.applied);
+        let mut staleness = self.freshness.staleness_and_request_refresh(&self.applied);
         if let Some(max) = max_staleness_ms.map(Duration::from_millis)
             && staleness.is_none_or(|staleness| staleness > max)
         {
@@ -74,7 +74,7 @@ impl ReplicaInner {
                     staleness_ms: Some(0),
                 });
             }
-            staleness = self.freshness.staleness_and_refresh(&self.applied);
+            staleness = self.freshness.staleness_and_request_refresh(&self.applied);
             if staleness.is_none_or(|staleness| staleness > max) {
                 return Err(ReadError::Stale {
                     staleness_ms: staleness.map(duration_to_ms),

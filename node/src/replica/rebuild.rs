@@ -23,7 +23,7 @@ use crate::consensus::route::LeaderRoute;
 use crate::error_chain::format_error_chain;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Rebuilding, Reply, Request};
-use crate::peers::{PeerLink, PeerTarget, ServiceFuture, SnapshotSink, probe_member, snapshot};
+use crate::peers::{PeerHandlerFuture, PeerLink, PeerTarget, SnapshotSink, probe_member, snapshot};
 
 /// The timeout for another member to build and send its state, including the installation.
 const STATE_SEND_TIMEOUT: Duration = Duration::from_mins(10);
@@ -261,7 +261,7 @@ impl SnapshotSink for RebuildSnapshotSink {
         self.file.write_at(offset, data)
     }
 
-    fn install(self: Box<Self>) -> ServiceFuture<Result<VoteRecord, String>> {
+    fn install(self: Box<Self>) -> PeerHandlerFuture<Result<VoteRecord, String>> {
         Box::pin(async move {
             let inner = self.replica.upgrade();
             let inner = inner.ok_or("this node is stopping")?;

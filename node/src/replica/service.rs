@@ -20,7 +20,7 @@ use crate::peers::wire::{
     DryRunRequest, FollowerVote, ForwardReply, NodeStatusReport, NotProposed, Proposal,
     ReadIndexReply, Reply, Request,
 };
-use crate::peers::{PeerRequestHandler, ServiceFuture, SnapshotSink};
+use crate::peers::{PeerHandlerFuture, PeerRequestHandler, SnapshotSink};
 
 /// A follower accepts further entries only when fewer committed bytes than this wait to be applied.
 const APPLY_BACKLOG_BYTES_MAX: u64 = 4 << 20;
@@ -33,8 +33,8 @@ pub(super) struct PeerService(pub(super) Weak<ReplicaInner>);
 impl PeerService {
     fn with_replica(
         &self,
-        answer: impl FnOnce(Arc<ReplicaInner>) -> ServiceFuture<Reply>,
-    ) -> ServiceFuture<Reply> {
+        answer: impl FnOnce(Arc<ReplicaInner>) -> PeerHandlerFuture<Reply>,
+    ) -> PeerHandlerFuture<Reply> {
         match self.0.upgrade() {
             Some(inner) => answer(inner),
             None => Box::pin(std::future::ready(failure_reply("this node is stopping"))),
@@ -43,7 +43,7 @@ impl PeerService {
 }
 
 impl PeerRequestHandler for PeerService {
-    fn handle_request(&self, peer: u64, request: Request) -> ServiceFuture<Reply> {
+    fn handle_request(&self, peer: u64, request: Request) -> PeerHandlerFuture<Reply> {
         self.with_replica(|inner| Box::pin(inner.handle_peer_request(peer, request)))
     }
 
@@ -52,7 +52,7 @@ impl PeerRequestHandler for PeerService {
         vote: VoteRecord,
         meta: SnapshotMetaRecord,
         _bytes: u64,
-    ) -> ServiceFuture<Result<Box<dyn SnapshotSink>, Reply>> {
+    ) -> PeerHandlerFuture<Result<Box<dyn SnapshotSink>, Reply>> {
         let replica = Weak::clone(&self.0);
         let parts = snapshot_install_dependencies(&replica);
         Box::pin(async move {
@@ -129,7 +129,7 @@ impl SnapshotSink for SnapshotInstallSink {
         self.file.write_at(offset, data)
     }
 
-    fn install(self: Box<Self>) -> ServiceFuture<Result<VoteRecord, String>> {
+    fn install(self: Box<Self>) -> PeerHandlerFuture<Result<VoteRecord, String>> {
         let SnapshotInstallSink {
             replica,
             vote,
@@ -179,7 +179,7 @@ impl ReplicaInner {
                 Err(error) => failure_reply(&error.to_string()),
             },
             Request::WouldVote { last } => Reply::WouldVote {
-                yes: self.consensus.would_vote(last),
+                yes: self.consensus.would_grant_pre_vote(last),
             },
             Request::Propose(proposals) => {
                 Reply::Proposed(self.handle_forwarded_proposals(proposals).await)
@@ -273,7 +273,7 @@ impl ReplicaInner {
         let now = Instant::now();
         let is_large = proposals
             .iter()
-            .any(|it| self.has_large_answer(&it.command));
+            .any(|it| self.needs_large_answer_lock(&it.command));
         let Ok(_guard) = self.lock_for_large_answer(is_large).await else {
             return vec![ForwardReply::NotProposed(NotProposed::TooBusy); proposals.len()];
         };

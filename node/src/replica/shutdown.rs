@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{ReplicaInner, StoreGuard};
+use super::{ReplicaInner, StoreKeepAlive};
 use crate::members::MembershipLockGuard;
 use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
@@ -54,11 +54,11 @@ impl ReplicaInner {
     /// Gives up leadership permanently: this node starts no more elections.
     pub(super) async fn resign_leadership(&self) {
         self.resigned
-            .get_or_init(|| self.resign_leadership_now())
+            .get_or_init(|| self.stop_elections_and_transfer())
             .await;
     }
 
-    async fn resign_leadership_now(&self) {
+    async fn stop_elections_and_transfer(&self) {
         // This cancels membership changes, so the lock becomes free soon. The next leader completes what is left unfinished.
         self.resign_requested.cancel();
         let turn = timeout(COMMAND_DRAIN_TIMEOUT, self.members.acquire())
@@ -187,7 +187,7 @@ impl ReplicaInner {
     /// Takes a checkpoint, so that the next start has little to replay, and closes the store.
     async fn checkpoint_and_close_store(&self) {
         let hold = self.store.lock().take();
-        let Some(StoreGuard { control, tasks }) = hold else {
+        let Some(StoreKeepAlive { control, tasks }) = hold else {
             return;
         };
         if timeout(FINAL_CHECKPOINT_TIMEOUT, control.checkpoint())

@@ -126,7 +126,7 @@ impl ReplicaInner {
         let others = others.filter(|(id, _)| **id != local.node_id());
         let answers = join_all(others.map(|(id, member)| probe_member(net, local, *id, member)));
         answers.await.into_iter().flatten().any(|welcome| {
-            welcome.info.membership > status.members.version()
+            welcome.info.membership > status.members.membership_version()
                 && welcome.knows_you_as != Some(local.instance_id())
         })
     }

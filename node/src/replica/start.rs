@@ -26,7 +26,9 @@ use super::reports::PeerReports;
 use super::service::PeerService;
 use super::state_check;
 use super::stopping_nodes::ShutdownLock;
-use super::{PeerListen, Placement, Replica, ReplicaInner, ReplicaOptions, StartError, StoreGuard};
+use super::{
+    PeerListen, Placement, Replica, ReplicaInner, ReplicaOptions, StartError, StoreKeepAlive,
+};
 use crate::batcher::{Batcher, BatcherDriverDependencies};
 use crate::clock::LogClock;
 use crate::consensus::Consensus;
@@ -224,7 +226,7 @@ async fn start_replica(
         request_runtime,
         dry_runs: Arc::new(Semaphore::new(CONCURRENT_DRY_RUNS_MAX)),
         own_runtime: Mutex::new(own_runtime),
-        store: Mutex::new(Some(StoreGuard {
+        store: Mutex::new(Some(StoreKeepAlive {
             control: store.control,
             tasks: store.tasks,
         })),

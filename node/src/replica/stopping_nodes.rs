@@ -13,7 +13,7 @@ pub(super) const CAUGHT_UP_LAG_ENTRIES_MAX: u64 = 1_024;
 /// How long to wait for a stopped node to come back.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
 /// A report within this time after a node got permission to stop may predate the stop.
-const PRE_STOP_REPORT_WINDOW: Duration = Duration::from_secs(1);
+const POST_GRANT_STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 
 /// The nodes that got permission to stop, and why this node is still waiting.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl ShutdownLock {
         let mut away = self.stopping_nodes.lock();
         let is_back = away
             .get(&node)
-            .is_some_and(|since| since.elapsed() > PRE_STOP_REPORT_WINDOW);
+            .is_some_and(|since| since.elapsed() > POST_GRANT_STALE_REPORT_WINDOW);
         if is_back && report.last_log_index <= report.applied_index + CAUGHT_UP_LAG_ENTRIES_MAX {
             away.remove(&node);
         }

@@ -182,7 +182,8 @@ fn create_ca(folder: &Path, span: ValidityPeriod) -> Result<String, CaError> {
     if let Some(there) = [&certificate, &key].into_iter().find(|file| file.exists()) {
         return Err(CaError::AlreadyExists(there.clone()));
     }
-    let mut wanted = set_validity(CertificateParams::default(), CA_COMMON_NAME, span);
+    let mut wanted =
+        set_validity_and_common_name(CertificateParams::default(), CA_COMMON_NAME, span);
     wanted.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     wanted.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let pair = KeyPair::generate()?;
@@ -216,10 +217,10 @@ fn issue_certificate(
     };
     let (certificate, key) = (read("ca.crt")?, read("ca.key")?);
     let issuer = Issuer::new(
-        set_validity(CertificateParams::default(), CA_COMMON_NAME, span),
+        set_validity_and_common_name(CertificateParams::default(), CA_COMMON_NAME, span),
         KeyPair::from_pem(&key)?,
     );
-    let mut wanted = set_validity(wanted, name, span);
+    let mut wanted = set_validity_and_common_name(wanted, name, span);
     wanted.use_authority_key_identifier_extension = true;
     wanted.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     let pair = KeyPair::generate()?;
@@ -260,7 +261,7 @@ fn is_signed_by_ca(certificate: &CertificateDer<'_>, authority: &[u8]) -> bool {
     believed.is_ok()
 }
 
-fn set_validity(
+fn set_validity_and_common_name(
     mut wanted: CertificateParams,
     name: &str,
     span: ValidityPeriod,

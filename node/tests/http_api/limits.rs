@@ -28,7 +28,7 @@ async fn send_blocking_request(node: &TestNode) -> TestResponse {
 }
 
 /// Waits until the only slot is taken, and checks the problem response.
-async fn wait_until_server_busy(node: &TestNode) -> bool {
+async fn is_server_busy(node: &TestNode) -> bool {
     let answer = node.get("/v1/tenants").await;
     if answer.status == StatusCode::OK {
         return false;
@@ -46,7 +46,7 @@ async fn requests_over_the_concurrency_limit_are_rejected_except_probes() {
     })
     .await;
     let others = async {
-        node.wait_until("the request in flight", wait_until_server_busy)
+        node.wait_until("the request in flight", is_server_busy)
             .await;
         for probe in ["/livez", "/readyz", "/metrics"] {
             assert_eq!(node.get(probe).await.status, StatusCode::OK, "{probe}");

@@ -89,7 +89,7 @@ impl DigestRing {
     }
 
     /// The first entry at which the latest revision was reached, if it is still known.
-    pub(super) fn latest_revision_mark(&self) -> Option<DigestMark> {
+    pub(super) fn first_mark_of_latest_revision(&self) -> Option<DigestMark> {
         let latest = self.marks.back()?.revision;
         if latest <= self.floor_revision {
             return None;
@@ -170,7 +170,7 @@ mod tests {
         for (index, revision) in [(1, 4), (2, 5), (3, 5)] {
             before.push(sample_digest_mark(index, revision));
         }
-        let after = DigestRing::starting_at_revision(5, before.latest_revision_mark());
+        let after = DigestRing::starting_at_revision(5, before.first_mark_of_latest_revision());
         assert_eq!(
             after.digest_at_revision(Some(5)),
             DigestAnswer::At(sample_digest_mark(2, 5))

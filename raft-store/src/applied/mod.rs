@@ -156,7 +156,7 @@ impl AppliedState {
     pub fn read<R>(&self, look: impl FnOnce(&State) -> R) -> R {
         let inner = self.inner.read();
         let since = self.env.monotonic();
-        inner.assert_consistent();
+        inner.assert_no_partial_command();
         let seen = look(&inner.state);
         drop(inner);
         self.report_lock_time(LockUse::ReadHeld, since);
@@ -185,7 +185,7 @@ impl AppliedState {
     /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn try_out<R>(&self, trial: impl FnOnce(&mut State) -> R) -> R {
         let mut inner = self.inner.write();
-        inner.assert_consistent();
+        inner.assert_no_partial_command();
         inner.mid_command = true;
         let answer = trial(&mut inner.state);
         inner.mid_command = false;
@@ -199,7 +199,7 @@ impl AppliedState {
     /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn snapshot(&self) -> Snapshot {
         let mut inner = self.inner.write();
-        inner.assert_consistent();
+        inner.assert_no_partial_command();
         inner.state.snapshot()
     }
 
@@ -351,7 +351,7 @@ impl AppliedState {
             state: inner.state.snapshot(),
             last: inner.last,
             membership: inner.membership.clone(),
-            digest_mark: inner.digests.latest_revision_mark(),
+            digest_mark: inner.digests.first_mark_of_latest_revision(),
             applied_bytes: self.applied_bytes(),
         }
     }
@@ -386,7 +386,7 @@ impl AppliedState {
 }
 
 impl AppliedStateInner {
-    fn assert_consistent(&self) {
+    fn assert_no_partial_command(&self) {
         assert!(!self.mid_command, "the state is between two commands");
     }
 }

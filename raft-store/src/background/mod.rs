@@ -20,7 +20,7 @@ use self::jobs::{
 use crate::StoreObserver;
 use crate::applied::{AppliedState, StateSnapshot};
 use crate::checkpoint::{CheckpointJob, CheckpointProgress, Checkpointer};
-use crate::compaction_point::CompactionPoint;
+use crate::compaction_point::DurabilityTracker;
 use crate::env::{Core, Env, Inbox, Next, Wakeup};
 use crate::failure::{StoreFailure, StoreFailureChannel};
 use crate::snapshot::{SnapshotCommitStep, SnapshotDirectory, SnapshotError, SnapshotFile};
@@ -57,7 +57,7 @@ impl Default for BackgroundOptions {
 /// A write rate, in bytes per second, that hardly affects claims.
 const THROTTLED_BYTES_PER_SECOND: u64 = 8 << 20;
 /// A job too large for that rate is spread over this many seconds.
-const LARGE_JOB_SPREAD_SECONDS: u64 = 30;
+const THROTTLED_JOB_SECONDS_MAX: u64 = 30;
 
 /// The delay before retrying a checkpoint that lacked disk space.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -107,7 +107,7 @@ pub(crate) struct BackgroundDependencies {
     pub(crate) log: Arc<SharedLogState>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) checkpointer: Checkpointer,
-    pub(crate) durable: Arc<CompactionPoint>,
+    pub(crate) durable: Arc<DurabilityTracker>,
     pub(crate) failures: StoreFailureChannel,
     pub(crate) observer: Arc<dyn StoreObserver>,
 }
@@ -366,7 +366,7 @@ impl BackgroundWorker {
                 );
             }
             Ok(CheckpointProgress::Switched) => {
-                if self.dependencies.durable.is_disk_full() {
+                if self.dependencies.durable.is_checkpoint_disk_full() {
                     tracing::info!("there is disk space for checkpoints again");
                 }
                 self.dependencies.durable.record_checkpoint(job.last);
@@ -399,18 +399,18 @@ impl BackgroundWorker {
     /// Reports whether a checkpoint or snapshot is waiting for disk space.
     fn report_disk_full(&self) {
         let durable = &self.dependencies.durable;
-        let waits = durable.is_disk_full() || durable.is_snapshot_disk_full();
+        let waits = durable.is_checkpoint_disk_full() || durable.is_snapshot_disk_full();
         self.dependencies.observer.checkpoints_blocked(waits);
     }
 
     /// Abandons a checkpoint that lacks disk space, and schedules a retry.
     fn abort_checkpoint_disk_full(&mut self, job: CheckpointJob, now: Duration) -> Next {
-        if !self.dependencies.durable.is_disk_full() {
+        if !self.dependencies.durable.is_checkpoint_disk_full() {
             tracing::error!(
                 retry_in_s = DISK_FULL_RETRY_DELAY.as_secs(),
                 "no disk space for a checkpoint; the log cannot be purged until one is written"
             );
-            self.dependencies.durable.record_disk_full();
+            self.dependencies.durable.record_checkpoint_disk_full();
             self.report_disk_full();
         }
         self.dependencies.checkpointer.abort(job);
@@ -436,7 +436,7 @@ impl BackgroundWorker {
     fn throttle_writes(&mut self, bytes: u64, total: u64, now: Duration) {
         let options = self.dependencies.options;
         let gently = if self.bytes_since_checkpoint() < options.checkpoint_bytes {
-            (total / LARGE_JOB_SPREAD_SECONDS).max(THROTTLED_BYTES_PER_SECOND)
+            (total / THROTTLED_JOB_SECONDS_MAX).max(THROTTLED_BYTES_PER_SECOND)
         } else {
             u64::MAX
         };

@@ -54,7 +54,12 @@ impl BackgroundWorker {
             }
             RebuildStage::Commit(replay, mut commit_step) => {
                 let snapshots = &self.dependencies.snapshots;
-                match snapshots.advance_commit(&mut commit_step, &job.file, &job.meta, true)? {
+                match snapshots.step_snapshot_commit(
+                    &mut commit_step,
+                    &job.file,
+                    &job.meta,
+                    true,
+                )? {
                     None => job.stage = RebuildStage::Commit(replay, commit_step),
                     Some(current) => {
                         self.dependencies

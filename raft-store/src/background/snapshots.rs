@@ -125,7 +125,7 @@ impl BackgroundWorker {
                 Ok(None)
             }
             SnapshotStage::CommitStep(commit_step) => {
-                let named = self.dependencies.snapshots.advance_commit(
+                let named = self.dependencies.snapshots.step_snapshot_commit(
                     commit_step,
                     &job.file,
                     &job.meta,
@@ -248,11 +248,12 @@ impl BackgroundWorker {
                 .load_and_verify_snapshot(&mut job.file, &job.meta)
                 .map(|_| job.commit_step = Some(SnapshotCommitStep::default()))
                 .map(|()| None),
-            Some(commit_step) => {
-                self.dependencies
-                    .snapshots
-                    .advance_commit(commit_step, &job.file, &job.meta, true)
-            }
+            Some(commit_step) => self.dependencies.snapshots.step_snapshot_commit(
+                commit_step,
+                &job.file,
+                &job.meta,
+                true,
+            ),
         };
         match stepped {
             Ok(None) => {
@@ -289,7 +290,7 @@ impl BackgroundWorker {
             };
         };
         if !job.file.is_complete() {
-            let named = self.dependencies.snapshots.advance_commit(
+            let named = self.dependencies.snapshots.step_snapshot_commit(
                 &mut job.commit_step,
                 &job.file,
                 &job.meta,

@@ -78,7 +78,7 @@ impl SledBackend {
 }
 
 impl SledBackend {
-    fn open_boxed_with_marker(&self) -> io::Result<Box<dyn AppliedStore>> {
+    fn open_as_applied_store(&self) -> io::Result<Box<dyn AppliedStore>> {
         let store = self.open_with_marker_file()?;
         Ok(Box::new(store))
     }
@@ -121,7 +121,7 @@ impl AppliedBackend for SledBackend {
             ));
         }
         self.remove_unfinished_snapshots()?;
-        let opened = self.open_boxed_with_marker();
+        let opened = self.open_as_applied_store();
         if let Err(error) = &opened
             && is_environment_error(error)
         {

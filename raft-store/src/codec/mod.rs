@@ -256,30 +256,30 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    struct OldRecord {
+    struct V1Record {
         first: u32,
-        parts: Vec<OldRecordPart>,
+        parts: Vec<V1RecordPart>,
         last: Option<bool>,
     }
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    enum OldRecordPart {
+    enum V1RecordPart {
         Named { name: String },
         Listed(BTreeMap<u8, String>),
     }
 
     /// The same record with two more fields.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    struct NewRecord {
+    struct V2Record {
         first: u32,
-        parts: Vec<NewRecordPart>,
+        parts: Vec<V2RecordPart>,
         #[serde(with = "allocator::versioned::v2")]
         added: Vec<u16>,
         last: Option<bool>,
     }
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    enum NewRecordPart {
+    enum V2RecordPart {
         Named {
             name: String,
             #[serde(with = "allocator::versioned::v2")]
@@ -288,34 +288,34 @@ mod tests {
         Listed(BTreeMap<u8, String>),
     }
 
-    impl Record for OldRecord {
+    impl Record for V1Record {
         const VERSION: u8 = 1;
         const SIZE_MAX: usize = 1_024;
     }
 
-    impl Record for NewRecord {
+    impl Record for V2Record {
         const VERSION: u8 = 2;
         const SIZE_MAX: usize = 1_024;
     }
 
-    fn sample_old_record() -> OldRecord {
+    fn sample_v1_record() -> V1Record {
         let listed = [(3, "three".to_owned())].into();
         let name = "one".to_owned();
-        OldRecord {
+        V1Record {
             first: 70_000,
-            parts: vec![OldRecordPart::Named { name }, OldRecordPart::Listed(listed)],
+            parts: vec![V1RecordPart::Named { name }, V1RecordPart::Listed(listed)],
             last: Some(true),
         }
     }
 
-    fn sample_new_record(outer: &[u16], inner: Option<&str>) -> NewRecord {
+    fn sample_v2_record(outer: &[u16], inner: Option<&str>) -> V2Record {
         let listed = [(3, "three".to_owned())].into();
         let (name, added) = ("one".to_owned(), inner.map(str::to_owned));
-        NewRecord {
+        V2Record {
             first: 70_000,
             parts: vec![
-                NewRecordPart::Named { name, added },
-                NewRecordPart::Listed(listed),
+                V2RecordPart::Named { name, added },
+                V2RecordPart::Listed(listed),
             ],
             added: outer.to_vec(),
             last: Some(true),
@@ -324,25 +324,25 @@ mod tests {
 
     #[test]
     fn record_without_new_fields_keeps_its_old_encoding() {
-        let bytes = encode(&sample_old_record()).unwrap();
-        assert_eq!(encode(&sample_new_record(&[], None)).unwrap(), bytes);
+        let bytes = encode(&sample_v1_record()).unwrap();
+        assert_eq!(encode(&sample_v2_record(&[], None)).unwrap(), bytes);
         assert_eq!(
-            decode::<NewRecord>(&bytes).unwrap(),
-            sample_new_record(&[], None)
+            decode::<V2Record>(&bytes).unwrap(),
+            sample_v2_record(&[], None)
         );
     }
 
     #[test]
     fn record_with_a_new_field_has_the_version_that_added_it() {
         for record in [
-            sample_new_record(&[5], None),
-            sample_new_record(&[], Some("x")),
-            sample_new_record(&[5], Some("x")),
+            sample_v2_record(&[5], None),
+            sample_v2_record(&[], Some("x")),
+            sample_v2_record(&[5], Some("x")),
         ] {
             let bytes = encode(&record).unwrap();
             assert_eq!(bytes[..RECORD_PREFIX_BYTES], [FORMAT, 2]);
-            assert_eq!(decode::<NewRecord>(&bytes).unwrap(), record);
-            let refused = decode::<OldRecord>(&bytes);
+            assert_eq!(decode::<V2Record>(&bytes).unwrap(), record);
+            let refused = decode::<V1Record>(&bytes);
             assert!(
                 matches!(refused, Err(DecodeError::Version { found: 2, known: 1 })),
                 "an older binary reports the unknown version: {refused:?}"

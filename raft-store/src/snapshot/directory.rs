@@ -169,7 +169,7 @@ impl SnapshotDirectory {
 
     /// Performs the next step of committing a complete file: sync, rename, sync the directory. Finally returns the
     /// current snapshot, which is this file or a newer one.
-    pub(crate) fn advance_commit(
+    pub(crate) fn step_snapshot_commit(
         &self,
         commit_step: &mut SnapshotCommitStep,
         file: &SnapshotFile,
@@ -184,7 +184,7 @@ impl SnapshotDirectory {
                 Ok(None)
             }
             SnapshotCommitStep::Rename => {
-                if let Some(stays) = self.current_if_preferred(meta, received) {
+                if let Some(stays) = self.current_if_supersedes(meta, received) {
                     return Ok(Some(stays));
                 }
                 *commit_step = SnapshotCommitStep::SyncDirectory(
@@ -212,7 +212,11 @@ impl SnapshotDirectory {
 
     /// The current snapshot, if it is valid and takes precedence over the given one: it covers more, or it was received
     /// and the other was built locally and covers no more.
-    fn current_if_preferred(&self, meta: &SnapshotMeta, received: bool) -> Option<CurrentSnapshot> {
+    fn current_if_supersedes(
+        &self,
+        meta: &SnapshotMeta,
+        received: bool,
+    ) -> Option<CurrentSnapshot> {
         let current = self.current.lock();
         let stays = |current: &&CurrentSnapshot| {
             let (this, other) = (current.meta.last_log_id, meta.last_log_id);

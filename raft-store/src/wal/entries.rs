@@ -212,7 +212,7 @@ impl WalEntryIndex {
     }
 
     /// The last entry after which at least `keep` bytes remain, up to and including `upto`.
-    pub(super) fn purge_point(&self, upto: LogId, keep: u64) -> Option<LogId> {
+    pub(super) fn last_purgeable_id(&self, upto: LogId, keep: u64) -> Option<LogId> {
         let end = self
             .slots
             .partition_point(|slot| slot.id.index <= upto.index);
@@ -312,10 +312,10 @@ mod tests {
     fn purge_point_keeps_the_requested_bytes() {
         let entries = ten_entries_of_size(1_000);
         let id = |index| entry_of_size(index, 0).log_id;
-        assert_eq!(entries.purge_point(id(8), 3_000), Some(id(5)));
-        assert_eq!(entries.purge_point(id(8), 2_999), Some(id(5)));
-        assert_eq!(entries.purge_point(id(8), 8_000), None);
-        assert_eq!(entries.purge_point(id(8), 0), Some(id(8)));
+        assert_eq!(entries.last_purgeable_id(id(8), 3_000), Some(id(5)));
+        assert_eq!(entries.last_purgeable_id(id(8), 2_999), Some(id(5)));
+        assert_eq!(entries.last_purgeable_id(id(8), 8_000), None);
+        assert_eq!(entries.last_purgeable_id(id(8), 0), Some(id(8)));
     }
 
     #[test]

@@ -149,7 +149,7 @@ impl WalGroupHeader {
     }
 
     /// Bytes of the whole group.
-    pub(super) fn size(&self) -> u64 {
+    pub(super) fn whole_group_size(&self) -> u64 {
         wal_group_size(self.body_size as usize)
     }
 

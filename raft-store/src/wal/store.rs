@@ -25,7 +25,7 @@ use super::writer::{WalWriter, WalWriterDependencies, WalWriterRequest};
 use super::{WalLocation, WalOptions};
 use crate::StoreObserver;
 use crate::codec::{self, EntryRecord};
-use crate::compaction_point::CompactionPoint;
+use crate::compaction_point::DurabilityTracker;
 use crate::env::{Core, CoreHandle, Env, File, InboxSender, Wakeup, inbox};
 use crate::failure::{PanicReportingCore, StoreFailureChannel};
 use crate::types::{LogEntry, LogId, StorageError, TypeConfig, Vote};
@@ -54,7 +54,7 @@ pub struct LogReader {
 pub(crate) struct SharedLogState {
     entries: Arc<Mutex<WalEntryIndex>>,
     failures: StoreFailureChannel,
-    durable: Arc<CompactionPoint>,
+    durable: Arc<DurabilityTracker>,
     preallocator: Arc<SegmentPreallocator>,
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn start_log_workers(
     options: WalOptions,
     recovered: RecoveredLog,
     failures: &StoreFailureChannel,
-    durable: &Arc<CompactionPoint>,
+    durable: &Arc<DurabilityTracker>,
     observer: &Arc<dyn StoreObserver>,
 ) -> io::Result<(LogStore, LogWorkers)> {
     let current = recovered.end.segment;
@@ -180,9 +180,13 @@ impl SharedLogState {
 
     /// The last entry such that at least `keep` bytes stay up to and including `upto`, and the bytes
     /// of the entries up to it.
-    pub(crate) fn purge_point(&self, upto: LogId, keep: u64) -> Option<(LogId, u64)> {
+    pub(crate) fn last_purgeable_id_and_bytes(
+        &self,
+        upto: LogId,
+        keep: u64,
+    ) -> Option<(LogId, u64)> {
         let entries = self.entries.lock();
-        let last = entries.purge_point(upto, keep)?;
+        let last = entries.last_purgeable_id(upto, keep)?;
         let all = entries.bytes_after(None);
         Some((last, all.saturating_sub(entries.bytes_after(Some(last)))))
     }

@@ -69,7 +69,7 @@ fn wal_group_offsets(host: &SimHost) -> (Vec<usize>, usize) {
     )
 }
 
-fn full_recovery_outcome() -> RecoveryOutcome {
+fn all_entries_recovered_outcome() -> RecoveryOutcome {
     RecoveryOutcome::Entries(6, Some(Vote::new(3, 1)))
 }
 
@@ -94,7 +94,7 @@ fn corruption_in_the_synced_part_of_the_log_is_rejected() {
         let expected = if offset < rest {
             RecoveryOutcome::Refused
         } else {
-            full_recovery_outcome()
+            all_entries_recovered_outcome()
         };
         assert_eq!(
             try_recovery(&damaged),
@@ -124,7 +124,7 @@ fn corruption_in_the_last_unsynced_write_truncates_the_log() {
         let expected = match offset {
             _ if offset < last => RecoveryOutcome::Refused,
             _ if offset < end => RecoveryOutcome::Entries(5, Some(Vote::new(3, 1))),
-            _ => full_recovery_outcome(),
+            _ => all_entries_recovered_outcome(),
         };
         assert_eq!(
             try_recovery(&damaged),

@@ -17,7 +17,7 @@ const THROTTLED_BYTES_PER_SECOND: u32 = 8 << 20;
 const SLED_WRITE_AMPLIFICATION: u64 = 3;
 
 /// The duration as a multiple of the time needed at that rate.
-fn ratio_to_throttled_duration(took: Duration, bytes: u64) -> f64 {
+fn duration_relative_to_throttle(took: Duration, bytes: u64) -> f64 {
     took.div_duration_f64(Duration::from_secs(bytes) / THROTTLED_BYTES_PER_SECOND)
 }
 
@@ -69,7 +69,7 @@ async fn commit_mebibytes(store: &mut Store, before: u64, mebibytes: u64) {
 }
 
 /// A checkpoint's duration as a multiple of the time needed at that rate, while this much log is written.
-fn checkpoint_duration_ratio(log_meanwhile: u64) -> f64 {
+fn checkpoint_time_vs_throttle(log_meanwhile: u64) -> f64 {
     let host = SimHost::new(1);
     run_simulated_process(async {
         let (mut store, written) = open_observed_store(&host);
@@ -80,15 +80,15 @@ fn checkpoint_duration_ratio(log_meanwhile: u64) -> f64 {
         advance_time(Duration::from_secs(5)).await;
         let (took, bytes) = written.checkpoint.lock().expect("it is written");
         assert!(bytes > 3 << 20, "{bytes}");
-        ratio_to_throttled_duration(took, bytes * SLED_WRITE_AMPLIFICATION)
+        duration_relative_to_throttle(took, bytes * SLED_WRITE_AMPLIFICATION)
     })
 }
 
 #[test]
 fn checkpoint_is_throttled_unless_the_next_one_is_already_due() {
-    let gently = checkpoint_duration_ratio(0);
+    let gently = checkpoint_time_vs_throttle(0);
     assert!((0.9..1.2).contains(&gently), "{gently}");
-    let behind = checkpoint_duration_ratio(5);
+    let behind = checkpoint_time_vs_throttle(5);
     assert!(behind < 0.5, "{behind}");
 }
 
@@ -103,7 +103,7 @@ fn snapshot_is_throttled_and_synced_incrementally() {
         let syncs = host.disk.syncs() - syncs;
         let (took, bytes) = written.snapshot.lock().expect("it is written");
         assert!(bytes > 3 << 20, "{bytes}");
-        let gently = ratio_to_throttled_duration(took, bytes);
+        let gently = duration_relative_to_throttle(took, bytes);
         assert!((0.7..1.2).contains(&gently), "{gently}");
         assert!(syncs >= bytes >> 20, "{syncs} syncs for {bytes} bytes");
     });

@@ -49,7 +49,7 @@ fn set_fixed_disk_latency(host: &SimHost) {
 }
 
 /// Crashes after each millisecond of the installation that `begin` starts.
-fn crash_at_each_step(
+fn crash_at_each_install_ms(
     begin: &impl AsyncFn(&mut Store, &Snapshot, &[u8]) -> Result<(), StorageError>,
 ) {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
@@ -100,7 +100,7 @@ fn crash_at_each_step(
 
 #[test]
 fn crash_at_any_step_of_snapshot_install_and_purge_loses_nothing() {
-    crash_at_each_step(&receive_and_install);
+    crash_at_each_install_ms(&receive_and_install);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn purge_waits_for_the_snapshot_that_covers_it() {
         let file = deliver_snapshot_bytes(store, bytes);
         install_and_purge(store, snapshot, file).await
     };
-    crash_at_each_step(&begin);
+    crash_at_each_install_ms(&begin);
 }
 
 #[test]

@@ -23,21 +23,25 @@ struct StoreResourceGuard {
 }
 
 /// A log that takes a checkpoint before each purge, because the suite purges entries that it never applied.
-struct CheckpointingLog {
+struct CheckpointBeforePurgeLog {
     log: LogStore,
     machine: Machine,
     applied: Arc<AppliedState>,
     control: StoreControl,
 }
 
-impl StoreBuilder<TypeConfig, CheckpointingLog, Machine, StoreResourceGuard> for SuiteStoreBuilder {
-    async fn build(&self) -> Result<(StoreResourceGuard, CheckpointingLog, Machine), StorageError> {
+impl StoreBuilder<TypeConfig, CheckpointBeforePurgeLog, Machine, StoreResourceGuard>
+    for SuiteStoreBuilder
+{
+    async fn build(
+        &self,
+    ) -> Result<(StoreResourceGuard, CheckpointBeforePurgeLog, Machine), StorageError> {
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
         let env: Arc<dyn Env> = Arc::new(RealEnv::new());
         let mut options = StoreOptions::new(dir.path().join("data"), 1);
         options.wal.segment_size = 64 << 10;
         let store = open(&env, options).expect("a new directory opens");
-        let covered = CheckpointingLog {
+        let covered = CheckpointBeforePurgeLog {
             log: store.log,
             machine: store.machine.clone(),
             applied: store.applied,
@@ -51,7 +55,7 @@ impl StoreBuilder<TypeConfig, CheckpointingLog, Machine, StoreResourceGuard> for
     }
 }
 
-impl RaftLogReader<TypeConfig> for CheckpointingLog {
+impl RaftLogReader<TypeConfig> for CheckpointBeforePurgeLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -68,7 +72,7 @@ impl RaftLogReader<TypeConfig> for CheckpointingLog {
     }
 }
 
-impl RaftLogStorage<TypeConfig> for CheckpointingLog {
+impl RaftLogStorage<TypeConfig> for CheckpointBeforePurgeLog {
     type LogReader = LogReader;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {

@@ -32,7 +32,10 @@ impl State {
         let mut results = Vec::with_capacity(operations.len());
         let mut room = self.batch_response_bytes_max();
         for operation in operations {
-            match abridge_if_over_budget(self.apply_batch_operation(actor, operation), &mut room) {
+            match abridge_view_if_over_budget(
+                self.apply_batch_operation(actor, operation),
+                &mut room,
+            ) {
                 Ok(outcome) => results.push(Ok(outcome)),
                 Err(reason) => {
                     self.savepoint_rollback(&savepoint);
@@ -62,7 +65,7 @@ impl State {
         let mut room = self.batch_response_bytes_max();
         for operation in operations {
             self.has_new_revision = false;
-            results.push(abridge_if_over_budget(
+            results.push(abridge_view_if_over_budget(
                 self.apply_batch_operation(actor, operation),
                 &mut room,
             ));
@@ -111,7 +114,7 @@ impl State {
     /// There is no limit before state version 4, which has the first budgets.
     fn batch_response_bytes_max(&self) -> u64 {
         let budget = self.memory_budget();
-        budget.map_or(u64::MAX, MemoryBudget::batch_bytes_max)
+        budget.map_or(u64::MAX, MemoryBudget::batch_result_bytes_max)
     }
 
     pub(crate) fn apply_batch_operation(
@@ -121,7 +124,7 @@ impl State {
     ) -> Result<Outcome, Rejection> {
         match operation {
             Operation::CreateClaim(spec) => self
-                .with_memory_limit(MemoryGrowthClass::growth_class_of_claim(spec), |state| {
+                .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |state| {
                     state.claim_create(actor, spec)
                 }),
             Operation::ReleaseClaim(release) => self.claim_release(actor, release),
@@ -152,7 +155,7 @@ impl State {
 }
 
 /// Takes the size of a claim's view from `room`, or abridges the view if it does not fit.
-fn abridge_if_over_budget(
+fn abridge_view_if_over_budget(
     mut result: Result<Outcome, Rejection>,
     room: &mut u64,
 ) -> Result<Outcome, Rejection> {

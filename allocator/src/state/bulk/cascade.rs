@@ -13,7 +13,7 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::state::pools::create::HOLDERS_SHOWN_MAX;
+use crate::state::pools::create::REJECTION_HOLDERS_MAX;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{check_expected_revision, count_limit_check};
 use crate::types::{
@@ -78,7 +78,7 @@ impl State {
             newer: decision.newer_count,
             deleted: decision.deleted,
             reclaimed: 0,
-            pools: self.cascade_counts_by_pool(&decision.removals),
+            pools: self.cascade_releases_by_pool(&decision.removals),
         };
         for pool in decision.surviving_pools {
             self.mark_pool_draining(actor, pool);
@@ -132,7 +132,7 @@ impl State {
             decision.newer_count = 1;
             return Ok((id, decision));
         }
-        self.reserved_gateways_delete_check(id, id)?;
+        self.check_delete_keeps_gateways(id, id)?;
         decision.deleted =
             self.cascade_schedule_pool(&mut decision, id) == CascadeRemainder::Nothing;
         // If the search stopped at the limit on pools, the rest of the decision is incomplete.
@@ -147,7 +147,7 @@ impl State {
         }
         for end in &decision.removals {
             if let CascadeRemoval::ChildPool(child) = end {
-                self.reserved_gateways_delete_check(*child, id)?;
+                self.check_delete_keeps_gateways(*child, id)?;
             }
         }
         if request.limit.is_none() && decision.remaining > 0 {
@@ -226,11 +226,11 @@ impl State {
             Holder::Reservation { .. } => CascadeRemainder::Nothing,
             Holder::Claim(claim) if claim.tenant != decision.tenant => {
                 decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
-                self.cascade_record_blocking_tenant(decision, id)
+                self.cascade_record_foreign_holder(decision, id)
             }
             Holder::Child { pool } if self.tables.pool(*pool).tenant != decision.tenant => {
                 decision.other_tenants.1 = decision.other_tenants.1.saturating_add(1);
-                self.cascade_record_blocking_tenant(decision, id)
+                self.cascade_record_foreign_holder(decision, id)
             }
             Holder::Claim(_) | Holder::Child { .. } if !given => {
                 decision.tally_remaining_object(CascadeRemainder::NewerAllocations)
@@ -253,19 +253,19 @@ impl State {
     }
 
     /// Records another tenant's allocation, which causes the whole cascade to be rejected.
-    fn cascade_record_blocking_tenant(
+    fn cascade_record_foreign_holder(
         &self,
         decision: &mut CascadeDeleteStep,
         id: AllocationId,
     ) -> CascadeRemainder {
-        if decision.allocation_views.len() < HOLDERS_SHOWN_MAX {
+        if decision.allocation_views.len() < REJECTION_HOLDERS_MAX {
             decision.allocation_views.push(self.allocation_view(id));
         }
         CascadeRemainder::NewerAllocations
     }
 
     /// Counts the released claims by pool.
-    fn cascade_counts_by_pool(&self, ends: &[CascadeRemoval]) -> Box<[PoolTally]> {
+    fn cascade_releases_by_pool(&self, ends: &[CascadeRemoval]) -> Box<[PoolTally]> {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
         for end in ends {
             if let CascadeRemoval::Claim(id) = end {
@@ -273,7 +273,7 @@ impl State {
                 *released = released.saturating_add(1);
             }
         }
-        self.to_pool_tallies(&pools)
+        self.to_release_tallies(&pools)
     }
 
     /// Marks the pool as draining.

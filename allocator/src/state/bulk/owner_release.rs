@@ -199,10 +199,10 @@ impl State {
             *released = released.saturating_add(1);
             self.release_commit(actor, *id, EventKind::Released);
         }
-        self.to_pool_tallies(&pools)
+        self.to_release_tallies(&pools)
     }
 
-    pub(crate) fn to_pool_tallies(&self, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
+    pub(crate) fn to_release_tallies(&self, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
         let tally = |(id, released): (&PoolId, &u64)| {
             let (tenant, pool) = self.tenant_and_pool_name(*id);
             PoolTally {

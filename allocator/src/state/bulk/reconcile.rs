@@ -84,7 +84,7 @@ impl State {
                 current,
             });
         }
-        let missing = self.holders_without_allocation(tenant, &request.live);
+        let missing = self.live_holders_without_allocation(tenant, &request.live);
         if let (Some(id), true) = (scope, last == Some(request.epoch)) {
             return Ok(self.reconcile_retry_outcome(tenant, request, id, missing));
         }
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// The live holders that have no allocation, inside or outside the scope.
-    fn holders_without_allocation(&self, tenant: TenantId, live: &Live) -> Vec<Box<str>> {
+    fn live_holders_without_allocation(&self, tenant: TenantId, live: &Live) -> Vec<Box<str>> {
         match live {
             Live::Owners(owners) => {
                 let is_unused = |owner: &&Owner| {
@@ -168,9 +168,9 @@ impl State {
         request: &Reconcile,
     ) -> BTreeMap<SuspectHolder, HolderAllocations> {
         let mut groups: BTreeMap<(bool, &str), HolderAllocations> = BTreeMap::new();
-        let live = self.live_holder_keys(tenant, &request.live);
+        let live = self.reported_live_holder_keys(tenant, &request.live);
         let unowned = matches!(request.live, Live::Claims(_));
-        for id in self.allocations_in_scope(tenant, &request.scope) {
+        for id in self.allocations_in_reconcile_scope(tenant, &request.scope) {
             let allocation = self.tables.allocation(id);
             let Some(claim) = allocation.claim() else {
                 continue;
@@ -199,7 +199,7 @@ impl State {
         groups.into_values().filter_map(named).collect()
     }
 
-    fn live_holder_keys<'a>(
+    fn reported_live_holder_keys<'a>(
         &'a self,
         tenant: TenantId,
         live: &'a Live,
@@ -215,7 +215,7 @@ impl State {
     }
 
     /// The claims' allocations in a scope.
-    fn allocations_in_scope<'s>(
+    fn allocations_in_reconcile_scope<'s>(
         &'s self,
         tenant: TenantId,
         scope: &'s Scope,

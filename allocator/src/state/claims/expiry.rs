@@ -132,7 +132,7 @@ impl State {
             } else {
                 Prefix::around(allocation.block.first(), length)
             };
-            if let (Some(room), Some(end_ms)) = (room, allocation.expires_at_ms()) {
+            if let (Some(room), Some(end_ms)) = (room, allocation.lease_or_grace_end_ms()) {
                 let (ends, last_ms) = rooms.entry(room).or_default();
                 *ends = ends.saturating_add(1);
                 *last_ms = end_ms.max(*last_ms);
@@ -156,7 +156,7 @@ impl State {
     }
 
     fn is_allocation_expired(&self, id: AllocationId) -> bool {
-        let end_ms = self.tables.allocation(id).expires_at_ms();
+        let end_ms = self.tables.allocation(id).lease_or_grace_end_ms();
         end_ms.is_some_and(|end_ms| self.has_deadline_passed(end_ms))
     }
 
@@ -201,7 +201,7 @@ impl State {
             }
             Closure::Reopened { at_ms, .. } => {
                 let end_ms = at_ms.saturating_add(ttl_ms?);
-                (Some(end_ms) > allocation.expires_at_ms()).then_some(end_ms)
+                (Some(end_ms) > allocation.lease_or_grace_end_ms()).then_some(end_ms)
             }
         }
     }
@@ -275,7 +275,7 @@ impl State {
                 continue;
             }
             let savepoint = self.savepoint();
-            let end_ms = |id: &AllocationId| self.tables.allocation(*id).expires_at_ms();
+            let end_ms = |id: &AllocationId| self.tables.allocation(*id).lease_or_grace_end_ms();
             let moments: Vec<&[AllocationId]> = allocations
                 .chunk_by(|one, next| end_ms(one) == end_ms(next))
                 .collect();
@@ -348,7 +348,7 @@ impl State {
     pub(crate) fn clock_advance_for_test(&mut self, ms: u64) -> Outcome {
         if ms > 0 {
             self.ensure_command_revision();
-            self.meta.clock.advance_by(ms);
+            self.meta.clock.advance_for_test(ms);
         }
         Outcome::ClockAdvanced {
             advanced_ms: self.meta.clock.advanced_ms(),

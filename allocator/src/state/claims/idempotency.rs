@@ -59,7 +59,7 @@ impl State {
             _ => false,
         };
         let of_class = first_differing_class_field(claim, spec)
-            .filter(|_| claim.class().is_some() || spec.is_range());
+            .filter(|_| claim.class_choice().is_some() || spec.is_range());
         of_class.or_else(|| {
             validation::first_differing_field(
                 fields.map(|(field, same)| (field, same || is_unknown(field))),
@@ -100,7 +100,7 @@ impl State {
                 (same, true)
             }
             ClaimFrom::Selector(asked) => {
-                let same = claim.selector() == Some(&**asked)
+                let same = claim.pool_selector() == Some(&**asked)
                     || self.is_pool_matched_by_selector(allocation, asked, &spec.tenant);
                 (true, same)
             }
@@ -160,7 +160,7 @@ impl State {
         claim: &Claim,
         spec: &ClaimSpec,
     ) -> FieldComparisons {
-        let selector = claim.selector();
+        let selector = claim.pool_selector();
         let (same_pool, same_selector) = match &spec.from {
             ClaimFrom::Pool(asked) => (
                 selector.is_none()
@@ -243,7 +243,7 @@ impl State {
 
 /// The first field about classes in which the claim differs. A request may name the pool of a class's block instead.
 fn first_differing_class_field(claim: &Claim, spec: &ClaimSpec) -> Option<&'static str> {
-    match (claim.class(), spec.class()) {
+    match (claim.class_choice(), spec.class()) {
         (None, None) => None,
         (None, Some(_)) => Some("class"),
         (Some(existing), None) => existing.range.then_some("target"),

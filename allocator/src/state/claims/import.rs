@@ -228,7 +228,7 @@ impl State {
         };
         if let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut) {
             lifecycle.given_revision = Some(before.allocated_revision());
-            lifecycle.origin = before.lifecycle_for_update().origin;
+            lifecycle.origin = before.lifecycle_copy_for_update().origin;
         }
         let after = Allocation {
             phase: status.phase,

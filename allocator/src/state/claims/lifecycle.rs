@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, MOVED_CLAIM_ANNOTATION, PoolId,
+    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, MOVED_FROM_BLOCK_ANNOTATION, PoolId,
     PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
@@ -137,7 +137,7 @@ impl State {
     ) {
         let revision = self.ensure_command_revision();
         let mut allocation = self.tables.allocation(id).clone();
-        let mut lifecycle = allocation.lifecycle_for_update();
+        let mut lifecycle = allocation.lifecycle_copy_for_update();
         let pool = allocation.pool;
         let Holder::Claim(claim) = &mut allocation.holder else {
             return;
@@ -175,7 +175,7 @@ impl State {
         allocation: &Allocation,
         asked: &ClaimLifecycle,
     ) -> Arc<Lifecycle> {
-        let mut lifecycle = allocation.lifecycle_for_update();
+        let mut lifecycle = allocation.lifecycle_copy_for_update();
         if lifecycle.asked.ttl_seconds != asked.ttl_seconds {
             let longest = self
                 .tables
@@ -209,7 +209,7 @@ impl State {
         let is_returnable = |block: Prefix| {
             let trie = index.trie_containing(block);
             let kept = trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, block));
-            !index.policy.is_excluded(block)
+            !index.policy.overlaps_excluded(block)
                 && !kept
                     .is_some_and(|id| self.is_old_block_of_moved_claim(self.tables.allocation(id)))
         };
@@ -257,7 +257,7 @@ impl State {
         let allocation = self.tables.allocation(id);
         (allocation.has_had_block(cidr)
             && is_acceptable(cidr)
-            && !index.policy.is_excluded(allocation.block)
+            && !index.policy.overlaps_excluded(allocation.block)
             && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
         .then_some(id)
     }
@@ -268,7 +268,7 @@ impl State {
             && kept.grace_period().is_some()
             && kept
                 .claim()
-                .is_some_and(|claim| claim.annotation(MOVED_CLAIM_ANNOTATION).is_some())
+                .is_some_and(|claim| claim.annotation(MOVED_FROM_BLOCK_ANNOTATION).is_some())
     }
 
     /// Returns a block in its grace period to its previous holder, as a new allocation.

@@ -14,7 +14,7 @@ use super::decision::ClaimDecision;
 pub(crate) const CANDIDATE_POOLS_MAX: usize = 64;
 /// Maximum number of pools examined to find them. If the selector requires a label with a single value, only the pools
 /// with that label count; otherwise all of the tenant's.
-const POOLS_EXAMINED_MAX: usize = 2_000;
+const SELECTOR_POOLS_EXAMINED_MAX: usize = 2_000;
 
 impl State {
     /// The pools that a claim may be served from, in the order in which they are tried.
@@ -84,7 +84,7 @@ impl State {
                 alias.covers(kept.block)
                     && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
             };
-            if kept.claim()?.selector() != Some(&**selector)
+            if kept.claim()?.pool_selector() != Some(&**selector)
                 || !pool.spec.aliases.iter().any(allows)
             {
                 return None;
@@ -184,7 +184,7 @@ impl State {
             .candidate_pools(tenant, selector)
             .into_iter()
             .flatten()
-            .take(POOLS_EXAMINED_MAX)
+            .take(SELECTOR_POOLS_EXAMINED_MAX)
             .map(|(.., id)| *id)
             .filter(|id| {
                 let pool = self.tables.pool(*id);

@@ -112,7 +112,8 @@ impl State {
     /// Whether a claim is in a closed pool, and no client has recovered it.
     pub(crate) fn is_unrecovered_backup_claim(&self, id: AllocationId) -> bool {
         let allocation = self.tables.allocation(id);
-        self.tables.pool(allocation.pool).is_closed() && !self.is_recovered(allocation)
+        self.tables.pool(allocation.pool).is_closed()
+            && !self.is_confirmed_since_restore(allocation)
     }
 
     /// Marks a claim from the backup as recovered, by a new revision. It keeps its generation. If the request states a longer
@@ -228,7 +229,7 @@ impl State {
 
     fn is_replaceable_by_recovery(&self, id: AllocationId) -> bool {
         let allocation = self.tables.allocation(id);
-        allocation.purpose() == Purpose::Claim && !self.is_recovered(allocation)
+        allocation.purpose() == Purpose::Claim && !self.is_confirmed_since_restore(allocation)
     }
 
     /// Whether this is a host's block from the backup in which that host has recovered nothing.

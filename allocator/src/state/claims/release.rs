@@ -131,7 +131,7 @@ impl State {
         let lifecycle = Lifecycle {
             lease: None,
             kept: Some(kept),
-            ..allocation.lifecycle_for_update()
+            ..allocation.lifecycle_copy_for_update()
         };
         let claim = Claim {
             lifecycle: Some(Arc::new(lifecycle)),
@@ -240,7 +240,7 @@ impl State {
             .reclaim_policy
             .unwrap_or_else(|| pool_lifecycle.policy())
         {
-            ReclaimPolicy::Retain => self.retention_seconds(claim.class(), pool),
+            ReclaimPolicy::Retain => self.retain_policy_seconds(claim.class_choice(), pool),
             ReclaimPolicy::Delete => Some(
                 asked
                     .grace_seconds

@@ -12,7 +12,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lifecycle, MOVED_CLAIM_ANNOTATION,
+    Allocation, AllocationId, Claim, Holder, Lifecycle, MOVED_FROM_BLOCK_ANNOTATION,
     PreviousAllocationTimes, TenantId,
 };
 use crate::state::State;
@@ -80,7 +80,7 @@ impl State {
                 allowed,
             ));
         }
-        let lifecycle = before.lifecycle_for_update();
+        let lifecycle = before.lifecycle_copy_for_update();
         let past = self.previous_allocation_times(before);
         let after = Allocation {
             holder: Holder::Claim(Claim {
@@ -147,7 +147,7 @@ impl State {
             let mut after = state.tables.allocation(id).clone();
             let lifecycle = Lifecycle {
                 returned: Some(past),
-                ..after.lifecycle_for_update()
+                ..after.lifecycle_copy_for_update()
             };
             if let Holder::Claim(claim) = &mut after.holder {
                 claim.lifecycle = Some(Arc::new(lifecycle));
@@ -269,7 +269,7 @@ impl State {
     ) -> Result<(), Rejection> {
         let mut spec = self.claim_view_by_id(id).spec;
         spec.annotations
-            .insert(MOVED_CLAIM_ANNOTATION.into(), "true".into());
+            .insert(MOVED_FROM_BLOCK_ANNOTATION.into(), "true".into());
         check_label_counts(&spec.labels, &spec.annotations)?;
         let mut allocation = self.tables.allocation(id).clone();
         let pool = self.tables.pool(allocation.pool);
@@ -278,7 +278,7 @@ impl State {
         };
         let kept_for = match self.grace_period_seconds(claim, pool) {
             Some(0) if pool.spec.lifecycle.grace() > 0 => Some(pool.spec.lifecycle.grace()),
-            Some(0) => self.retention_seconds(claim.class(), pool),
+            Some(0) => self.retain_policy_seconds(claim.class_choice(), pool),
             kept_for => kept_for,
         };
         claim.extras = optional_fields_from_spec(&spec);

@@ -52,10 +52,11 @@ impl State {
         actor: RequestActor<'_>,
         grow: &ClaimGrow,
     ) -> Result<Outcome, Rejection> {
-        let mut id = self.find_modifiable_claim(&grow.tenant, &grow.name, "prefixLength")?;
+        let mut id =
+            self.find_block_claim_in_open_pool(&grow.tenant, &grow.name, "prefixLength")?;
         let before = self.tables.allocation(id);
         let is_done = before.block.length() == grow.prefix_length;
-        if self.check_generation_unless_retry(
+        if self.is_change_needed_at_generation(
             id,
             grow.generation,
             is_done.then_some(FreedBy::Growth),
@@ -72,7 +73,7 @@ impl State {
                     .or(Some(before.block.length())),
                 given_revision: None,
                 returned: None,
-                ..before.lifecycle_for_update()
+                ..before.lifecycle_copy_for_update()
             }));
             let after = Allocation {
                 block,
@@ -90,11 +91,12 @@ impl State {
         actor: RequestActor<'_>,
         handover: &ClaimHandover,
     ) -> Result<Outcome, Rejection> {
-        let mut id = self.find_modifiable_claim(&handover.tenant, &handover.name, "owner")?;
+        let mut id =
+            self.find_block_claim_in_open_pool(&handover.tenant, &handover.name, "owner")?;
         let before = self.tables.allocation(id);
         let claim = before.claim().expect("the name index refers to a claim");
         let is_done = claim.owner() == Some(&handover.owner);
-        if self.check_generation_unless_retry(
+        if self.is_change_needed_at_generation(
             id,
             handover.generation,
             is_done.then_some(FreedBy::Handover),
@@ -123,7 +125,7 @@ impl State {
     }
 
     /// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
-    fn find_modifiable_claim(
+    fn find_block_claim_in_open_pool(
         &self,
         tenant: &Name,
         name: &Name,
@@ -143,7 +145,7 @@ impl State {
 
     /// Whether there is something to do. `done` is set if the claim already is as requested; the request may then be a
     /// retry, and name the generation that its first attempt replaced.
-    fn check_generation_unless_retry(
+    fn is_change_needed_at_generation(
         &self,
         id: AllocationId,
         given: u64,
@@ -242,7 +244,7 @@ impl State {
                 allocated_at_ms: before.allocated_at_ms,
             };
             let origin = before
-                .lifecycle_for_update()
+                .lifecycle_copy_for_update()
                 .origin
                 .unwrap_or_else(|| Box::new(first));
             Arc::make_mut(claim.lifecycle.get_or_insert_default()).origin = Some(origin);

@@ -19,7 +19,7 @@ impl State {
         caller: &Name,
     ) -> bool {
         let mut pools =
-            iter::once(allocation.pool).chain(self.claim_transfer_source_pools(allocation.pool));
+            iter::once(allocation.pool).chain(self.pools_claims_were_taken_from(allocation.pool));
         pools.any(|id| self.is_block_in_referenced_pool((id, allocation.block), asked, caller))
     }
 
@@ -36,7 +36,7 @@ impl State {
         kept.into_iter().find_map(|id| {
             let kept = self.tables.allocation(id);
             let pool = self.tables.pool(kept.pool);
-            let mut former = self.claim_transfer_source_pools(kept.pool).peekable();
+            let mut former = self.pools_claims_were_taken_from(kept.pool).peekable();
             former.peek()?;
             let candidates = self.claim_candidate_pools(spec).ok()?;
             let is_requested = former.any(|id| candidates.contains(&id))
@@ -53,7 +53,7 @@ impl State {
     }
 
     /// The ancestors of a pool that has taken in claims; none for another pool.
-    fn claim_transfer_source_pools(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
+    fn pools_claims_were_taken_from(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
         let pool = self.tables.pool(id);
         let has_taken_in = self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
             && pool

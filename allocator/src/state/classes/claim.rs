@@ -116,7 +116,7 @@ impl State {
         claim: &Claim,
         length: u8,
     ) -> Result<(), Rejection> {
-        let name = claim.class().and_then(|choice| choice.name.as_ref());
+        let name = claim.class_choice().and_then(|choice| choice.name.as_ref());
         match name.and_then(|name| self.class_named(claim.tenant, name)) {
             Some(class) => resolve_class_prefix_length(class, Some(length)).map(drop),
             None => Ok(()),
@@ -188,7 +188,7 @@ impl State {
             })),
             ..spec.clone()
         };
-        let retained = self.find_retained_allocation(tenant, &resolved)?;
+        let retained = self.find_class_retained_allocation(tenant, &resolved)?;
         if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
             // The pool may have ceased to serve the scope.
             chosen.pool = Some(self.tables.pool(kept.pool).spec.name.clone());
@@ -209,7 +209,7 @@ impl State {
 
     /// The block that a class retains under the claim's name. A request on other terms is rejected, because a second
     /// block would leave the first one retained for a name that means something else.
-    fn find_retained_allocation(
+    fn find_class_retained_allocation(
         &self,
         tenant: TenantId,
         spec: &ClaimSpec,
@@ -227,7 +227,7 @@ impl State {
         };
         let Some((claim, (existing, asked))) = kept
             .claim()
-            .and_then(|claim| Some((claim, claim.class().zip(spec.class())?)))
+            .and_then(|claim| Some((claim, claim.class_choice().zip(spec.class())?)))
         else {
             return Ok(None);
         };

@@ -136,7 +136,7 @@ impl State {
                 problems.add(&"family", "differs from the parent's", &parent.family);
             } else if let Some(length) = parent
                 .length()
-                .filter(|it| required_parent_prefix_length(spec) < *it)
+                .filter(|it| prefix_length_needed_in_parent(spec) < *it)
             {
                 let allowed = format_args!("{length} to {}", spec.family.bits());
                 let problem = "asks for blocks that are larger than the parent's pools";
@@ -148,9 +148,9 @@ impl State {
             }
         }
         for child in self.child_classes(tenant, &spec.name) {
-            if spec.length() > Some(required_parent_prefix_length(child)) {
+            if spec.length() > Some(prefix_length_needed_in_parent(child)) {
                 let problem = format!("makes the pools too small for the class {}", child.name);
-                let allowed = format_args!("at most {}", required_parent_prefix_length(child));
+                let allowed = format_args!("at most {}", prefix_length_needed_in_parent(child));
                 problems.add(&"defaultPrefixLength", &problem, &allowed);
             }
         }
@@ -181,6 +181,6 @@ impl State {
 }
 
 /// The prefix length that a parent's pools must hold: the class's default, or else its smallest block.
-fn required_parent_prefix_length(class: &ClassSpec) -> u8 {
+fn prefix_length_needed_in_parent(class: &ClassSpec) -> u8 {
     class.length().unwrap_or(class.bounds().1)
 }

@@ -7,7 +7,7 @@ use crate::state::pools::fields::check_end_reservations;
 use crate::state::validation::{FieldProblems, check_label_counts, first_differing_field};
 use crate::types::{
     ClassChange, ClassSpec, LABEL_KEY_BYTES_MAX, Labels, Name, ROLE_TENANT, ROLES_MAX, Rejection,
-    ReservationsChange, SCOPE_VALUE_BYTES_MAX, same_names,
+    ReservationsChange, SCOPE_VALUE_BYTES_MAX, same_name_set,
 };
 
 /// Validates the fields that need no state.
@@ -133,10 +133,10 @@ pub(super) fn first_differing_class_field(
     first_differing_field([
         ("family", *family == spec.family),
         ("parent", *parent == spec.parent),
-        ("poolPer", same_names(pool_per, &spec.pool_per)),
+        ("poolPer", same_name_set(pool_per, &spec.pool_per)),
         (
             "uniqueWithin",
-            same_names(unique_within, &spec.unique_within),
+            same_name_set(unique_within, &spec.unique_within),
         ),
         ("minPrefixLength", existing.bounds().0 == spec.bounds().0),
         ("maxPrefixLength", existing.bounds().1 == spec.bounds().1),
@@ -173,10 +173,11 @@ pub(super) fn class_spec_after_edit(
                 problems.require_unchanged("parent", *parent == spec.parent);
             }
             ClassChange::PoolPer(roles) => {
-                problems.require_unchanged("poolPer", same_names(roles, &spec.pool_per));
+                problems.require_unchanged("poolPer", same_name_set(roles, &spec.pool_per));
             }
             ClassChange::UniqueWithin(roles) => {
-                problems.require_unchanged("uniqueWithin", same_names(roles, &spec.unique_within));
+                problems
+                    .require_unchanged("uniqueWithin", same_name_set(roles, &spec.unique_within));
             }
             ClassChange::MinPrefixLength(length) => spec.min_prefix_length = *length,
             ClassChange::MaxPrefixLength(length) => spec.max_prefix_length = *length,

@@ -144,7 +144,7 @@ impl State {
 
     /// How long a claim's block is kept under `Retain`: the shorter of the class's retention and the pool's
     /// `maxRetentionSeconds`. `None` if neither is set.
-    pub(crate) fn retention_seconds(
+    pub(crate) fn retain_policy_seconds(
         &self,
         choice: Option<&ClassChoice>,
         pool: &Pool,
@@ -166,7 +166,7 @@ impl State {
         if let Some(choice) = choice {
             let class = self.class_of_claim(pool.tenant, choice);
             if class.is_some_and(|class| class.reclaim_policy == Some(ReclaimPolicy::Retain))
-                || self.retention_seconds(Some(choice), pool).is_some()
+                || self.retain_policy_seconds(Some(choice), pool).is_some()
             {
                 limits.allow_retain.get_or_insert(true);
             }

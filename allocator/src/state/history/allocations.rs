@@ -10,13 +10,13 @@ use crate::record::{
 };
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
-use crate::state::reads::list::{PageBuilder, passes_optional_filter};
+use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
     HoldingEnd, HoldingView, Labels, Moment, Name, Page, PastError, Phase, Prefix, Purpose,
 };
 
-type HistoryPageBuilder = PageBuilder<HoldingView, HistoryKey>;
+type HistoryPageBuilder = ListPageBuilder<HoldingView, HistoryKey>;
 
 impl State {
     /// Lists the allocations of claims and child pools: ended ones in the order in which their blocks were freed, then
@@ -27,7 +27,7 @@ impl State {
         after: Option<&HistoryKey>,
         limit: usize,
     ) -> Page<HoldingView, HistoryKey> {
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let flow = match after {
             None => self.list_ended_history(
                 filter,
@@ -100,13 +100,13 @@ impl State {
                 of_claim && ended.holder_name() == name
             })
             && passes_optional_filter(filter.pool.as_ref(), |name| {
-                is(ended.pool, name) || self.is_same_pool_via_alias(ended, name)
+                is(ended.pool, name) || self.alias_matches_ended_pool(ended, name)
             })
             && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
     }
 
     /// Whether an alias joins the name of an ended allocation's pool and the given one, at its block.
-    fn is_same_pool_via_alias(&self, ended: &EndedAllocation, name: &Name) -> bool {
+    fn alias_matches_ended_pool(&self, ended: &EndedAllocation, name: &Name) -> bool {
         if self.index.aliases.is_empty() {
             return false;
         }
@@ -338,7 +338,7 @@ impl State {
             phase: allocation.phase,
             from_ms: allocation.allocated_at_ms,
             from_revision: self.allocation_start_revision(allocation.generation),
-            from_by: self.created_by_actor(allocation.generation),
+            from_by: self.allocation_start_requester(allocation.generation),
             end: allocation.grace_period().map(|kept| HoldingEnd {
                 at_ms: kept.released_at_ms,
                 revision: allocation.revision,
@@ -349,7 +349,7 @@ impl State {
                 },
                 gone_revision: None,
                 freed: None,
-                by: self.ended_by_actor(allocation.revision, allocation.generation),
+                by: self.allocation_end_requester(allocation.revision, allocation.generation),
             }),
         })
     }
@@ -379,14 +379,14 @@ impl State {
             phase: Phase::Released,
             from_ms: ended.allocated_at_ms,
             from_revision: self.allocation_start_revision(ended.generation),
-            from_by: self.created_by_actor(ended.generation),
+            from_by: self.allocation_start_requester(ended.generation),
             end: Some(HoldingEnd {
                 at_ms: ended.until_ms,
                 revision: ended.revision,
                 reason: ended.reason,
                 gone_revision: Some(ended.gone),
                 freed: ended.freed,
-                by: self.ended_by_actor(ended.revision, ended.generation),
+                by: self.allocation_end_requester(ended.revision, ended.generation),
             }),
         }
     }
@@ -397,13 +397,13 @@ impl State {
     }
 
     /// Who requested an allocation.
-    pub(crate) fn created_by_actor(&self, generation: u64) -> Option<Asker> {
+    pub(crate) fn allocation_start_requester(&self, generation: u64) -> Option<Asker> {
         self.allocation_start_event(generation)
             .map(|event| self.requester_of_event(event))
     }
 
     /// Who requested the end of an allocation at that revision.
-    fn ended_by_actor(&self, revision: u64, generation: u64) -> Option<Asker> {
+    fn allocation_end_requester(&self, revision: u64, generation: u64) -> Option<Asker> {
         let ring = &self.tables.events;
         let first = ring.partition_point(|event| event.revision < revision);
         let of_revision = (first..ring.next_sequence_number())
@@ -465,7 +465,7 @@ impl State {
         };
         let lost_by = match moment {
             Moment::Revision(revision) => self.restore_that_lost(revision),
-            Moment::Time(at_ms) => self.find_restore_gap_containing(at_ms),
+            Moment::Time(at_ms) => self.restore_that_lost_time(at_ms),
         };
         if let Some(restore) = lost_by {
             return Err(PastError::Compacted(self.lost_history_error(restore)));

@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use crate::record::Event;
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
-use crate::state::reads::list::{PageBuilder, passes_optional_filter};
+use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
 use crate::types::{Asker, ChangeFilter, ChangeView, EventId, Name, Page};
 
 use super::events::EventAllocation;
@@ -23,7 +23,7 @@ impl State {
             after.is_some_and(|after| event.id() <= *after)
                 || filter.since_ms.is_some_and(|since| event.at_ms < since)
         });
-        let mut builder = PageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
+        let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
         let mut more = false;
         for number in first..ring.next_sequence_number() {
             let Some(event) = ring.get(number) else {

@@ -52,7 +52,7 @@ impl State {
         });
         if let Moment::Time(_) = moment
             && let Some(restore) =
-                self.find_restore_obscuring_holder(tenant, space, query, innermost, at)
+                self.restore_making_holder_unknown(tenant, space, query, innermost, at)
         {
             return Err(PastError::Compacted(self.lost_history_error(restore)));
         }
@@ -67,7 +67,7 @@ impl State {
         let lookup = LookupView {
             query,
             pools: self.enclosing_pools_at(&chain, tenant, space, query, at),
-            by: generation.and_then(|generation| self.created_by_actor(generation)),
+            by: generation.and_then(|generation| self.allocation_start_requester(generation)),
             allocation,
             held_in_part,
             claim: innermost.and_then(|then| self.past_claim_view(then, at)),
@@ -105,7 +105,7 @@ impl State {
 
     /// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
     /// state then showed the backup's holder, who may have lost the block before.
-    fn find_restore_obscuring_holder(
+    fn restore_making_holder_unknown(
         &self,
         tenant: &Name,
         space: &Name,
@@ -127,7 +127,7 @@ impl State {
             };
         let is_confirmed = holder.is_some_and(|then| {
             self.past_allocation_generation(then) > restore.backup_generation
-                || matches!(then, PastAllocation::Live(id) if self.is_recovered(self.tables.allocation(*id)))
+                || matches!(then, PastAllocation::Live(id) if self.is_confirmed_since_restore(self.tables.allocation(*id)))
         });
         (was_closed && !is_confirmed).then_some(restore)
     }

@@ -22,7 +22,10 @@ struct PoolWithSources<'a> {
 
 impl State {
     /// Returns what changes for other tenants, tokens and the quota, as sentences.
-    pub(super) fn plan_access_check(&self, plan: &ValidatedPlan) -> Result<Vec<String>, Rejection> {
+    pub(super) fn check_and_describe_plan_access(
+        &self,
+        plan: &ValidatedPlan,
+    ) -> Result<Vec<String>, Rejection> {
         let mut successors: BTreeMap<&Name, PoolWithSources<'_>> = BTreeMap::new();
         let mut before: BTreeMap<&Name, &Pool> = BTreeMap::new();
         for (id, draft) in &plan.draft.pools {

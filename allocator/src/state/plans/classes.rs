@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::record::PoolId;
 use crate::state::State;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
-use crate::types::name::same_names;
+use crate::types::name::same_name_set;
 use crate::types::{OFFERING_POOLS_MAX, Rejection, len_to_u64};
 
 use super::draft::PlanDraft;
@@ -67,7 +67,7 @@ impl State {
             .iter()
             .filter_map(|id| Some(&draft.pools.get(id)?.spec));
         if let Some(successor_id) =
-            specs.find(|it| it.scope != spec.scope || !same_names(&it.classes, &spec.classes))
+            specs.find(|it| it.scope != spec.scope || !same_name_set(&it.classes, &spec.classes))
         {
             return Err(plan_blocked_rejection(format!(
                 "The pools {} and {name} have different classes or scopes. Edit one of them first.",

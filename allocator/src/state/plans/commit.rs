@@ -53,7 +53,7 @@ impl State {
             self.stage_allocation_move(&mut swap, id, new_pool);
         }
         for id in redraft.removed_pools.keys() {
-            self.remove_pool_content(*id);
+            self.remove_pool_status(*id);
             self.release_dropped_child_blocks(actor, &mut swap, *id, None);
             swap.pools.push((*id, None));
         }
@@ -227,8 +227,10 @@ impl State {
 
     /// Makes a pool's reservations those that its policy calls for, around its holders.
     fn sync_pool_reservations(&mut self, id: PoolId) -> Result<(), Rejection> {
-        let mut missing = self
-            .unallocated_excluded_blocks(id, &layout::pool_excluded_blocks(self.tables.pool(id)))?;
+        let mut missing = self.unallocated_parts_to_reserve(
+            id,
+            &layout::pool_reserved_blocks(self.tables.pool(id)),
+        )?;
         let mut stale = Vec::new();
         for (block, allocation) in &self.pool_index(id).excluded_blocks {
             let holder = &self.tables.allocation(*allocation).holder;

@@ -13,7 +13,7 @@ use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, Poo
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{
-    self, address_reservation_mode, current_and_former_gateways, gateways_within_blocks,
+    self, current_and_former_gateways, default_claim_mode, gateway_roles_within_blocks,
     is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
@@ -151,7 +151,7 @@ impl State {
             parent: draft.parent.map(|parent| (parent, 0)),
             depth,
             gateways: before
-                .map(|pool| gateways_within_blocks(pool, &fields.blocks))
+                .map(|pool| gateway_roles_within_blocks(pool, &fields.blocks))
                 .unwrap_or_default(),
             blocks: fields.blocks,
             min_prefix_length: fields.bounds.min,
@@ -162,7 +162,7 @@ impl State {
             created_revision: 0,
             created_at_ms: 0,
             updated_at_ms: 0,
-            closure: self.closed_state_of_source_pools(draft),
+            closure: self.latest_source_closed_state(draft),
             further: Vec::new(),
             replanned_revision: 0,
             origins: BTreeMap::new(),
@@ -170,7 +170,7 @@ impl State {
     }
 
     /// The closure of the source that opened last, since its claims were promised a full lease from then on.
-    fn closed_state_of_source_pools(&self, draft: &PoolDraft) -> Closure {
+    fn latest_source_closed_state(&self, draft: &PoolDraft) -> Closure {
         let closures = draft.sources.iter().map(|id| self.tables.pool(*id).closure);
         let latest = closures.max_by_key(|closure| match closure {
             Closure::Never => 0,
@@ -271,8 +271,8 @@ impl State {
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Vec<Exclusion> {
-        let now = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
-        let excluded_blocks = layout::excluded_blocks(
+        let now = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
+        let excluded_blocks = layout::compute_reserved_blocks(
             &fields.blocks,
             fields.family,
             now,
@@ -368,12 +368,12 @@ impl State {
 
 /// The gateway, network and broadcast addresses that a pool reserves, with the reasons.
 pub(super) fn reserved_special_addresses(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
-    let singles = address_reservation_mode(
+    let singles = default_claim_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
         pool.family,
     );
-    layout::excluded_blocks(
+    layout::compute_reserved_blocks(
         &pool.blocks,
         pool.family,
         singles,

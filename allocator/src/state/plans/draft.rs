@@ -158,7 +158,7 @@ pub(super) fn block_as_own_subnet(cidr: Prefix, base: &PoolBlock) -> PoolBlock {
 
 /// The block that replaces those of `before` that it overlaps; `None` if there are none. It follows the first of them
 /// that has a gateway, and keeps a specified subnet that contains it.
-pub(super) fn replacement_block(cidr: Prefix, before: &[PoolBlock]) -> Option<PoolBlock> {
+pub(super) fn replacement_pool_block(cidr: Prefix, before: &[PoolBlock]) -> Option<PoolBlock> {
     let overlapping = before.iter().filter(|block| block.cidr.overlaps(cidr));
     let base = overlapping.min_by_key(|block| block.gateway.is_none())?;
     Some(

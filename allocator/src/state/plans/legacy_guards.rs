@@ -39,7 +39,7 @@ impl State {
     }
 
     /// Checks that a pool may be deleted, together with the rest of `top` and its descendants.
-    pub(crate) fn reserved_gateways_delete_check(
+    pub(crate) fn check_delete_keeps_gateways(
         &self,
         id: PoolId,
         top: PoolId,
@@ -48,11 +48,13 @@ impl State {
         let stays = |user: PoolId| !iter::successors(Some(user), above).any(|it| it == top);
         let mut kept = self.gateways_reserved_for_others(id).into_iter();
         let lost = kept.find(|(_, user)| stays(*user));
-        lost.map_or(Ok(()), |lost| Err(self.gateway_in_use_rejection(id, lost)))
+        lost.map_or(Ok(()), |lost| {
+            Err(self.gateway_unreserved_rejection(id, lost))
+        })
     }
 
     /// Checks that an edited pool goes on keeping the gateways of other pools, and that others keep its new ones.
-    pub(crate) fn shared_gateways_edit_check(
+    pub(crate) fn check_edit_keeps_gateways(
         &self,
         id: PoolId,
         spec: &PoolSpec,
@@ -74,7 +76,7 @@ impl State {
             let goes_if_empty =
                 spec.keep_empty_seconds.is_some() && pool.spec.keep_empty_seconds.is_none();
             if !is_shared || is_freed || goes_if_empty {
-                return Err(self.gateway_in_use_rejection(id, (gateway, user)));
+                return Err(self.gateway_unreserved_rejection(id, (gateway, user)));
             }
         }
         let is_new = |block: &&PoolBlock| pool.blocks.iter().all(|it| it.gateway != block.gateway);
@@ -114,7 +116,7 @@ impl State {
         id: PoolId,
         draft: &PoolDraft,
     ) -> Result<(), Rejection> {
-        if !self.has_legacy_gateway_guards() {
+        if !self.legacy_gateway_checks_apply() {
             return Ok(());
         }
         let after = self.pool_after_plan(plan, id);
@@ -146,7 +148,7 @@ impl State {
     }
 
     /// Checks that the gateways which a pool reserves for other pools stay in a pool of their space.
-    pub(super) fn shared_gateways_plan_check(
+    pub(super) fn check_plan_keeps_gateways(
         &self,
         plan: &ValidatedPlan,
         id: PoolId,
@@ -168,7 +170,7 @@ impl State {
                 let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
                 if uses_it && after.space == self.tables.pool(id).space && !is_kept_in(&after.space)
                 {
-                    return Err(self.gateway_in_use_rejection(id, (gateway, user)));
+                    return Err(self.gateway_unreserved_rejection(id, (gateway, user)));
                 }
             }
         }
@@ -176,7 +178,7 @@ impl State {
     }
 
     /// Checks that the part of a split pool that has the shared gateway is not deleted when it is empty.
-    pub(super) fn split_gateway_check(
+    pub(super) fn check_split_keeps_gateway(
         &self,
         id: PoolId,
         parts: &[PoolBlock],
@@ -186,7 +188,7 @@ impl State {
         let is_inherited = pool
             .parent_id()
             .is_some_and(|parent| self.tables.pool(parent).blocks.iter().all(|it| it.flat));
-        if self.has_legacy_gateway_guards()
+        if self.legacy_gateway_checks_apply()
             && pool.spec.keep_empty_seconds.is_some()
             && !is_inherited
             && parts.iter().any(shares_gateway)
@@ -200,15 +202,15 @@ impl State {
     }
 
     /// Whether a resize to these CIDRs must be refused, because it gives up the address of a block's gateway.
-    pub(super) fn resize_drops_gateway(&self, block: &PoolBlock, cidrs: &[Prefix]) -> bool {
+    pub(super) fn resize_refused_for_gateway(&self, block: &PoolBlock, cidrs: &[Prefix]) -> bool {
         let is_lost = |gateway| {
             block.cidr.contains_address(gateway)
                 && !cidrs.iter().any(|cidr| cidr.contains_address(gateway))
         };
-        self.has_legacy_gateway_guards() && block.gateway.is_some_and(is_lost)
+        self.legacy_gateway_checks_apply() && block.gateway.is_some_and(is_lost)
     }
 
-    fn has_legacy_gateway_guards(&self) -> bool {
+    fn legacy_gateway_checks_apply(&self) -> bool {
         !self.is_rule_active(VersionedRule::GatewaysAreReserved)
     }
 
@@ -224,7 +226,7 @@ impl State {
     }
 
     /// The rejection of a change after which a pool would not reserve another pool's gateway.
-    fn gateway_in_use_rejection(
+    fn gateway_unreserved_rejection(
         &self,
         id: PoolId,
         (gateway, user): (Address, PoolId),
@@ -246,7 +248,7 @@ impl State {
         let parent = pool.parent_id().map(|parent| self.tables.pool(parent));
         pool.blocks.iter().filter(move |block| {
             let above = parent.and_then(|parent| parent.block_containing(block.cidr));
-            self.has_legacy_gateway_guards()
+            self.legacy_gateway_checks_apply()
                 && is_replanned
                 && block.subnet != block.cidr
                 && !above.is_some_and(|above| above.flat && above.gateway == block.gateway)

@@ -61,7 +61,7 @@ impl State {
             PlanAction::Rename(name) => check(self.draft_pool_rename(pool()?, name)?),
         }?;
         let changed = PlanChanged {
-            access: self.plan_access_check(&checked)?,
+            access: self.check_and_describe_plan_access(&checked)?,
             ..self.describe_validated_plan(&checked, change)?
         };
         if change.preview || checked.pools.is_empty() {

@@ -27,11 +27,11 @@ impl State {
                 }
             }
             self.check_new_gateways_unallocatable(plan, *id, draft)?;
-            self.new_gateway_access_check(&draft.sources, after)?;
+            self.check_gateway_reservation_access(&draft.sources, after)?;
         }
         let drafts = plan.draft.pools.values();
         let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
-        (sources.into_iter()).try_for_each(|id| self.shared_gateways_plan_check(plan, id))
+        (sources.into_iter()).try_for_each(|id| self.check_plan_keeps_gateways(plan, id))
     }
 
     /// Checks that the next hop of each route stays in the subnet of the hosts that have it there now.

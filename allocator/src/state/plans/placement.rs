@@ -13,7 +13,7 @@ use crate::state::claims::lifecycle::claim_lifecycle_check;
 use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
-use crate::state::pools::create::HOLDERS_SHOWN_MAX;
+use crate::state::pools::create::REJECTION_HOLDERS_MAX;
 use crate::state::tenant::check_usage_within_quota;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::prefix_set::intersect_blocks;
@@ -153,7 +153,7 @@ impl State {
                         }
                     }
                     let most = plan.claims.len().max(plan.reservations.len());
-                    if unplaced.len() >= HOLDERS_SHOWN_MAX || most > PLAN_CLAIMS_MAX {
+                    if unplaced.len() >= REJECTION_HOLDERS_MAX || most > PLAN_CLAIMS_MAX {
                         return ControlFlow::Break(());
                     }
                     ControlFlow::Continue(())
@@ -285,7 +285,7 @@ impl State {
                 let _end =
                     trie.visit_allocations_from(&self.index.nodes, Some(first), &mut |held| {
                         let is_beyond = !self.tables.allocation(held).block.overlaps(block);
-                        if is_beyond || staying.len() >= HOLDERS_SHOWN_MAX {
+                        if is_beyond || staying.len() >= REJECTION_HOLDERS_MAX {
                             return ControlFlow::Break(());
                         }
                         if leaving.contains(&held) {
@@ -369,7 +369,7 @@ impl State {
         let refused = plan.claims.iter().filter(is_refused);
         let refused: Vec<AllocationId> = refused
             .map(|(held, _)| *held)
-            .take(HOLDERS_SHOWN_MAX)
+            .take(REJECTION_HOLDERS_MAX)
             .collect();
         self.check_no_blocking_allocations(&refused, || {
             String::from(
@@ -397,7 +397,7 @@ impl State {
         let covered = plan.claims.iter().filter(is_covered);
         let covered: Vec<AllocationId> = covered
             .map(|(held, _)| *held)
-            .take(HOLDERS_SHOWN_MAX)
+            .take(REJECTION_HOLDERS_MAX)
             .collect();
         self.check_no_blocking_allocations(&covered, || {
             String::from("Claims would lie in the reservations at the ends of a new CIDR. Edit the pool's reservations first.")
@@ -417,7 +417,7 @@ impl State {
     }
 
     fn plan_blocked_rejection(&self, holders: &[AllocationId], reason: String) -> Rejection {
-        let holders = holders.iter().take(HOLDERS_SHOWN_MAX);
+        let holders = holders.iter().take(REJECTION_HOLDERS_MAX);
         Rejection::PlanBlocked(Box::new(Obstacle {
             reason,
             holders: holders.map(|id| self.allocation_view(*id)).collect(),

@@ -16,9 +16,9 @@ use crate::types::{
 use super::placement::ValidatedPlan;
 
 /// Maximum number of holders that the result of a change lists. A preview lists all.
-const HOLDERS_IN_RESULT_MAX: usize = 100;
+const PLAN_RESULT_HOLDERS_MAX: usize = 100;
 /// Maximum number of pools in each tree, and of changes of routes.
-const POOLS_SHOWN_MAX: usize = 1_000;
+const PREVIEW_POOLS_MAX: usize = 1_000;
 
 impl State {
     /// Describes the change, without `access`. Fails if it is not the one that the caller has seen.
@@ -30,7 +30,7 @@ impl State {
         let tenant = plan.draft.tenant;
         let mut changed = PlanChanged {
             at_revision: self.meta.revision,
-            merged: self.merged_pool_views(plan),
+            merged: self.merge_participant_views(plan),
             ..PlanChanged::default()
         };
         (changed.before, changed.after) = self.pool_trees_before_and_after(plan);
@@ -38,7 +38,7 @@ impl State {
         for (id, routes) in &rerouted {
             let claims = self.pool_index(*id).usage.claims.allocated;
             changed.holders_total = changed.holders_total.saturating_add(claims);
-            if self.tables.pool(*id).tenant == tenant && changed.routes.len() < POOLS_SHOWN_MAX {
+            if self.tables.pool(*id).tenant == tenant && changed.routes.len() < PREVIEW_POOLS_MAX {
                 changed.routes.push(routes.clone());
             }
         }
@@ -49,7 +49,7 @@ impl State {
         let most = if change.preview {
             PLAN_CLAIMS_MAX
         } else {
-            HOLDERS_IN_RESULT_MAX
+            PLAN_RESULT_HOLDERS_MAX
         };
         for (held, new_pool) in claims {
             let allocation = self.tables.allocation(held);
@@ -197,7 +197,7 @@ impl State {
         let tree = |mut pools: Vec<(&Pool, u64)>| -> Vec<PlanPool> {
             pools.retain(|(pool, _)| pool.tenant == draft.tenant);
             pools.sort_by_key(|(pool, _)| (pool.depth, pool.blocks.first().map(|it| it.cidr)));
-            let shown = pools.into_iter().take(POOLS_SHOWN_MAX);
+            let shown = pools.into_iter().take(PREVIEW_POOLS_MAX);
             shown
                 .map(|(pool, claims)| to_plan_pool(pool, claims))
                 .collect()
@@ -206,7 +206,7 @@ impl State {
     }
 
     /// For a merge: the pool that stays with its new specification, then the others.
-    fn merged_pool_views(&self, plan: &ValidatedPlan) -> Vec<PoolView> {
+    fn merge_participant_views(&self, plan: &ValidatedPlan) -> Vec<PoolView> {
         let draft = &plan.draft;
         let is_merge = draft
             .events

@@ -17,7 +17,9 @@ use crate::types::{
     EventKind, Gateway, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection, len_to_u64,
 };
 
-use super::draft::{PlanDraft, aliases_for_successors, block_as_own_subnet, replacement_block};
+use super::draft::{
+    PlanDraft, aliases_for_successors, block_as_own_subnet, replacement_pool_block,
+};
 use super::take_in::check_claims_may_leave_pool;
 
 impl State {
@@ -31,7 +33,7 @@ impl State {
         let pool = self.tables.pool(id);
         let parts = self.split_part_blocks(id, length, routed)?;
         let names = self.split_part_names(id, parts.len(), names)?;
-        self.split_gateway_check(id, &parts)?;
+        self.check_split_keeps_gateway(id, &parts)?;
         let aliases = aliases_for_successors(pool);
         for alias in &aliases {
             let others = self
@@ -257,7 +259,7 @@ fn join_adjacent_blocks(blocks: &[PoolBlock], kept: &[Prefix]) -> Vec<PoolBlock>
         if parts.clone().all(|part| kept.contains(&part.cidr)) {
             joined.extend(parts);
         } else {
-            joined.extend(replacement_block(cidr, blocks));
+            joined.extend(replacement_pool_block(cidr, blocks));
         }
     }
     joined

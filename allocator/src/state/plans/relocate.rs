@@ -183,7 +183,7 @@ impl State {
         };
         redraft.pools.insert(new, draft);
         if let Some(parent) = parent {
-            self.draft_claim_transfer(&mut redraft, new, parent, cidrs)?;
+            self.draft_claims_into_inserted_pool(&mut redraft, new, parent, cidrs)?;
         }
         Ok(redraft)
     }

@@ -16,7 +16,9 @@ use crate::types::{
     EventKind, PLAN_CLAIMS_MAX, Prefix, Rejection, address_number, address_of_number,
 };
 
-use super::draft::{PlanDraft, check_cidr_count_and_family, new_pool_block, replacement_block};
+use super::draft::{
+    PlanDraft, check_cidr_count_and_family, new_pool_block, replacement_pool_block,
+};
 use super::placement::ValidatedPlan;
 
 /// Maximum number of alternative sizes that are checked in full.
@@ -51,7 +53,7 @@ impl State {
                 .take(ALTERNATIVE_SIZES_MAX)
                 .map(|size| replacing(*cidr, &[size]));
             obstacle.alternatives.extend(sizes.find(works));
-            let alternative = self.alternative_free_block(id, *cidr, &old);
+            let alternative = self.suggest_additional_block(id, *cidr, &old);
             let alternative = alternative
                 .map(|alternative| replacing(*cidr, &[&*old, &[alternative][..]].concat()));
             obstacle.alternatives.extend(alternative.filter(works));
@@ -92,7 +94,7 @@ impl State {
         }
         let parent = pool.parent_id().map(|parent| self.tables.pool(parent));
         let block = |cidr: &Prefix| {
-            replacement_block(*cidr, &pool.blocks)
+            replacement_pool_block(*cidr, &pool.blocks)
                 .unwrap_or_else(|| new_pool_block(*cidr, &pool.spec, parent))
         };
         let blocks: Vec<PoolBlock> = cidrs.iter().map(block).collect();
@@ -120,7 +122,7 @@ impl State {
         else {
             return Ok(());
         };
-        let is_given_up = self.resize_drops_gateway(before, cidrs);
+        let is_given_up = self.resize_refused_for_gateway(before, cidrs);
         let stays = block.gateway == Some(gateway);
         let may_move = is_positional_gateway(before.rule) && !self.has_single_address_claims(id);
         if (stays && !is_given_up) || (!stays && may_move) {
@@ -146,12 +148,12 @@ impl State {
         let narrower = cidr.length().saturating_add(1)..first.length();
         let sizes = narrower.filter_map(|length| Prefix::around(first.first(), length));
         sizes
-            .filter(|size| self.can_pool_grow_into(id, *size))
+            .filter(|size| self.is_growth_space_free(id, *size))
             .collect()
     }
 
     /// A free block to add to the pool, in place of a CIDR that it cannot have.
-    fn alternative_free_block(&self, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Option<Prefix> {
+    fn suggest_additional_block(&self, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Option<Prefix> {
         if old.first().is_some_and(|old| old.contains(cidr)) {
             return None;
         }
@@ -163,7 +165,7 @@ impl State {
             .min()?;
         let start = Prefix::around(cidr.first(), length)?;
         if let Some(parent) = pool.parent_id() {
-            return self.next_free_block_from(parent, start, &[AddressSpan::ALL]);
+            return self.next_free_block_from_preferred(parent, start, &[AddressSpan::ALL]);
         }
         let following = iter::successors(Some(start), |block| {
             let next = address_number(block.last()).checked_add(1)?;
@@ -178,7 +180,7 @@ impl State {
     }
 
     /// Whether all of a block that the pool lacks is free in its parent or space.
-    fn can_pool_grow_into(&self, id: PoolId, cidr: Prefix) -> bool {
+    fn is_growth_space_free(&self, id: PoolId, cidr: Prefix) -> bool {
         let pool = self.tables.pool(id);
         let is_free = |part: Prefix| match pool.parent_id() {
             Some(parent) => (self.pool_index(parent).trie_containing(part)).is_some_and(|trie| {

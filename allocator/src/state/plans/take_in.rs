@@ -10,7 +10,7 @@ use core::ops::ControlFlow;
 use crate::record::{AllocationId, CLAIMS_TAKEN_FROM_ANNOTATION, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::{is_former_gateway, shortest_prefix_length};
+use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
 use crate::state::pools::closing::CNI_NETWORK_LABEL;
 use crate::state::pools::fields::validate_pool_fields;
 use crate::state::validation::plan_blocked_rejection;
@@ -22,7 +22,7 @@ use super::draft::PlanDraft;
 
 impl State {
     /// Extends the draft of an insertion, if claims of the parent lie in the new pool.
-    pub(super) fn draft_claim_transfer(
+    pub(super) fn draft_claims_into_inserted_pool(
         &self,
         redraft: &mut PlanDraft,
         new: PoolId,
@@ -45,7 +45,7 @@ impl State {
                 *block = self.part_of_pool_block(parent_id, whole, block.cidr);
             }
         }
-        draft.spec = spec_with_parents_policy(&draft.spec, &parent.spec, cidrs);
+        draft.spec = spec_with_parent_settings(&draft.spec, &parent.spec, cidrs);
         draft.sources = Vec::from([parent_id]);
         let exclude = exclusions_outside(parent, cidrs);
         if exclude != parent.spec.exclude {
@@ -115,7 +115,7 @@ pub(super) fn check_claims_may_leave_pool(pool: &Pool) -> Result<(), Rejection> 
 }
 
 /// The specification of the new pool, with the settings of the parent on which its claims depend.
-fn spec_with_parents_policy(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]) -> PoolSpec {
+fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]) -> PoolSpec {
     let widest = shortest_prefix_length(cidrs.iter().copied());
     let fits = |length: &u8| *length >= widest;
     PoolSpec {
@@ -147,7 +147,7 @@ fn exclusions_outside(pool: &Pool, cidrs: &[Prefix]) -> Vec<Exclusion> {
     });
     let rest: Vec<PoolBlock> = rest.collect();
     let kept = pool.spec.exclude.iter().flat_map(|one| {
-        if is_former_gateway(one) {
+        if is_former_gateway_exclusion(one) {
             return Vec::from([one.clone()]);
         }
         clip_exclusions_to_blocks(core::slice::from_ref(one), &rest)

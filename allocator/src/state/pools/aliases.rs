@@ -151,7 +151,9 @@ impl State {
     /// figures of all.
     fn alias_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
         let views = pools.iter().map(|id| self.pool_view(*id));
-        let mut view = views.reduce(sum_pool_views).expect("an alias has a pool");
+        let mut view = views
+            .reduce(sum_pool_view_counts)
+            .expect("an alias has a pool");
         let pools: Vec<&Pool> = pools.iter().map(|id| self.tables.pool(*id)).collect();
         view.alias_of = pools.iter().map(|pool| pool.spec.name.clone()).collect();
         if let Some(alias) = view.spec.alias(name).cloned() {
@@ -203,7 +205,7 @@ fn alias_cidr_views(pool: &Pool, name: &Name) -> Vec<PoolCidrView> {
 
 /// The first view with the figures of both.
 #[expect(clippy::needless_pass_by_value, reason = "the signature of `reduce`")]
-fn sum_pool_views(mut one: PoolView, other: PoolView) -> PoolView {
+fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
     let (ours, theirs) = (one.capacity, other.capacity);
     one.capacity = Capacity {
         total: add_counts(ours.total, theirs.total),

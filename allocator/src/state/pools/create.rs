@@ -30,9 +30,9 @@ use super::network_config::check_network_config;
 use super::{aliases, difference, fields};
 
 /// Maximum number of holders listed when the deletion of a pool is rejected.
-pub(crate) const HOLDERS_SHOWN_MAX: usize = 10;
+pub(crate) const REJECTION_HOLDERS_MAX: usize = 10;
 /// How long an imported pool waits for its claims, before its `keepEmptySeconds` begin.
-const IMPORTED_POOL_WAIT_MS: u64 = 3_600_000;
+const IMPORTED_POOL_CLAIMS_WAIT_MS: u64 = 3_600_000;
 
 /// The decision for a request to create a pool.
 enum PoolCreateDecision {
@@ -113,13 +113,13 @@ impl State {
     }
 
     /// The other pools in which creating this pool would reserve a gateway.
-    pub(crate) fn pools_reserving_new_gateways(&self, spec: &PoolSpec) -> Vec<&Pool> {
+    pub(crate) fn pools_that_must_reserve_gateways(&self, spec: &PoolSpec) -> Vec<&Pool> {
         let Ok(PoolCreateDecision::NewPool(make)) =
             self.pool_create_decide(spec, PoolCreationOrigin::Request)
         else {
             return Vec::new();
         };
-        let named = self.new_gateway_reservations(&[], &make.to_record(spec.clone()));
+        let named = self.required_gateway_reservations(&[], &make.to_record(spec.clone()));
         named.into_iter().map(|(_, pool)| pool).collect()
     }
 
@@ -147,7 +147,7 @@ impl State {
                 parent.name = self.tenant_and_pool_name(there).1;
             }
             if self.is_rule_active(VersionedRule::RetryAcceptsResolvedFields) {
-                difference::normalize_request_to_pool(pool, &mut asked);
+                difference::normalize_spec_for_comparison(pool, &mut asked);
             }
             return match difference::first_differing_pool_field(pool, &asked) {
                 None => Ok(PoolCreateDecision::Existing(id)),
@@ -182,7 +182,7 @@ impl State {
         };
         self.check_new_pool_aliases(tenant, spec, &make.cidrs())?;
         self.pool_classes_check(tenant, spec, make.fields.family, None)?;
-        self.new_gateway_access_check(&[], &make.to_record(spec.clone()))?;
+        self.check_gateway_reservation_access(&[], &make.to_record(spec.clone()))?;
         Ok(PoolCreateDecision::NewPool(Box::new(make)))
     }
 
@@ -387,7 +387,7 @@ impl State {
             self.event_push(actor, new_event);
         }
         if is_imported {
-            self.postpone_empty_pool_deletion(id, IMPORTED_POOL_WAIT_MS);
+            self.postpone_empty_pool_deletion(id, IMPORTED_POOL_CLAIMS_WAIT_MS);
         }
         self.sync_gateway_reservations();
         id
@@ -441,7 +441,7 @@ impl State {
                 holders: self.first_pool_holders(id),
             });
         }
-        self.reserved_gateways_delete_check(id, id)?;
+        self.check_delete_keeps_gateways(id, id)?;
         Ok(id)
     }
 
@@ -462,7 +462,7 @@ impl State {
                 if !self.tables.allocation(id).is_pool_reservation() {
                     holders.push(self.allocation_view(id));
                 }
-                if holders.len() < HOLDERS_SHOWN_MAX {
+                if holders.len() < REJECTION_HOLDERS_MAX {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())

@@ -35,7 +35,7 @@ pub(crate) fn first_differing_pool_field(pool: &Pool, spec: &PoolSpec) -> Option
 }
 
 /// Replaces the block and the gateways that a request states with the pool's own settings, if those resolved to them.
-pub(crate) fn normalize_request_to_pool(pool: &Pool, asked: &mut PoolSpec) {
+pub(crate) fn normalize_spec_for_comparison(pool: &Pool, asked: &mut PoolSpec) {
     let existing = &*pool.spec;
     let is_gateway_of = |cidr: Prefix, stated: Option<Gateway>| {
         let block = pool.blocks.iter().find(|block| block.cidr == cidr);

@@ -13,8 +13,8 @@ use crate::record::{AllocationId, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{
-    cidr_end_exclusions, current_and_former_gateways, gateways_within_blocks,
-    is_former_gateway_outside, shortest_prefix_length,
+    cidr_end_exclusions, current_and_former_gateways, excludes_outside_former_gateway,
+    gateway_roles_within_blocks, shortest_prefix_length,
 };
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{
@@ -124,10 +124,12 @@ impl State {
             if !self.has_single_address_claims(id) {
                 // Those that a removed CIDR leaves behind.
                 let stays = |one: &Exclusion| {
-                    is_former_gateway_outside(one, &pool.blocks) || !pool.spec.exclude.contains(one)
+                    excludes_outside_former_gateway(one, &pool.blocks)
+                        || !pool.spec.exclude.contains(one)
                 };
-                spec.exclude
-                    .retain(|one| !is_former_gateway_outside(one, &fields.blocks) || stays(one));
+                spec.exclude.retain(|one| {
+                    !excludes_outside_former_gateway(one, &fields.blocks) || stays(one)
+                });
             }
             let after = Pool {
                 spec: Arc::new(spec.clone()),
@@ -135,7 +137,7 @@ impl State {
                 default_prefix_length: fields.bounds.default,
                 ..pool.clone()
             };
-            self.new_gateway_access_check(&[id], &after)?;
+            self.check_gateway_reservation_access(&[id], &after)?;
         }
         let cidrs: Vec<Prefix> = fields.blocks.iter().map(|block| block.cidr).collect();
         aliases::narrow_aliases_after_edit(&pool.spec, &mut spec, &cidrs);
@@ -144,9 +146,9 @@ impl State {
         let excluded_blocks = self.validate_blocks_to_reserve(
             &spec,
             &fields,
-            &gateways_within_blocks(pool, &fields.blocks),
+            &gateway_roles_within_blocks(pool, &fields.blocks),
         )?;
-        self.shared_gateways_edit_check(id, &spec, &fields.blocks, &excluded_blocks)?;
+        self.check_edit_keeps_gateways(id, &spec, &fields.blocks, &excluded_blocks)?;
         if pool.parent.is_none() {
             for block in &fields.blocks {
                 self.check_no_other_root_overlap(pool.tenant, &pool.space, block.cidr, id)?;
@@ -162,7 +164,7 @@ impl State {
                 self.check_end_reservation_free(id, &end)?;
             }
         }
-        let mut reserved = self.unallocated_excluded_blocks(id, &excluded_blocks)?;
+        let mut reserved = self.unallocated_parts_to_reserve(id, &excluded_blocks)?;
         let mut reservations_to_free = Vec::new();
         // A removed CIDR loses its reservations, even if another CIDR reserves the same addresses.
         let stays = |block: Prefix| {
@@ -315,7 +317,7 @@ impl State {
             Pool {
                 draining_since_ms: draining_since_ms.filter(|_| edited.spec.drain),
                 spec: Arc::new(edited.spec),
-                gateways: gateways_within_blocks(&before, &edited.fields.blocks),
+                gateways: gateway_roles_within_blocks(&before, &edited.fields.blocks),
                 blocks: edited.fields.blocks,
                 min_prefix_length: edited.fields.bounds.min,
                 max_prefix_length: edited.fields.bounds.max,

@@ -10,7 +10,7 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{GatewayRolesByAddress, Pool, PoolBlock};
 use crate::state::layout;
 use crate::state::layout::{
-    AddressReservationMode, RESERVATIONS_MAX, address_reservation_mode, is_former_gateway_outside,
+    DefaultClaimMode, RESERVATIONS_MAX, default_claim_mode, excludes_outside_former_gateway,
     is_positional_gateway, shortest_prefix_length,
 };
 use crate::state::validation::{
@@ -232,7 +232,7 @@ pub(crate) fn resolve_child_fields(
     )?;
     let blocks = cidrs
         .iter()
-        .map(|one| resolve_subnet_and_gateway(spec, parent, one));
+        .map(|one| resolve_child_pool_block(spec, parent, one));
     Ok(ResolvedPoolFields {
         space: parent.space.clone(),
         family: parent.family,
@@ -244,7 +244,7 @@ pub(crate) fn resolve_child_fields(
 
 /// Resolves one block of a child pool. It is its own subnet, unless one is specified or the parent is a flat network.
 /// Its gateway defaults to the parent's rule.
-fn resolve_subnet_and_gateway(
+fn resolve_child_pool_block(
     spec: &PoolSpec,
     parent: &Pool,
     one: &PoolCidr,
@@ -383,7 +383,7 @@ impl PrefixLengthBounds {
 }
 
 /// The blocks that the pool reserves. `gateways` is `None` before state version 5, when every exclusion had to lie in the pool.
-pub(crate) fn excluded_blocks(
+pub(crate) fn validated_reserved_blocks(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
     gateways: Option<&GatewayRolesByAddress>,
@@ -401,7 +401,8 @@ pub(crate) fn excluded_blocks(
             address_number(exclusion.first),
             address_number(exclusion.last),
         );
-        let is_former = gateways.is_some() && is_former_gateway_outside(exclusion, &fields.blocks);
+        let is_former =
+            gateways.is_some() && excludes_outside_former_gateway(exclusion, &fields.blocks);
         if !is_former && !layout::is_range_within_blocks(&fields.blocks, first, last) {
             let allowed = format!("addresses inside {}", format_block_list(&fields.blocks));
             problems.add(
@@ -416,8 +417,8 @@ pub(crate) fn excluded_blocks(
         check_end_reservations(ends, fields.family, narrowest.unwrap_or(0), &mut problems);
     }
     problems.into_result()?;
-    let singles = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
-    if spec.usable_only && singles == AddressReservationMode::None {
+    let singles = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
+    if spec.usable_only && singles == DefaultClaimMode::None {
         return Err(invalid_field_rejection(
             "usableOnly",
             "it is for pools of single addresses",
@@ -427,7 +428,7 @@ pub(crate) fn excluded_blocks(
     let exclusions = layout::effective_exclusions(spec, &fields.blocks);
     let none = GatewayRolesByAddress::new();
     let gateways = gateways.unwrap_or(&none);
-    let excluded_blocks = layout::excluded_blocks(
+    let excluded_blocks = layout::compute_reserved_blocks(
         &fields.blocks,
         fields.family,
         singles,

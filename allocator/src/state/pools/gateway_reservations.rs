@@ -18,7 +18,7 @@ use crate::record::{AllocationId, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{current_and_former_gateways, reserved_block_kind};
-use crate::state::store::index::gateways::{pool_and_ancestors, root_tenant};
+use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
 
@@ -62,7 +62,7 @@ impl State {
             self.index
                 .gateways
                 .mark_gateways_changed(&self.tables, self.tables.pool(id), root);
-            if self.has_only_skipped_addresses(id) {
+            if self.are_all_free_addresses_skipped(id) {
                 self.mark_allocations_changed(id);
             }
         }
@@ -107,7 +107,8 @@ impl State {
 
     /// Whether a pool of the same space must respect this gateway of `user`.
     pub(crate) fn must_respect_gateway(&self, user: &Pool, gateway: Address, pool: &Pool) -> bool {
-        let is_same_root = root_tenant(&self.tables, user) == root_tenant(&self.tables, pool);
+        let is_same_root =
+            root_pool_tenant(&self.tables, user) == root_pool_tenant(&self.tables, pool);
         let named_by = iter::once(user).chain(self.ancestors_with_gateway(user, gateway));
         // That pool may be shared no longer.
         let is_carved_from = |guest: &Pool, host: &Pool| {
@@ -135,7 +136,7 @@ impl State {
     }
 
     /// The existing pools that would have to reserve a gateway which `after` is the first to name.
-    pub(crate) fn new_gateway_reservations<'s>(
+    pub(crate) fn required_gateway_reservations<'s>(
         &'s self,
         before: &[PoolId],
         after: &Pool,
@@ -162,14 +163,14 @@ impl State {
             {
                 continue;
             }
-            for tenant in [after.tenant, root_tenant(&self.tables, after)] {
+            for tenant in [after.tenant, root_pool_tenant(&self.tables, after)] {
                 for id in self.pools_containing_address(tenant, &after.space, address) {
                     let pool = self.tables.pool(id);
                     if self.child_pool_containing(id, address).is_none()
                         && !self
                             .pool_index(id)
                             .policy
-                            .is_excluded(Prefix::single(address))
+                            .overlaps_excluded(Prefix::single(address))
                         && self.must_respect_gateway(after, address, pool)
                     {
                         named.push((address, pool));
@@ -181,12 +182,14 @@ impl State {
     }
 
     /// Checks that a pool, which replaces the pools `before`, reserves nothing in a pool that its tenant may not use.
-    pub(crate) fn new_gateway_access_check(
+    pub(crate) fn check_gateway_reservation_access(
         &self,
         before: &[PoolId],
         after: &Pool,
     ) -> Result<(), Rejection> {
-        let mut named = self.new_gateway_reservations(before, after).into_iter();
+        let mut named = self
+            .required_gateway_reservations(before, after)
+            .into_iter();
         match named.find(|(_, pool)| !tenant_may_use_pool(after, pool)) {
             None => Ok(()),
             Some((address, _)) => Err(invalid_field_rejection(

@@ -14,8 +14,8 @@ use core::ops::ControlFlow;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::{
-    AddressReservationMode, GATEWAY_REASON, SPECIAL_ADDRESS_REASONS, address_reservation_mode,
-    is_former_gateway, is_former_gateway_outside, is_positional_gateway,
+    DefaultClaimMode, GATEWAY_REASON, SPECIAL_ADDRESS_REASONS, default_claim_mode,
+    excludes_outside_former_gateway, is_former_gateway_exclusion, is_positional_gateway,
 };
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::{State, layout};
@@ -26,7 +26,7 @@ use super::fields::ResolvedPoolFields;
 /// The prefix of the reason of an automatically added exclusion.
 const AUTO_EXCLUSION_REASON_PREFIX: &str = "former ";
 /// Maximum number of allocations that are examined to find a host in a block. Beyond that, it is assumed to have one.
-const ALLOCATIONS_EXAMINED_MAX: usize = 1_024;
+const HOST_SEARCH_ALLOCATIONS_MAX: usize = 1_024;
 
 /// Keeps each gateway whose rule is unchanged at its address, as long as that is in the subnet.
 pub(crate) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoolFields) {
@@ -49,29 +49,29 @@ pub(crate) fn former_address_exclusions(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
 ) -> Vec<Exclusion> {
-    let now = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
-    let was = address_reservation_mode(
+    let now = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
+    let was = default_claim_mode(
         before.spec.usable_only,
         before.default_prefix_length,
         before.family,
     );
     // An edit that turns off a whole kind of reservation is meant to free those addresses.
     let both = match (was, now) {
-        (AddressReservationMode::None, _) | (_, AddressReservationMode::None) => return Vec::new(),
-        (AddressReservationMode::UsableOnly, AddressReservationMode::UsableOnly) => {
-            AddressReservationMode::UsableOnly
+        (DefaultClaimMode::None, _) | (_, DefaultClaimMode::None) => return Vec::new(),
+        (DefaultClaimMode::UsableOnly, DefaultClaimMode::UsableOnly) => {
+            DefaultClaimMode::UsableOnly
         }
-        _ => AddressReservationMode::All,
+        _ => DefaultClaimMode::All,
     };
     let exclusions = layout::effective_exclusions(spec, &fields.blocks);
-    let excluded_blocks = layout::excluded_blocks(
+    let excluded_blocks = layout::compute_reserved_blocks(
         &fields.blocks,
         fields.family,
         now,
         &exclusions,
         &GatewayRolesByAddress::new(),
     );
-    layout::excluded_blocks(
+    layout::compute_reserved_blocks(
         &before.blocks,
         before.family,
         both,
@@ -136,7 +136,7 @@ impl State {
             .pool_index(id)
             .trie_containing(part)
             .filter(|_| own.overlaps(other));
-        let (mut left, mut found) = (ALLOCATIONS_EXAMINED_MAX, false);
+        let (mut left, mut found) = (HOST_SEARCH_ALLOCATIONS_MAX, false);
         let _end = trie.map(|trie| {
             trie.visit_allocations_from(&self.index.nodes, Some(part.first()), &mut |id| {
                 let allocation = self.tables.allocation(id);
@@ -193,7 +193,8 @@ impl State {
             let is_in_child = self.child_pool_containing(source, address).is_some();
             let is_listed = spec.exclude.iter().any(|it| {
                 (it.first, it.last) == (address, address)
-                    && (is_former_gateway(it) || (role == GatewayRole::Former && !is_in_child))
+                    && (is_former_gateway_exclusion(it)
+                        || (role == GatewayRole::Former && !is_in_child))
             });
             if is_used && !stays && !is_listed {
                 spec.exclude.push(former_address_exclusion(
@@ -207,7 +208,7 @@ impl State {
     /// Drops the former gateways outside a pool whose last host has gone. The hosts of a closed pool have yet to be recovered.
     pub(crate) fn former_gateways_expire(&mut self, actor: RequestActor<'_>, id: PoolId) {
         let pool = self.tables.pool(id);
-        let is_outside = |one: &Exclusion| is_former_gateway_outside(one, &pool.blocks);
+        let is_outside = |one: &Exclusion| excludes_outside_former_gateway(one, &pool.blocks);
         if self.has_single_address_claims(id)
             || pool.is_closed()
             || !pool.spec.exclude.iter().any(is_outside)
@@ -238,8 +239,8 @@ impl State {
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Result<(), Rejection> {
-        if address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family)
-            == AddressReservationMode::None
+        if default_claim_mode(spec.usable_only, fields.bounds.default, fields.family)
+            == DefaultClaimMode::None
         {
             return Ok(());
         }

@@ -25,7 +25,7 @@ impl State {
         fields: &ResolvedPoolFields,
         gateways: &GatewayRolesByAddress,
     ) -> Result<BTreeMap<Prefix, Arc<str>>, Rejection> {
-        fields::excluded_blocks(
+        fields::validated_reserved_blocks(
             spec,
             fields,
             Some(gateways).filter(|_| self.is_rule_active(VersionedRule::GatewaysAreReserved)),
@@ -33,7 +33,7 @@ impl State {
     }
 
     /// The blocks to reserve for a pool's exclusions: all parts that are not already allocated.
-    pub(crate) fn unallocated_excluded_blocks(
+    pub(crate) fn unallocated_parts_to_reserve(
         &self,
         id: PoolId,
         excluded_blocks: &BTreeMap<Prefix, Arc<str>>,
@@ -70,7 +70,7 @@ impl State {
         let allocation = self.tables.allocation(id);
         let (pool, block) = (allocation.pool, allocation.block);
         let policy = &self.pool_index(pool).policy;
-        if !policy.is_excluded(block) {
+        if !policy.overlaps_excluded(block) {
             self.allocation_remove(id);
             return;
         }

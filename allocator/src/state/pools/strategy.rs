@@ -67,7 +67,7 @@ impl State {
         spans: &[AddressSpan],
     ) -> Result<Prefix, Rejection> {
         let choose = |spans: &[AddressSpan]| match preferred
-            .and_then(|it| self.next_free_block_from(pool, it, spans))
+            .and_then(|it| self.next_free_block_from_preferred(pool, it, spans))
         {
             Some(block) => Ok(block),
             None => self.next_free_block(pool, length, spans),
@@ -124,7 +124,7 @@ impl State {
     }
 
     /// Whether a pool of single addresses has free addresses, but skips all of them.
-    pub(crate) fn has_only_skipped_addresses(&self, id: PoolId) -> bool {
+    pub(crate) fn are_all_free_addresses_skipped(&self, id: PoolId) -> bool {
         let (pool, free) = (
             self.tables.pool(id),
             self.pool_index(id).available_address_count(),
@@ -137,7 +137,7 @@ impl State {
     }
 
     /// The preferred block if it is free, or else the next free one after it. The search wraps around.
-    pub(crate) fn next_free_block_from(
+    pub(crate) fn next_free_block_from_preferred(
         &self,
         pool: PoolId,
         preferred: Prefix,

@@ -18,7 +18,7 @@ use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 
 /// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
 /// allocated takes about 1,040.
-const CELL_STEPS_MAX: u32 = 2_048;
+const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
 
 impl State {
     /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
@@ -126,7 +126,7 @@ impl State {
     }
 
     fn cell_usage(&self, pool: PoolId, cell: Prefix) -> CellUsage {
-        let mut budget = StepBudget::new(CELL_STEPS_MAX);
+        let mut budget = StepBudget::new(TRIE_STEPS_PER_CELL_MAX);
         let (used, excluded) = self.used_and_excluded_counts(pool, cell, &mut budget);
         CellUsage {
             used,

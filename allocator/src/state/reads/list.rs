@@ -19,7 +19,7 @@ use crate::types::{
 };
 
 /// Collects rows until the page is full or the limit on examined rows is reached.
-pub(crate) struct PageBuilder<T, K> {
+pub(crate) struct ListPageBuilder<T, K> {
     items: Vec<T>,
     limit: usize,
     rows: usize,
@@ -37,7 +37,7 @@ pub(crate) enum ListTenantScope {
     All,
 }
 
-impl<T, K> PageBuilder<T, K> {
+impl<T, K> ListPageBuilder<T, K> {
     pub(crate) fn new(limit: usize) -> Self {
         Self {
             items: Vec::new(),
@@ -68,7 +68,7 @@ impl<T, K> PageBuilder<T, K> {
     }
 
     /// Counts the end of a sublist as a row, since there may be many empty ones.
-    pub(crate) fn count_sublist_end(&mut self) {
+    pub(crate) fn count_sublist_end_as_row(&mut self) {
         self.rows = self.rows.saturating_add(1);
         self.last_key = None;
     }
@@ -103,7 +103,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Page<TenantView, Name> {
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let mut ids = self.tenants_after(after);
         let more = loop {
             match ids.next() {
@@ -128,7 +128,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Page<TenantView, Name> {
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let mut names = among.iter().filter(|name| Some(**name) > after);
         let more = loop {
             match names.next() {
@@ -172,7 +172,7 @@ impl State {
         limit: usize,
     ) -> Result<Page<PoolView, Name>, Rejection> {
         let tenant = self.tenant_find_or_reject(tenant)?;
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let flow =
             self.list_tenant_pools(tenant, ListTenantScope::Tenant, filter, after, &mut builder);
         Ok(builder.into_page(flow.is_break()))
@@ -185,7 +185,7 @@ impl State {
         visibility: ListTenantScope,
         filter: &PoolFilter,
         after: Option<&Name>,
-        builder: &mut PageBuilder<PoolView, Name>,
+        builder: &mut ListPageBuilder<PoolView, Name>,
     ) -> ControlFlow<()> {
         let ids: Box<dyn Iterator<Item = PoolId>> = match self.pools_via_owner_index(tenant, filter)
         {
@@ -287,7 +287,7 @@ impl State {
         limit: usize,
     ) -> Result<Page<ClaimView, Name>, Rejection> {
         let tenant = self.tenant_find_or_reject(tenant)?;
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let flow =
             self.list_tenant_claims(tenant, ListTenantScope::Tenant, filter, after, &mut builder);
         Ok(builder.into_page(flow.is_break()))
@@ -300,7 +300,7 @@ impl State {
         visibility: ListTenantScope,
         filter: &ClaimFilter,
         after: Option<&Name>,
-        builder: &mut PageBuilder<ClaimView, Name>,
+        builder: &mut ListPageBuilder<ClaimView, Name>,
     ) -> ControlFlow<()> {
         if filter.phase == Some(Phase::Released) {
             return self.list_tenant_released_claims(tenant, visibility, filter, after, builder);
@@ -344,7 +344,7 @@ impl State {
         visibility: ListTenantScope,
         filter: &ClaimFilter,
         after: Option<&Name>,
-        builder: &mut PageBuilder<ClaimView, Name>,
+        builder: &mut ListPageBuilder<ClaimView, Name>,
     ) -> ControlFlow<()> {
         let after: u64 = after.and_then(|key| key.as_str().parse().ok()).unwrap_or(0);
         for (generation, id) in self
@@ -383,7 +383,7 @@ impl State {
             && passes_optional_filter(filter.phase, |phase| allocation.phase == phase)
             && passes_optional_filter(filter.class.as_ref(), |class| {
                 claim
-                    .class()
+                    .class_choice()
                     .is_some_and(|it| it.name.as_ref() == Some(class))
             })
             && block_matches_filter(

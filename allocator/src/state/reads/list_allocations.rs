@@ -10,7 +10,7 @@ use crate::types::{
 };
 
 use super::list::{
-    ListTenantScope, PageBuilder, block_matches_filter, owner_matches_filter,
+    ListPageBuilder, ListTenantScope, block_matches_filter, owner_matches_filter,
     passes_optional_filter,
 };
 
@@ -28,7 +28,7 @@ impl State {
         limit: usize,
     ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
         let tenant = self.tenant_find_or_reject(tenant)?;
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let flow = self.list_tenant_allocations(
             tenant,
             ListTenantScope::Tenant,
@@ -46,7 +46,7 @@ impl State {
         visibility: ListTenantScope,
         filter: &AllocationFilter,
         after: Option<&AllocationKey>,
-        builder: &mut PageBuilder<AllocationView, AllocationKey>,
+        builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
     ) -> ControlFlow<()> {
         if let Some(few) = self.allocations_via_owner_index(tenant, visibility, filter, after) {
             for id in few {
@@ -106,7 +106,7 @@ impl State {
         visibility: ListTenantScope,
         after: Option<(Prefix, AllocationId)>,
         filter: &AllocationFilter,
-        builder: &mut PageBuilder<AllocationView, AllocationKey>,
+        builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
     ) -> ControlFlow<()> {
         if visibility == ListTenantScope::Tenant && filter.pool.is_some() {
             return ControlFlow::Continue(());
@@ -137,7 +137,7 @@ impl State {
         visibility: ListTenantScope,
         after: Option<Prefix>,
         filter: &AllocationFilter,
-        builder: &mut PageBuilder<AllocationView, AllocationKey>,
+        builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
     ) -> ControlFlow<()> {
         let (tenant, name) = {
             let pool = self.tables.pool(pool);

@@ -5,7 +5,7 @@ use crate::record::AllocationId;
 use crate::state::State;
 use crate::types::{ClaimView, Name, Page, Rejection};
 
-use super::list::PageBuilder;
+use super::list::ListPageBuilder;
 
 impl State {
     /// The most recently released claim of that name whose block is retained or in its grace period.
@@ -53,7 +53,7 @@ impl State {
             .claim_names
             .iter_after(IndexKey::from_text(head, after), self.tables.claim_keys());
         let (mut active, mut released) = (ids.next().and_then(named), released_after(after));
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         // Of equal names, the first one is the minimum.
         while let Some((name, id)) = active
             .into_iter()

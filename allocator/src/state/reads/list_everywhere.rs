@@ -14,7 +14,7 @@ use crate::types::{
     PoolFilter, PoolView, TenantKey,
 };
 
-use super::list::{ListTenantScope, PageBuilder};
+use super::list::{ListPageBuilder, ListTenantScope};
 
 impl State {
     /// Pools of all tenants, by name of the tenant and of the pool.
@@ -59,7 +59,7 @@ impl State {
         &self,
         after: Option<&TenantKey<K>>,
         limit: usize,
-        part: impl Fn(TenantId, Option<&K>, &mut PageBuilder<T, K>) -> ControlFlow<()>,
+        part: impl Fn(TenantId, Option<&K>, &mut ListPageBuilder<T, K>) -> ControlFlow<()>,
     ) -> Page<T, TenantKey<K>> {
         let begun = after.and_then(|at| {
             let key = at.key.as_ref()?;
@@ -68,7 +68,7 @@ impl State {
         let rest = self
             .tenants_after(after.map(|at| &at.tenant))
             .map(|tenant| (tenant, None));
-        let mut builder = PageBuilder::new(limit);
+        let mut builder = ListPageBuilder::new(limit);
         let mut ended = None;
         for (tenant, from) in begun.into_iter().chain(rest) {
             if builder.is_full() || part(tenant, from, &mut builder).is_break() {
@@ -83,7 +83,7 @@ impl State {
                     next: Some(TenantKey { tenant, key }),
                 };
             }
-            builder.count_sublist_end();
+            builder.count_sublist_end_as_row();
             ended = Some(tenant);
         }
         Page {

@@ -23,7 +23,7 @@ fn owner_match_from_filter(owner: Option<&Owner>, prefix: Option<&Owner>) -> Opt
 }
 
 /// Collects the ids, unless they are more than one call may examine.
-fn collect_ids_within_limit(ids: impl Iterator<Item = u32>) -> Option<Vec<u32>> {
+fn collect_ids_unless_too_many(ids: impl Iterator<Item = u32>) -> Option<Vec<u32>> {
     let ids: Vec<u32> = ids.take(LIST_ROWS_EXAMINED_MAX.saturating_add(1)).collect();
     (ids.len() <= LIST_ROWS_EXAMINED_MAX).then_some(ids)
 }
@@ -36,7 +36,7 @@ impl State {
         filter: &ClaimFilter,
     ) -> Option<Vec<AllocationId>> {
         let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let mut ids = collect_ids_within_limit(self.allocations_of_owners(tenant, &owners))?;
+        let mut ids = collect_ids_unless_too_many(self.allocations_of_owners(tenant, &owners))?;
         let name = |id: &AllocationId| self.tables.allocation(*id).claim().map(|claim| &claim.name);
         ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
         Some(ids)
@@ -49,7 +49,7 @@ impl State {
         filter: &PoolFilter,
     ) -> Option<Vec<PoolId>> {
         let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let mut ids = collect_ids_within_limit(self.child_pools_of_owners(tenant, &owners))?;
+        let mut ids = collect_ids_unless_too_many(self.child_pools_of_owners(tenant, &owners))?;
         let name = |id: &PoolId| &self.tables.pool(*id).spec.name;
         ids.sort_unstable_by(|one, other| name(one).cmp(name(other)));
         Some(ids)
@@ -76,7 +76,7 @@ impl State {
             .allocations_of_owners(tenant, &owners)
             .chain(kept)
             .chain(carved);
-        let mut ids = collect_ids_within_limit(all)?;
+        let mut ids = collect_ids_unless_too_many(all)?;
         let key = |id: &AllocationId| self.allocation_pagination_key(tenant, *id);
         ids.retain(|id| {
             let key = key(id);

@@ -41,8 +41,9 @@ impl State {
                 .map(|id| self.tenant_and_pool_name(*id))
                 .collect(),
             allocation: innermost.map(|id| self.allocation_view(id)),
-            by: innermost
-                .and_then(|id| self.created_by_actor(self.tables.allocation(id).generation)),
+            by: innermost.and_then(|id| {
+                self.allocation_start_requester(self.tables.allocation(id).generation)
+            }),
             held_in_part: innermost.is_none()
                 && self.has_allocation_inside(tenant, space, &pools, query),
             claim,

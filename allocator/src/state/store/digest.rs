@@ -11,13 +11,13 @@ use super::index::usage::AddOrRemove;
 impl State {
     /// Hash of the state: equal on all nodes that have applied the same entries.
     pub fn digest(&self) -> u128 {
-        let meta = self.current_metadata();
+        let meta = self.current_meta_record();
         self.digest_sum
             .wrapping_add(RecordHasher::default().hash_record(table::META_TABLE_ID, 0, &meta))
     }
 
     /// The metadata record, with the current bounds of the history's rings.
-    pub(super) fn current_metadata(&self) -> Meta {
+    pub(super) fn current_meta_record(&self) -> Meta {
         Meta {
             events: (
                 self.tables.events.first_sequence_number(),

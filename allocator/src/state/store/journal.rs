@@ -175,7 +175,7 @@ impl State {
             UndoEntry::PoolReplaced(id, pool) => self.pool_replace(id, pool),
             UndoEntry::TenantReplaced(id, tenant) => self.tenant_replace(id, tenant),
             UndoEntry::PoolContentSet(pool, content) => {
-                self.set_pool_content(pool, self.tables.pool_statuses.get(pool).copied(), content);
+                self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), content);
             }
             UndoEntry::AllocationInserted(id) => self.allocation_remove(id),
             UndoEntry::AllocationRemoved(id, allocation) => {
@@ -191,7 +191,7 @@ impl State {
                 self.credential_insert_at(id, credential);
             }
             UndoEntry::CredentialReplaced(id, credential) => {
-                self.credential_replace(id, credential);
+                self.credential_replace_last_use(id, credential);
             }
             UndoEntry::RecordsSwapped(swap) => self.swap_records(swap),
             UndoEntry::ClassInserted(id) => self.class_remove(id),
@@ -211,7 +211,7 @@ impl State {
                     .pop_newest(self.epoch)
                     .expect("the pushed record exists");
                 let number = self.tables.ended.next_sequence_number();
-                self.clean_up_ended_allocation(number, &ended);
+                self.clean_up_dropped_allocation(number, &ended);
             }
         }
     }

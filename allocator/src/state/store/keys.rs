@@ -101,7 +101,7 @@ pub(crate) fn next_deadline_key(id: AllocationId, allocation: &Allocation) -> In
 
 /// The key of an allocation by pool and end time.
 pub(crate) fn pool_expiry_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
-    let end_ms = allocation.expires_at_ms().unwrap_or(u64::MAX);
+    let end_ms = allocation.lease_or_grace_end_ms().unwrap_or(u64::MAX);
     IndexKey {
         tail: end_ms << 32_u32 | u64::from(id),
         ..IndexKey::from_number(u64::from(allocation.pool) << 32_u32 | end_ms >> 32_u32)

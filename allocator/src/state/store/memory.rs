@@ -21,17 +21,17 @@ impl MemoryCounts {
     /// Counts all records.
     pub(crate) fn from_tables(tables: &Tables) -> Self {
         let mut counts = Self::default();
-        counts.add_all(table::TENANTS_TABLE_ID, tables.tenants.iter());
-        counts.add_all(table::POOLS_TABLE_ID, tables.pools.iter());
-        counts.add_all(table::POOL_STATUS_TABLE_ID, tables.pool_statuses.iter());
-        counts.add_all(table::ALLOCATIONS_TABLE_ID, tables.allocations.iter());
-        counts.add_all(table::STRINGS_TABLE_ID, tables.strings.iter());
-        counts.add_all(table::EVENTS_TABLE_ID, tables.events.iter());
-        counts.add_all(table::ENDED_ALLOCATIONS_TABLE_ID, tables.ended.iter());
-        counts.add_all(table::SCOPES_TABLE_ID, tables.scopes.iter());
-        counts.add_all(table::SUSPECTS_TABLE_ID, tables.suspects.iter());
-        counts.add_all(table::CREDENTIALS_TABLE_ID, tables.credentials.iter());
-        counts.add_all(table::CLASSES_TABLE_ID, tables.classes.iter());
+        counts.add_records(table::TENANTS_TABLE_ID, tables.tenants.iter());
+        counts.add_records(table::POOLS_TABLE_ID, tables.pools.iter());
+        counts.add_records(table::POOL_STATUS_TABLE_ID, tables.pool_statuses.iter());
+        counts.add_records(table::ALLOCATIONS_TABLE_ID, tables.allocations.iter());
+        counts.add_records(table::STRINGS_TABLE_ID, tables.strings.iter());
+        counts.add_records(table::EVENTS_TABLE_ID, tables.events.iter());
+        counts.add_records(table::ENDED_ALLOCATIONS_TABLE_ID, tables.ended.iter());
+        counts.add_records(table::SCOPES_TABLE_ID, tables.scopes.iter());
+        counts.add_records(table::SUSPECTS_TABLE_ID, tables.suspects.iter());
+        counts.add_records(table::CREDENTIALS_TABLE_ID, tables.credentials.iter());
+        counts.add_records(table::CLASSES_TABLE_ID, tables.classes.iter());
         counts
     }
 
@@ -57,7 +57,7 @@ impl MemoryCounts {
         }
     }
 
-    fn add_all<'a, I, T: MemoryFootprint + 'a>(
+    fn add_records<'a, I, T: MemoryFootprint + 'a>(
         &mut self,
         table: u8,
         records: impl Iterator<Item = (I, &'a T)>,

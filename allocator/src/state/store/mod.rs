@@ -99,7 +99,7 @@ impl State {
     }
 
     pub(crate) fn pool_remove(&mut self, id: PoolId) {
-        self.remove_pool_content(id);
+        self.remove_pool_status(id);
         let pool = self.tables.pools.remove(id, self.epoch);
         self.index.pool_remove(&self.tables, id, &pool);
         self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
@@ -148,7 +148,7 @@ impl State {
         let wall_ms = self.meta.clock.wall_ms();
         let (record, index) = (self.tables.pool(pool), self.pool_index(pool));
         let exhausted_since_ms =
-            if index.has_free_default_block(record) && !self.has_only_skipped_addresses(pool) {
+            if index.has_free_default_block(record) && !self.are_all_free_addresses_skipped(pool) {
                 None
             } else {
                 before
@@ -179,7 +179,7 @@ impl State {
                 .then(|| since_ms.unwrap_or(self.meta.clock.now_ms())),
         };
         if before != Some(content) {
-            self.set_pool_content(pool, before, Some(content));
+            self.set_pool_status(pool, before, Some(content));
         }
     }
 
@@ -190,15 +190,10 @@ impl State {
             empty_since_ms: content.empty_since_ms.map(|it| it.saturating_add(by_ms)),
             ..content
         });
-        self.set_pool_content(pool, before, after);
+        self.set_pool_status(pool, before, after);
     }
 
-    fn set_pool_content(
-        &mut self,
-        pool: PoolId,
-        before: Option<Content>,
-        content: Option<Content>,
-    ) {
+    fn set_pool_status(&mut self, pool: PoolId, before: Option<Content>, content: Option<Content>) {
         let index = u64::from(pool);
         let record = self.tables.pool(pool);
         let step = (
@@ -420,11 +415,11 @@ impl State {
     pub(crate) fn drop_oldest_ended_allocation(&mut self) {
         let number = self.tables.ended.first_sequence_number();
         if let Some(ended) = self.tables.ended.pop_oldest(self.epoch) {
-            self.clean_up_ended_allocation(number, &ended);
+            self.clean_up_dropped_allocation(number, &ended);
         }
     }
 
-    fn clean_up_ended_allocation(&mut self, number: u64, ended: &EndedAllocation) {
+    fn clean_up_dropped_allocation(&mut self, number: u64, ended: &EndedAllocation) {
         self.index.ended.remove(number, ended);
         self.subtract_from_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, ended);
         self.interner.remove_history_tenant_use(ended.pool_tenant);

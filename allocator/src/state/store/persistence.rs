@@ -30,7 +30,7 @@ impl State {
         Snapshot {
             epoch: self.epoch,
             digest: self.digest(),
-            meta: self.current_metadata(),
+            meta: self.current_meta_record(),
             tenants: self.tables.tenants.snapshot_pages(),
             pools: self.tables.pools.snapshot_pages(),
             pool_statuses: self.tables.pool_statuses.snapshot_pages(),
@@ -69,7 +69,7 @@ impl State {
             placed.ok_or(LoadError::PageMisplaced(key))?;
         }
         let (meta, written) = counters.ok_or(LoadError::MetaMissing)?;
-        state.restore_history_bounds(&meta)?;
+        state.restore_history_sequence_range(&meta)?;
         state.meta = meta;
         state.digest_sum = state.current_snapshot().records_digest();
         state.memory = MemoryCounts::from_tables(&state.tables);
@@ -139,7 +139,7 @@ impl State {
         }
     }
 
-    fn restore_history_bounds(&mut self, meta: &Meta) -> Result<(), LoadError> {
+    fn restore_history_sequence_range(&mut self, meta: &Meta) -> Result<(), LoadError> {
         let broken = |what: &str| LoadError::Inconsistent(format!("the {what} have gaps"));
         self.tables
             .events

@@ -78,7 +78,7 @@ impl State {
             correction,
             pool_statuses,
             POOL_STATUS_TABLE_ID,
-            correct_pool_content
+            correct_pool_status
         );
         rewrite!(self, correction, tenants, TENANTS_TABLE_ID, correct_tenant);
         rewrite!(
@@ -103,7 +103,7 @@ impl State {
         for restore in &mut meta.restores {
             restore.backup_at_ms =
                 dates.correct_time_at_revision(restore.backup_at_ms, Some(restore.backup_revision));
-            restore.at_ms = dates.correct_host_time(restore.at_ms);
+            restore.at_ms = dates.correct_time_if_in_future(restore.at_ms);
         }
         self.meta = meta;
     }
@@ -148,7 +148,7 @@ impl TimestampCorrector<'_> {
     }
 
     /// The corrected value of a time from a host's own clock, which is known to be wrong only if it is in the future.
-    fn correct_host_time(&self, at_ms: u64) -> u64 {
+    fn correct_time_if_in_future(&self, at_ms: u64) -> u64 {
         if at_ms > self.correction.at.wall_ms {
             self.correct_time_at_revision(at_ms, None)
         } else {
@@ -216,7 +216,7 @@ impl TimestampCorrector<'_> {
         pool.updated_at_ms = self.correct_time_at_revision(pool.updated_at_ms, Some(pool.revision));
         pool.draining_since_ms = self.correct_optional_time(pool.draining_since_ms);
         if let Closure::Closed { since_ms } = &mut pool.closure {
-            *since_ms = self.correct_host_time(*since_ms);
+            *since_ms = self.correct_time_if_in_future(*since_ms);
         }
         pool
     }
@@ -229,7 +229,7 @@ impl TimestampCorrector<'_> {
         class
     }
 
-    fn correct_pool_content(&self, mut content: Content) -> Content {
+    fn correct_pool_status(&self, mut content: Content) -> Content {
         content.exhausted_since_ms = self.correct_optional_time(content.exhausted_since_ms);
         content.out_of_policy_since_ms = self.correct_optional_time(content.out_of_policy_since_ms);
         content
@@ -258,7 +258,7 @@ impl TimestampCorrector<'_> {
             self.correct_time_at_revision(credential.created_at_ms, Some(credential.revision));
         credential.used_at_ms = credential
             .used_at_ms
-            .map(|at_ms| self.correct_host_time(at_ms));
+            .map(|at_ms| self.correct_time_if_in_future(at_ms));
         credential
     }
 }

@@ -22,7 +22,10 @@ impl State {
                 self.interner.add_reference(after.text);
                 self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), after);
             }
-            *pool = self.tables.pools.replace_slot(*id, pool.take(), self.epoch);
+            *pool = self
+                .tables
+                .pools
+                .set_or_vacate(*id, pool.take(), self.epoch);
             if let Some(before) = pool {
                 self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), before);
                 unused.push(before.text);
@@ -33,7 +36,7 @@ impl State {
                 self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(*id), after);
             }
             let allocations = &mut self.tables.allocations;
-            *allocation = allocations.replace_slot(*id, allocation.take(), self.epoch);
+            *allocation = allocations.set_or_vacate(*id, allocation.take(), self.epoch);
             if let Some(before) = allocation {
                 self.subtract_from_digest_and_memory(
                     table::ALLOCATIONS_TABLE_ID,
@@ -50,7 +53,7 @@ impl State {
     }
 
     /// Removes the content record of a pool that is about to go.
-    pub(crate) fn remove_pool_content(&mut self, pool: PoolId) {
-        self.set_pool_content(pool, self.tables.pool_statuses.get(pool).copied(), None);
+    pub(crate) fn remove_pool_status(&mut self, pool: PoolId) {
+        self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), None);
     }
 }

@@ -29,7 +29,9 @@ impl State {
             check_invariant(is_valid, 21, || format!("carved pool {}", pool.spec.name))?;
         }
         for (id, allocation) in self.tables.allocations.iter() {
-            let Some((claim, choice)) = allocation.claim().and_then(|it| Some((it, it.class()?)))
+            let Some((claim, choice)) = allocation
+                .claim()
+                .and_then(|it| Some((it, it.class_choice()?)))
             else {
                 continue;
             };

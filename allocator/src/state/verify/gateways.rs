@@ -9,7 +9,7 @@ use crate::record::{GatewayRole, GatewayRolesByAddress, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::current_and_former_gateways;
-use crate::state::store::index::gateways::{GatewayIndex, pool_and_ancestors, root_tenant};
+use crate::state::store::index::gateways::{GatewayIndex, pool_and_ancestors, root_pool_tenant};
 use crate::state::store::index::usage::AddOrRemove;
 use crate::types::Prefix;
 
@@ -24,7 +24,7 @@ impl State {
             index.add_or_remove_pool(
                 &self.tables,
                 (id, pool),
-                root_tenant(&self.tables, pool),
+                root_pool_tenant(&self.tables, pool),
                 AddOrRemove::Add,
             );
             if let Some(parent) = pool.parent_id() {

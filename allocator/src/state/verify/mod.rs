@@ -86,7 +86,7 @@ impl State {
         self.verify_network_configs()?;
         self.verify_tenant_usage()?;
         self.verify_indexes()?;
-        self.verify_pool_indexes()?;
+        self.verify_cross_pool_indexes()?;
         self.verify_lifecycle()?;
         self.verify_owners()?;
         self.verify_suspects()?;

@@ -25,7 +25,7 @@ impl State {
         for (id, pool) in self.tables.pools.iter() {
             let name = &pool.spec.name;
             let index = self.pool_index(id);
-            let excluded_blocks = layout::pool_excluded_blocks(pool);
+            let excluded_blocks = layout::pool_reserved_blocks(pool);
             let mut policy = PolicyViolationIndex::new(excluded_blocks.clone());
             let total = excluded_blocks
                 .keys()
@@ -80,7 +80,7 @@ impl State {
     }
 
     /// Invariant 7 for the indexes of cross-tenant allocations and of selectors.
-    pub(crate) fn verify_pool_indexes(&self) -> Result<(), VerifyFailure> {
+    pub(crate) fn verify_cross_pool_indexes(&self) -> Result<(), VerifyFailure> {
         let mut foreign = CrossTenantIndex::default();
         for (id, allocation) in self.tables.allocations.iter() {
             if let Holder::Claim(claim) = &allocation.holder {

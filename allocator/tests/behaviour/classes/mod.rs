@@ -49,7 +49,7 @@ fn pool_offering_classes(text: &str, cidr: &str, classes: &str, roles: &str) -> 
     }
 }
 
-fn class_request_spec(text: &str, class: &str, roles: &str, range: bool) -> ClaimSpec {
+fn class_claim_or_range_spec(text: &str, class: &str, roles: &str, range: bool) -> ClaimSpec {
     ClaimSpec {
         from: ClaimFrom::Class(Box::new(ClassChoice {
             name: parse_names(class).pop(),
@@ -62,11 +62,11 @@ fn class_request_spec(text: &str, class: &str, roles: &str, range: bool) -> Clai
 }
 
 fn class_claim_spec(text: &str, class: &str, roles: &str) -> ClaimSpec {
-    class_request_spec(text, class, roles, false)
+    class_claim_or_range_spec(text, class, roles, false)
 }
 
-fn range_claim_spec(text: &str, class: &str, roles: &str) -> ClaimSpec {
-    class_request_spec(text, class, roles, true)
+fn scope_range_claim_spec(text: &str, class: &str, roles: &str) -> ClaimSpec {
+    class_claim_or_range_spec(text, class, roles, true)
 }
 
 fn with_exact_cidr(cidr: &str, spec: ClaimSpec) -> ClaimSpec {
@@ -115,7 +115,7 @@ const RED_FRA_SCOPE: &str = "network=red location=fra";
 const BLUE_AMS_SCOPE: &str = "network=blue location=ams";
 
 impl StateHarness {
-    fn claimed_block(&mut self, spec: ClaimSpec) -> String {
+    fn claim_and_format_block(&mut self, spec: ClaimSpec) -> String {
         self.claim(spec).block.to_string()
     }
 
@@ -147,8 +147,8 @@ fn class_claim_uses_first_pool_in_scope_with_free_space() {
     ));
     harness.ok(ipv4_class_spec("public", 32, "", ""));
     let in_fra = |text| class_claim_spec(text, "public", "location=fra team=web");
-    assert_eq!(harness.claimed_block(in_fra("a")), "192.0.2.4/32");
-    assert_eq!(harness.claimed_block(in_fra("b")), "192.0.2.5/32");
+    assert_eq!(harness.claim_and_format_block(in_fra("a")), "192.0.2.4/32");
+    assert_eq!(harness.claim_and_format_block(in_fra("b")), "192.0.2.5/32");
     harness.assert_treated_as_retry(in_fra("a"));
     assert!(matches!(
         harness.expect_rejection(in_fra("c")),
@@ -181,12 +181,12 @@ fn a_claim_with_only_a_family_gets_the_first_default_class() {
         "small",
         vec![ClassChange::IsDefault(true)],
     ));
-    assert_eq!(harness.claimed_block(plain("a")), "10.0.0.0/30");
+    assert_eq!(harness.claim_and_format_block(plain("a")), "10.0.0.0/30");
     harness.ok(class_edit_command(
         "large",
         vec![ClassChange::IsDefault(true)],
     ));
-    assert_eq!(harness.claimed_block(plain("b")), "10.0.0.64/26");
+    assert_eq!(harness.claim_and_format_block(plain("b")), "10.0.0.64/26");
     harness.assert_treated_as_retry(plain("a"));
     assert_eq!(
         harness.claim_view("a").spec.class().unwrap().name,
@@ -198,20 +198,20 @@ fn a_claim_with_only_a_family_gets_the_first_default_class() {
 fn class_chain_creates_one_pool_per_scope_on_first_use_and_reuses_it() {
     let mut harness = class_chain_harness();
     assert_eq!(
-        harness.claimed_block(class_claim_spec("a", "nic", RED_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("a", "nic", RED_AMS_SCOPE)),
         "10.0.0.2/32"
     );
     assert_eq!(
-        harness.claimed_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
         "10.0.0.3/32"
     );
     assert_eq!(
-        harness.claimed_block(class_claim_spec("c", "nic", RED_FRA_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("c", "nic", RED_FRA_SCOPE)),
         "10.0.1.2/32"
     );
     // The same location in another network is another subnet.
     assert_eq!(
-        harness.claimed_block(class_claim_spec("d", "nic", BLUE_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("d", "nic", BLUE_AMS_SCOPE)),
         "10.0.4.2/32"
     );
     assert_eq!(harness.pool_count(), 6);
@@ -258,7 +258,7 @@ fn class_claim_for_exact_cidr_creates_missing_pools_around_it() {
         class_claim_spec("a", "nic", RED_AMS_SCOPE),
     ));
     assert_eq!(
-        harness.claimed_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
         "10.0.6.2/32"
     );
     harness.assert_rejected(
@@ -323,7 +323,7 @@ fn retained_block_returns_only_to_same_request() {
     harness.ok(retain(None));
     assert_eq!(harness.release("a").reclaim_at_ms, None);
     assert_eq!(
-        harness.claimed_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("b", "nic", RED_AMS_SCOPE)),
         "10.0.0.3/32"
     );
     harness.assert_rejected(class_claim_spec("a", "nic", RED_FRA_SCOPE), "Retained");
@@ -363,7 +363,7 @@ fn retention_ends_at_shorter_of_class_and_pool_limit() {
 #[test]
 fn after_a_restore_only_recovery_claims_carve_pools() {
     let mut harness = class_chain_harness();
-    harness.claim(range_claim_spec("red", "net", "network=red"));
+    harness.claim(scope_range_claim_spec("red", "net", "network=red"));
     harness.state.restore(RestoreOptions {
         keep_tokens: false,
         random: 1,
@@ -386,16 +386,16 @@ fn after_a_restore_only_recovery_claims_carve_pools() {
     ));
     harness.claim(in_use(
         "10.0.4.0/22",
-        range_claim_spec("blue", "net", "network=blue"),
+        scope_range_claim_spec("blue", "net", "network=blue"),
     ));
     harness.assert_treated_as_retry(in_use(
         "10.0.0.0/22",
-        range_claim_spec("red", "net", "network=red"),
+        scope_range_claim_spec("red", "net", "network=red"),
     ));
     harness.assert_rejected(class_claim_spec("b", "nic", BLUE_AMS_SCOPE), "pool_closed");
     harness.ok(Command::RecoveryEnd);
     assert_eq!(
-        harness.claimed_block(class_claim_spec("b", "nic", BLUE_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("b", "nic", BLUE_AMS_SCOPE)),
         "10.0.7.3/32"
     );
 }

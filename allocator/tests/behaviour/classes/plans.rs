@@ -3,7 +3,7 @@
 use super::*;
 use crate::plans::{PlanAction, PoolPlace, plan_change};
 
-fn split_action(length: u8) -> PlanAction {
+fn split_plan_action(length: u8) -> PlanAction {
     PlanAction::Split {
         length,
         routed: false,
@@ -23,7 +23,7 @@ fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
         first.pool.as_str(),
         PlanAction::Rename(name("ams")),
     ));
-    harness.ok(plan_change("all", split_action(22)));
+    harness.ok(plan_change("all", split_plan_action(22)));
     harness.ok(plan_change("ams", resize_action("10.0.0.0/23")));
     harness.assert_treated_as_retry(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     assert_eq!(
@@ -33,11 +33,11 @@ fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
         name("ams")
     );
     assert_eq!(
-        harness.claimed_block(class_claim_spec("c", "nic", RED_FRA_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("c", "nic", RED_FRA_SCOPE)),
         "10.0.2.2/32"
     );
     assert_eq!(
-        harness.claimed_block(range_claim_spec("blue", "net", "network=blue")),
+        harness.claim_and_format_block(scope_range_claim_spec("blue", "net", "network=blue")),
         "10.0.4.0/22"
     );
     State::verify_snapshot(&harness.state.snapshot()).unwrap();
@@ -46,7 +46,7 @@ fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
 #[test]
 fn plan_change_that_breaks_a_class_is_rejected() {
     let mut harness = class_chain_harness();
-    let red = harness.claim(range_claim_spec("red", "net", "network=red"));
+    let red = harness.claim(scope_range_claim_spec("red", "net", "network=red"));
     let ams = harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     let fra = harness.claim(class_claim_spec("b", "nic", RED_FRA_SCOPE));
     harness.create_pool(root_pool_spec("plain", "10.0.8.0/21"));
@@ -55,7 +55,7 @@ fn plan_change_that_breaks_a_class_is_rejected() {
         resize_parents: false,
     };
     for (pool, action) in [
-        (ams.pool.as_str(), split_action(25)),
+        (ams.pool.as_str(), split_plan_action(25)),
         (ams.pool.as_str(), PlanAction::Merge(vec![fra.pool])),
         (ams.pool.as_str(), to_the_top),
         (red.pool.as_str(), resize_action("10.0.0.0/23")),
@@ -77,14 +77,14 @@ fn plan_change_that_breaks_a_class_is_rejected() {
         tenant: name(TENANT),
         name: name("red"),
         generation: red.generation,
-        owner: owner("other"),
+        owner: parse_owner("other"),
     };
     harness.assert_rejected(Command::ClaimHandover(handover), "invalid_field owner");
     harness.ok(plan_change(
         red.pool.as_str(),
         PlanAction::Rename(name("red")),
     ));
-    harness.assert_treated_as_retry(range_claim_spec("red", "net", "network=red"));
+    harness.assert_treated_as_retry(scope_range_claim_spec("red", "net", "network=red"));
 }
 
 #[test]
@@ -99,11 +99,11 @@ fn reserved_last_addresses_stay_reserved_when_pool_grows() {
     });
     harness.ok(plan_change("lan", resize_action("10.0.0.0/30")));
     assert_eq!(
-        harness.claimed_block(claim_request("a", "lan", "")),
+        harness.claim_and_format_block(claim_request("a", "lan", "")),
         "10.0.0.1/32"
     );
     assert_eq!(
-        harness.claimed_block(claim_request("b", "lan", "")),
+        harness.claim_and_format_block(claim_request("b", "lan", "")),
         "10.0.0.3/32"
     );
 }
@@ -128,13 +128,13 @@ fn retained_block_returns_to_its_claim_after_growth_split_and_scope_edit() {
         generation: first.generation,
         prefix_length: 25,
     }));
-    harness.ok(plan_change("p", split_action(24)));
+    harness.ok(plan_change("p", split_plan_action(24)));
     // By name, this pool is the last but one of 256.
     let late = ClaimSpec {
         preferred: Some(parse_cidr("10.0.97.0/26")),
         ..class_claim_spec("b", "c", "")
     };
-    assert_eq!(harness.claimed_block(late), "10.0.97.0/26");
+    assert_eq!(harness.claim_and_format_block(late), "10.0.97.0/26");
     harness.release("a");
     let elsewhere = LabelsChange {
         clear: false,
@@ -145,6 +145,9 @@ fn retained_block_returns_to_its_claim_after_growth_split_and_scope_edit() {
         prefix_length: Some(26),
         ..class_claim_spec("a", "c", "")
     };
-    assert_eq!(harness.claimed_block(again.clone()), "10.0.98.0/25");
+    assert_eq!(
+        harness.claim_and_format_block(again.clone()),
+        "10.0.98.0/25"
+    );
     harness.assert_treated_as_retry(again);
 }

@@ -45,8 +45,8 @@ fn random_class_claims_overlap_only_ranges_of_their_own_scope() {
         let both = format!("{network} location=l{}", below(5));
         let mut nic = class_claim_spec(&text, "nic", &both);
         let request: TestCommand = match below(10) {
-            0 => range_claim_spec(&text, "net", &network).into(),
-            1 => range_claim_spec(&text, "subnet", &both).into(),
+            0 => scope_range_claim_spec(&text, "net", &network).into(),
+            1 => scope_range_claim_spec(&text, "subnet", &both).into(),
             2 => with_exact_cidr(&format!("10.0.{}.9/32", below(8)), nic).into(),
             3 | 4 => {
                 nic.lifecycle.reclaim_policy = (below(2) == 0).then_some(ReclaimPolicy::Retain);

@@ -6,18 +6,18 @@ use super::*;
 fn range_and_block_claims_share_a_carved_pool_whichever_comes_first() {
     let mut harness = class_chain_harness();
     assert_eq!(
-        harness.claimed_block(range_claim_spec("red", "net", "network=red")),
+        harness.claim_and_format_block(scope_range_claim_spec("red", "net", "network=red")),
         "10.0.0.0/22"
     );
     let nic = harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
-    let subnet = harness.claim(range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
+    let subnet = harness.claim(scope_range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
     assert_eq!(
         (subnet.block, &subnet.pool),
         (parse_cidr("10.0.0.0/24"), &nic.pool)
     );
-    harness.assert_treated_as_retry(range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
+    harness.assert_treated_as_retry(scope_range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
     harness.assert_rejected(
-        range_claim_spec("other", "subnet", RED_AMS_SCOPE),
+        scope_range_claim_spec("other", "subnet", RED_AMS_SCOPE),
         "RangeHeld",
     );
     harness.assert_rejected(
@@ -40,8 +40,8 @@ fn range_and_block_claims_share_a_carved_pool_whichever_comes_first() {
 #[test]
 fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
     let mut harness = class_chain_harness();
-    let red = harness.claim(range_claim_spec("red", "net", "network=red"));
-    harness.claim(range_claim_spec("red-fra", "subnet", RED_FRA_SCOPE));
+    let red = harness.claim(scope_range_claim_spec("red", "net", "network=red"));
+    harness.claim(scope_range_claim_spec("red-fra", "subnet", RED_FRA_SCOPE));
     harness.edit_pool(red.pool.as_str(), vec![PoolChange::GraceSeconds(Some(60))]);
     harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     harness.assert_rejected(
@@ -79,7 +79,7 @@ fn range_claim_has_no_lease_even_if_its_pool_requires_one() {
     harness.edit_pool("all", vec![PoolChange::MaxTtlSeconds(Some(10))]);
     assert_eq!(
         harness
-            .claim(range_claim_spec("red", "net", "network=red"))
+            .claim(scope_range_claim_spec("red", "net", "network=red"))
             .expires_at_ms,
         None
     );
@@ -96,7 +96,7 @@ fn a_cascade_ends_range_claims_unless_they_are_newer() {
     let mut harness = class_chain_harness();
     harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     let before = harness.state.revision();
-    harness.claim(range_claim_spec("red", "net", "network=red"));
+    harness.claim(scope_range_claim_spec("red", "net", "network=red"));
     let cascade = |as_of_revision| {
         Command::PoolCascade(PoolCascade {
             tenant: name(TENANT),

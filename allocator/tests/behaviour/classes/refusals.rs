@@ -56,7 +56,7 @@ fn pool_inconsistent_with_its_classes_is_rejected() {
     };
     harness.create_pool(carved("red", "net", "network=red"));
     assert_eq!(
-        harness.claimed_block(class_claim_spec("a", "nic", RED_AMS_SCOPE)),
+        harness.claim_and_format_block(class_claim_spec("a", "nic", RED_AMS_SCOPE)),
         "10.0.4.2/32"
     );
     let elsewhere = |class, roles| PoolSpec {
@@ -93,19 +93,19 @@ fn claim_that_violates_its_class_is_rejected() {
     };
     let (nic, range) = (
         class_claim_spec("a", "nic", RED_AMS_SCOPE),
-        range_claim_spec("a", "subnet", RED_AMS_SCOPE),
+        scope_range_claim_spec("a", "subnet", RED_AMS_SCOPE),
     );
     for (spec, expected) in rows![
         class_claim_spec("a", "absent", "") => "NotFound",
         class_claim_spec("a", "", "") => "invalid_field class",
         class_claim_spec("a", "nic", "zone=a") => r#"RolesMissing { class: "nic", roles: ["location", "network"] }"#,
-        range_claim_spec("a", "subnet", "network=red") => r#"RolesMissing { class: "subnet", roles: ["location"] }"#,
-        range_claim_spec("a", "nic", RED_AMS_SCOPE) => "invalid_field target",
+        scope_range_claim_spec("a", "subnet", "network=red") => r#"RolesMissing { class: "subnet", roles: ["location"] }"#,
+        scope_range_claim_spec("a", "nic", RED_AMS_SCOPE) => "invalid_field target",
         with(nic.clone(), |it| it.family = Some(Family::IPv6)) => "Family",
         with(nic.clone(), |it| it.prefix_length = Some(24)) => "Length",
         with(nic.clone(), |it| it.reservation = true) => "invalid_field purpose",
         with(range.clone(), |it| it.prefix_length = Some(24)) => "invalid_field prefixLength",
-        with(range.clone(), |it| it.owner = Some(owner("me"))) => "invalid_field owner",
+        with(range.clone(), |it| it.owner = Some(parse_owner("me"))) => "invalid_field owner",
         with(range.clone(), |it| it.lifecycle.reclaim_policy = Some(ReclaimPolicy::Delete)) => "invalid_field reclaimPolicy",
         with_exact_cidr("10.0.0.0/25", range) => "invalid_field cidr",
     ] {

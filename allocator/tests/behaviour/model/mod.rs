@@ -91,7 +91,7 @@ impl ModelComparison {
                 drain: false,
                 min: None,
                 cursor: None,
-                lifecycle: ModelFixture::lifecycles()[0],
+                lifecycle: ModelFixture::root_pool_lifecycles()[0],
                 ..ModelPool::default()
             },
             ModelPool {
@@ -103,7 +103,7 @@ impl ModelComparison {
                 drain: false,
                 min: None,
                 cursor: None,
-                lifecycle: ModelFixture::lifecycles()[1],
+                lifecycle: ModelFixture::root_pool_lifecycles()[1],
                 ..ModelPool::default()
             },
         ];
@@ -235,7 +235,7 @@ impl ModelComparison {
             }
             Command::Batch { operations, .. } => self.compare_atomic_batch(operations, &result),
             Command::PoolCreate(spec) => self.compare_child_pool_create(spec, &result),
-            Command::PoolEdit(edit) => self.compare_edit(edit, &result),
+            Command::PoolEdit(edit) => self.compare_pool_edit(edit, &result),
             Command::PoolDelete { pool, .. } => {
                 let held = self
                     .model
@@ -264,7 +264,7 @@ impl ModelComparison {
         assert_eq!(found, expected, "{operation:?}");
         self.model.update_empty_pool_timers();
         if let Ok(Outcome::ClaimCreated(view)) = result {
-            let claim = self.model.claim(view.spec.name.as_str()).unwrap();
+            let claim = self.model.find_claim(view.spec.name.as_str()).unwrap();
             assert_eq!(view.returned, claim.returned);
             assert_eq!(view.previously_released_at_ms.is_some(), claim.returned);
         }
@@ -405,7 +405,7 @@ impl ModelComparison {
         }
     }
 
-    fn compare_edit(&mut self, edit: &PoolEdit, result: &Result<Outcome, Rejection>) {
+    fn compare_pool_edit(&mut self, edit: &PoolEdit, result: &Result<Outcome, Rejection>) {
         let Some(position) = self
             .model
             .pools

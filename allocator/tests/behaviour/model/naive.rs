@@ -90,7 +90,7 @@ impl AllocatorModel {
         pool.mtu.or_else(|| self.mtu_of(pool.parent.as_ref()?))
     }
 
-    pub(super) fn claim(&self, text: &str) -> Option<&ModelClaim> {
+    pub(super) fn find_claim(&self, text: &str) -> Option<&ModelClaim> {
         self.claims.iter().find(|claim| claim.name == text)
     }
 
@@ -291,7 +291,7 @@ impl AllocatorModel {
             spec.lifecycle.grace_seconds,
             spec.lifecycle.reclaim_policy
         );
-        if let Some(there) = self.claim(&text) {
+        if let Some(there) = self.find_claim(&text) {
             let same = if self.retry_ignores_omitted {
                 self.matches_existing_claim(there, spec, &from)
             } else {
@@ -395,12 +395,12 @@ impl AllocatorModel {
             lifecycle: spec.lifecycle,
             in_use: false,
             returned: back.is_some(),
-            lease: ttl_seconds.map(|ttl| self.lease(ttl)),
+            lease: ttl_seconds.map(|ttl| self.new_lease(ttl)),
         });
         Ok(block)
     }
 
-    fn lease(&self, ttl_seconds: u32) -> ModelLease {
+    fn new_lease(&self, ttl_seconds: u32) -> ModelLease {
         ModelLease {
             ttl_seconds,
             expires_ms: self.now_ms + u64::from(ttl_seconds) * 1_000,
@@ -454,7 +454,7 @@ impl AllocatorModel {
             .or(claim.lease.map(|lease| lease.ttl_seconds))
             .or(longest);
         let allowed = ttl.filter(|ttl| *ttl > 0 && *ttl <= longest.unwrap_or(u32::MAX));
-        let lease = self.lease(allowed.ok_or("outside")?);
+        let lease = self.new_lease(allowed.ok_or("outside")?);
         let there = self.claims.iter_mut().find(|one| one.name == claim.name);
         there.unwrap().lease = Some(lease);
         Ok(claim.block)

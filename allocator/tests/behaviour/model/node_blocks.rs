@@ -51,7 +51,7 @@ impl ModelComparison {
             Ok(Outcome::ClaimCreated(view)) => view.pool.as_str(),
             _ => "refused",
         };
-        let expected = self.take_from_node_block(spec, new_pool);
+        let expected = self.claim_node_block_in_model(spec, new_pool);
         assert_eq!(
             result.as_ref().ok().map(outcome_block),
             expected,
@@ -59,8 +59,8 @@ impl ModelComparison {
         );
     }
 
-    fn take_from_node_block(&mut self, spec: &ClaimSpec, new_pool: &str) -> Option<Prefix> {
-        if let Some(claim) = self.model.claim(spec.name.as_str()) {
+    fn claim_node_block_in_model(&mut self, spec: &ClaimSpec, new_pool: &str) -> Option<Prefix> {
+        if let Some(claim) = self.model.find_claim(spec.name.as_str()) {
             return Some(claim.block);
         }
         let wanted = spec.node_block.as_ref().unwrap();
@@ -78,7 +78,7 @@ impl ModelComparison {
             .or(free.map(|pool| &pool.name));
         let first = first.cloned();
         for pool in first.iter().chain(own.iter().map(|pool| &pool.name)) {
-            if let Some(block) = self.claim_from_pool(pool, spec) {
+            if let Some(block) = self.claim_in_model(pool, spec) {
                 return Some(block);
             }
         }
@@ -98,10 +98,10 @@ impl ModelComparison {
             keep_empty_seconds: Some(wanted.keep_empty_seconds),
             ..ModelPool::default()
         });
-        self.claim_from_pool(new_pool, spec)
+        self.claim_in_model(new_pool, spec)
     }
 
-    fn claim_from_pool(&mut self, pool: &str, spec: &ClaimSpec) -> Option<Prefix> {
+    fn claim_in_model(&mut self, pool: &str, spec: &ClaimSpec) -> Option<Prefix> {
         let mut direct = claim_request(spec.name.as_str(), pool, "");
         direct.lifecycle = spec.lifecycle;
         let generations = &self.fixture.generations;

@@ -46,7 +46,7 @@ impl PlanModel {
             PlanAction::Insert { at, cidrs } => next.insert(pool, at, cidrs)?,
             PlanAction::Rename(name) => {
                 let there = next.pools.get(pool)?.clone();
-                next.replace(pool, &[(name.clone(), there)]);
+                next.replace_pool(pool, &[(name.clone(), there)]);
             }
         }
         let roots: Vec<Name> = next
@@ -150,7 +150,7 @@ impl PlanModel {
     }
 
     /// Replaces a pool with others, which get its name as an alias and what lies in them.
-    fn replace(&mut self, old: &Name, successors: &[(Name, PlanPool)]) {
+    fn replace_pool(&mut self, old: &Name, successors: &[(Name, PlanPool)]) {
         let gone = self.pools.remove(old).unwrap();
         let mut aliases = gone.aliases;
         aliases.insert(
@@ -211,7 +211,7 @@ impl PlanModel {
             .cloned()
             .zip(cidrs.into_iter().map(part))
             .collect();
-        self.replace(name, &successors);
+        self.replace_pool(name, &successors);
         Some(())
     }
 
@@ -224,7 +224,7 @@ impl PlanModel {
                 ((&pool.parent, &pool.space) == (&kept.parent, &kept.space)).then_some(())?;
                 cidrs.extend(&pool.cidrs);
             }
-            self.replace(other, &[(name.clone(), pool)]);
+            self.replace_pool(other, &[(name.clone(), pool)]);
         }
         let addresses: BTreeSet<Prefix> = cidrs
             .iter()

@@ -205,7 +205,7 @@ impl ModelFixture {
     }
 
     /// The lease and grace settings of the two root pools.
-    pub(crate) fn lifecycles() -> [PoolLifecycle; 2] {
+    pub(crate) fn root_pool_lifecycles() -> [PoolLifecycle; 2] {
         let first = PoolLifecycle {
             max_grace_seconds: Some(6),
             allow_retain: Some(true),
@@ -220,7 +220,7 @@ impl ModelFixture {
     }
 
     pub(crate) fn setup(&self) -> Vec<Command> {
-        let [first, second] = Self::lifecycles();
+        let [first, second] = Self::root_pool_lifecycles();
         vec![
             Command::TenantCreate(Box::new(tenant_spec(TENANT))),
             self.pool_create_command(with_lifecycle(
@@ -395,7 +395,7 @@ impl ModelFixture {
             RandomOp::AdvanceTime { seconds } => Command::ClockAdvance {
                 ms: u64::from(*seconds) * 1_000,
             },
-            RandomOp::Invalid { choice } => invalid_command(*choice),
+            RandomOp::Invalid { choice } => always_rejected_command(*choice),
             RandomOp::PodAdd { pod } => {
                 let mut spec = claim_request(&format!("pod{pod}"), "pool0", "");
                 spec.lifecycle.grace_seconds = Some(u32::from(pod % 3));
@@ -514,14 +514,14 @@ impl ModelFixture {
 /// The holder of a claim: a node, a part of one, or one whose name begins like another's.
 fn pick_node_owner(number: Option<u8>) -> Option<Owner> {
     number.map(|number| match number {
-        4 => owner("node-1/eth0"),
-        5 => owner("node-10"),
-        number => owner(&format!("node-{number}")),
+        4 => parse_owner("node-1/eth0"),
+        5 => parse_owner("node-10"),
+        number => parse_owner(&format!("node-{number}")),
     })
 }
 
 /// Commands that are refused whatever the state is.
-fn invalid_command(which: u8) -> Command {
+fn always_rejected_command(which: u8) -> Command {
     match which {
         0 => Command::TenantDelete {
             tenant: name(TENANT),

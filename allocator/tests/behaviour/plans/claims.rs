@@ -16,7 +16,7 @@ fn handover_command(text: &str, generation: u64, to: &str) -> Command {
         tenant: name(TENANT),
         name: name(text),
         generation,
-        owner: owner(to),
+        owner: parse_owner(to),
     })
 }
 
@@ -145,7 +145,7 @@ fn a_handover_never_frees_the_address() {
         .into_iter()
         .map(|it| it.owner.unwrap())
         .collect();
-    assert_eq!(owners, [owner("vm"), owner("host-2")]);
+    assert_eq!(owners, [parse_owner("vm"), parse_owner("host-2")]);
     for (at, expected) in [(revision, "vm"), (revision + 1, "host-2")] {
         let (tenant, space) = (name(TENANT), name("default"));
         let past = harness
@@ -153,7 +153,7 @@ fn a_handover_never_frees_the_address() {
             .lookup_at(&tenant, &space, before.block, Moment::Revision(at));
         assert_eq!(
             past.unwrap().lookup.allocation.unwrap().owner,
-            Some(owner(expected))
+            Some(parse_owner(expected))
         );
     }
     let events = harness

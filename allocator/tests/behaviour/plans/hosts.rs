@@ -42,9 +42,9 @@ fn two_pools_harness() -> StateHarness {
     harness
 }
 
-fn host_claim_spec(text: &str) -> ClaimSpec {
+fn labeled_owned_claim_spec(text: &str) -> ClaimSpec {
     ClaimSpec {
-        owner: Some(owner("rack-1")),
+        owner: Some(parse_owner("rack-1")),
         labels: labels(&[("mac", "02:00:00:00:00:01")]),
         description: "the printer".into(),
         ..claim_request(text, "old", "")
@@ -76,7 +76,7 @@ fn claim_events_after(harness: &StateHarness, revision: u64) -> Vec<String> {
 #[test]
 fn a_renamed_claim_keeps_its_block_lease_phase_and_creation_time() {
     let mut harness = two_pools_harness();
-    let mut spec = host_claim_spec("a");
+    let mut spec = labeled_owned_claim_spec("a");
     spec.lifecycle.ttl_seconds = Some(600);
     harness.claim(spec);
     harness.ok(confirm_command("a", Some("rack-1"), None));
@@ -115,9 +115,9 @@ fn a_renamed_claim_keeps_its_block_lease_phase_and_creation_time() {
 #[test]
 fn a_repeated_rename_and_a_late_release_change_nothing() {
     let mut harness = two_pools_harness();
-    let generation = harness.claim(host_claim_spec("a")).generation;
+    let generation = harness.claim(labeled_owned_claim_spec("a")).generation;
     harness.ok(claim_rename_command("a", generation, "b"));
-    let successor = harness.claim(host_claim_spec("a"));
+    let successor = harness.claim(labeled_owned_claim_spec("a"));
     let revision = harness.state.revision();
     harness.ok(claim_rename_command("a", generation, "b"));
     harness.ok(release_request("a", Some(generation)));
@@ -137,7 +137,10 @@ fn a_repeated_rename_and_a_late_release_change_nothing() {
 #[test]
 fn a_moved_claim_keeps_its_metadata_and_the_history_has_both_blocks() {
     let mut harness = two_pools_harness();
-    let before = harness.claim(within_ranges(host_claim_spec("a"), "10.0.0.0/25"));
+    let before = harness.claim(with_allowed_ranges(
+        labeled_owned_claim_spec("a"),
+        "10.0.0.0/25",
+    ));
     let revision = harness.state.revision();
     for _attempt in 0..2 {
         harness.ok(claim_move_command("a", before.generation, "new", ""));
@@ -150,7 +153,7 @@ fn a_moved_claim_keeps_its_metadata_and_the_history_has_both_blocks() {
     let after = harness.claim_view("a");
     let moved = ClaimSpec {
         from: from_pool("new"),
-        ..host_claim_spec("a")
+        ..labeled_owned_claim_spec("a")
     };
     assert_eq!(after.spec, moved);
     assert_eq!(
@@ -172,25 +175,28 @@ fn a_moved_claim_keeps_its_metadata_and_the_history_has_both_blocks() {
 #[test]
 fn old_block_of_moved_claim_is_not_reused_during_its_grace_period() {
     let mut harness = two_pools_harness();
-    let before = harness.claim(host_claim_spec("a"));
+    let before = harness.claim(labeled_owned_claim_spec("a"));
     harness.ok(claim_move_command(
         "a",
         before.generation,
         "",
         "10.0.1.9/32",
     ));
-    harness.assert_rejected(host_claim_spec("a"), "claim_mismatch");
+    harness.assert_rejected(labeled_owned_claim_spec("a"), "claim_mismatch");
     assert_ne!(
-        harness.claim(host_claim_spec("same-owner")).block,
+        harness.claim(labeled_owned_claim_spec("same-owner")).block,
         before.block
     );
     harness.release("a");
     let exact = |text| ClaimSpec {
         cidr: Some(before.block),
-        ..host_claim_spec(text)
+        ..labeled_owned_claim_spec(text)
     };
     harness.assert_rejected(exact("a"), "address_taken");
-    assert_ne!(harness.claim(host_claim_spec("a")).block, before.block);
+    assert_ne!(
+        harness.claim(labeled_owned_claim_spec("a")).block,
+        before.block
+    );
     harness.advance_time(3_601_000);
     harness.expire();
     harness.claim(exact("next"));
@@ -216,13 +222,13 @@ fn without_a_grace_period_the_old_block_is_retained_until_it_is_reclaimed() {
 #[test]
 fn moved_claim_keeps_its_age_and_reused_name_cannot_move_to_old_block() {
     let mut harness = two_pools_harness();
-    let before = harness.claim(host_claim_spec("a"));
+    let before = harness.claim(labeled_owned_claim_spec("a"));
     harness.advance_time(5_000);
     harness.ok(claim_move_command("a", before.generation, "new", ""));
     let moved = harness.claim_view("a");
     assert_eq!(moved.first_allocated_at_ms, before.first_allocated_at_ms);
     harness.ok(claim_rename_command("a", moved.generation, "b"));
-    let namesake = harness.claim(host_claim_spec("a"));
+    let namesake = harness.claim(labeled_owned_claim_spec("a"));
     let back = |text, generation| claim_move_command(text, generation, "", "10.0.0.2/32");
     harness.assert_rejected(back("a", namesake.generation), "address_taken");
     harness.ok(reclaim_command("10.0.0.2/32", before.generation));
@@ -239,7 +245,7 @@ fn claim_move_keeps_prefix_length_and_is_validated_against_target_pool() {
         None,
         Some(24),
     ));
-    let generation = harness.claim(host_claim_spec("a")).generation;
+    let generation = harness.claim(labeled_owned_claim_spec("a")).generation;
     for (pool, cidr, expected) in [
         ("none", "", "pool_not_found"),
         ("six", "", "family_mismatch"),
@@ -262,7 +268,7 @@ fn claim_move_keeps_prefix_length_and_is_validated_against_target_pool() {
     harness.ok(tenant_edit_command(vec![TenantChange::QuotaClaims(None)]));
     let reservation = harness.claim(ClaimSpec {
         reservation: true,
-        ..host_claim_spec("r")
+        ..labeled_owned_claim_spec("r")
     });
     let refused = claim_move_command("r", reservation.generation, "new", "");
     harness.assert_rejected(refused, "plan_blocked");
@@ -273,14 +279,14 @@ fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
     let mut harness = two_pools_harness();
     let annotated = |text, key, value| ClaimSpec {
         annotations: labels(&[(key, value)]),
-        ..host_claim_spec(text)
+        ..labeled_owned_claim_spec(text)
     };
     let pod = ClaimSpec {
         labels: labels(&[("from-pod-ip", "true")]),
-        ..host_claim_spec("pod.1.4")
+        ..labeled_owned_claim_spec("pod.1.4")
     };
     for (spec, manager) in [
-        (host_claim_spec("cni.0123"), "CNI plugin"),
+        (labeled_owned_claim_spec("cni.0123"), "CNI plugin"),
         (pod, "Kubernetes"),
         (annotated("k", "ipamd/namespace", "default"), "Kubernetes"),
         (

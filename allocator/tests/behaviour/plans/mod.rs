@@ -88,7 +88,7 @@ struct LeasedHosts(Vec<(ClaimSpec, ClaimView)>);
 impl LeasedHosts {
     fn add(&mut self, harness: &mut StateHarness, mut spec: ClaimSpec) {
         spec.lifecycle.ttl_seconds = Some(600);
-        spec.owner = Some(owner(spec.name.as_str()));
+        spec.owner = Some(parse_owner(spec.name.as_str()));
         self.0.push((spec.clone(), harness.claim(spec)));
     }
 

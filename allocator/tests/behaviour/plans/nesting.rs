@@ -13,14 +13,14 @@ fn flat_network_with_hosts(mut harness: StateHarness) -> (StateHarness, LeasedHo
     (harness, hosts)
 }
 
-fn insert_sample_pool_change() -> PlanChange {
+fn floor_pool_insert_change() -> PlanChange {
     insert_change("floor", place_under_parent("lan"), "10.0.0.0/24")
 }
 
 #[test]
 fn inserted_pool_takes_over_parents_claims_network_and_exclusions() {
     let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::at_newest_version());
-    let changed = hosts.apply_change_and_renew(&mut harness, insert_sample_pool_change());
+    let changed = hosts.apply_change_and_renew(&mut harness, floor_pool_insert_change());
     let claims: Vec<u64> = changed.after.iter().map(|pool| pool.claims).collect();
     assert_eq!((claims, changed.holders_total), (vec![1, 2], 0));
     assert_eq!(
@@ -47,7 +47,7 @@ fn inserted_pool_takes_over_parents_claims_network_and_exclusions() {
 #[test]
 fn merging_an_inserted_pool_returns_its_hosts_to_the_parent() {
     let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::at_newest_version());
-    harness.apply_plan_change(insert_sample_pool_change());
+    harness.apply_plan_change(floor_pool_insert_change());
     hosts.add(&mut harness, claim_request("c", "floor", ""));
     let changed = hosts.apply_change_and_renew(&mut harness, merge_change("lan", "floor"));
     assert_eq!((changed.after[0].claims, changed.holders_total), (4, 0));
@@ -98,7 +98,7 @@ fn plan_change_that_moves_claims_out_of_cni_pool_is_rejected() {
         ..child_pool_spec("lan", "site", "10.0.0.0/22")
     });
     harness.claim_block("pod", "lan", "");
-    for change in [insert_sample_pool_change(), merge_change("site", "lan")] {
+    for change in [floor_pool_insert_change(), merge_change("site", "lan")] {
         assert!(harness.expect_plan_obstacle(change).reason.contains("CNI"));
     }
 }
@@ -107,6 +107,6 @@ fn plan_change_that_moves_claims_out_of_cni_pool_is_rejected() {
 fn before_version_5_claims_prevent_pool_insertion_and_only_siblings_merge() {
     let (mut harness, _) = flat_network_with_hosts(StateHarness::at_version(4));
     harness.create_pool(child_pool_spec("lab", "lan", "10.0.2.128/25"));
-    harness.assert_rejected(insert_sample_pool_change(), "plan_blocked");
+    harness.assert_rejected(floor_pool_insert_change(), "plan_blocked");
     harness.assert_rejected(merge_change("lan", "lab"), "plan_blocked");
 }

@@ -61,7 +61,7 @@ fn claim_mismatch_names_first_differing_field() {
     harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
     let spec = || {
         let mut spec = claim_request("c", "p", "28");
-        spec.owner = Some(owner("node-1"));
+        spec.owner = Some(parse_owner("node-1"));
         spec.family = Some(Family::IPv4);
         spec
     };

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 use super::*;
 
-fn many_labels() -> LabelsChange {
+fn over_limit_labels_change() -> LabelsChange {
     LabelsChange {
         clear: false,
         entries: (0..65)
@@ -72,7 +72,7 @@ fn invalid_pool_edits_are_rejected() {
                         })),
                         PoolChange::PrefixLength(Some(24)),
                         PoolChange::Cidr(Some(parse_cidr("10.0.0.0/24"))),
-                        PoolChange::Owner(Some(owner("node-1"))),
+                        PoolChange::Owner(Some(parse_owner("node-1"))),
                     ],
                 )),
                 "invalid_field name space family parent prefixLength cidr owner",
@@ -137,11 +137,11 @@ fn invalid_pool_edits_are_rejected() {
                 "invalid_field exclude",
             ),
             (
-                edit(PoolChange::Labels(many_labels())),
+                edit(PoolChange::Labels(over_limit_labels_change())),
                 "invalid_field labels",
             ),
             (
-                edit(PoolChange::Annotations(many_labels())),
+                edit(PoolChange::Annotations(over_limit_labels_change())),
                 "invalid_field annotations",
             ),
             (
@@ -169,7 +169,7 @@ fn invalid_child_pool_edits_are_rejected() {
     let setup = |harness: &mut StateHarness| {
         harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
         let mut spec = child_pool_spec("kid", "p", "24");
-        spec.owner = Some(owner("node-1"));
+        spec.owner = Some(parse_owner("node-1"));
         harness.create_pool(spec);
     };
     let edit = |change: PoolChange| into_test_command(pool_edit_command("kid", vec![change]));
@@ -187,7 +187,7 @@ fn invalid_child_pool_edits_are_rejected() {
                 })),
                 PoolChange::PrefixLength(Some(24)),
                 PoolChange::Cidr(None),
-                PoolChange::Owner(Some(owner("node-1"))),
+                PoolChange::Owner(Some(parse_owner("node-1"))),
                 PoolChange::Space(None),
                 PoolChange::MaxPrefixLength(Some(28)),
             ],
@@ -218,7 +218,7 @@ fn invalid_tenant_and_claim_edits_are_rejected() {
         refusals![
             Command::TenantEdit(Box::new(TenantEdit { tenant: name("nobody"), changes: vec![] })) => "tenant_not_found nobody",
             tenant_edit_command(vec![TenantChange::Name(Some(name("other")))]) => "invalid_field name",
-            tenant_edit_command(vec![TenantChange::Labels(many_labels())]) => "invalid_field labels",
+            tenant_edit_command(vec![TenantChange::Labels(over_limit_labels_change())]) => "invalid_field labels",
         ],
     );
     let pool = |text: &str| PoolRef {
@@ -245,11 +245,11 @@ fn invalid_tenant_and_claim_edits_are_rejected() {
             claim_edit_command("c", vec![
                 ClaimChange::Name(Some(name("d"))), ClaimChange::Pool(Some(pool("q"))), ClaimChange::PrefixLength(Some(29)),
                 ClaimChange::Cidr(Some(parse_cidr("10.0.0.16/28"))), ClaimChange::Within(vec![parse_cidr("10.0.0.0/28").into()]),
-                ClaimChange::Family(Some(Family::IPv6)), ClaimChange::Owner(Some(owner("n"))),
+                ClaimChange::Family(Some(Family::IPv6)), ClaimChange::Owner(Some(parse_owner("n"))),
             ])
                 => "invalid_field name pool prefixLength cidr within family owner",
             claim_edit_command("c", vec![ClaimChange::Pool(None)]) => "invalid_field pool",
-            claim_edit_command("c", vec![ClaimChange::Annotations(many_labels())]) => "invalid_field annotations",
+            claim_edit_command("c", vec![ClaimChange::Annotations(over_limit_labels_change())]) => "invalid_field annotations",
         ],
     );
 }

@@ -75,7 +75,7 @@ fn invalid_confirmations_and_renewals_are_rejected() {
             lifecycle,
         ));
         let mut spec = claim_request("c", "p", "");
-        spec.owner = Some(owner("node-1"));
+        spec.owner = Some(parse_owner("node-1"));
         harness.claim(spec);
         harness.claim_block("unowned", "p", "");
     };
@@ -83,7 +83,7 @@ fn invalid_confirmations_and_renewals_are_rejected() {
         Command::ClaimConfirm(ClaimConfirm {
             tenant: name(tenant),
             name: name(text),
-            owner: key.map(owner),
+            owner: key.map(parse_owner),
             generation,
         })
     };
@@ -91,7 +91,7 @@ fn invalid_confirmations_and_renewals_are_rejected() {
         Command::ClaimRenew(ClaimRenew {
             tenant: name(TENANT),
             name: name(text),
-            owner: key.map(owner),
+            owner: key.map(parse_owner),
             generation,
             ttl_seconds,
         })

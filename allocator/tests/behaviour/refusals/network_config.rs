@@ -8,27 +8,27 @@ use super::format_rejection;
 const IPV4_POOL_CIDR: &str = "10.0.0.0/16";
 const IPV6_POOL_CIDR: &str = "2001:db8::/64";
 
-fn with_mtu(mtu: u32) -> NetworkConfig {
+fn config_with_mtu(mtu: u32) -> NetworkConfig {
     NetworkConfig {
         mtu: Some(mtu),
         ..NetworkConfig::default()
     }
 }
 
-fn with_routes(routes: Vec<Route>) -> NetworkConfig {
+fn config_with_routes(routes: Vec<Route>) -> NetworkConfig {
     NetworkConfig {
         routes: Some(routes.into()),
         ..NetworkConfig::default()
     }
 }
 
-fn with_route(dst: &str, change: impl FnOnce(&mut Route)) -> NetworkConfig {
+fn config_with_route(dst: &str, change: impl FnOnce(&mut Route)) -> NetworkConfig {
     let mut one = route(dst, "");
     change(&mut one);
-    with_routes(vec![one])
+    config_with_routes(vec![one])
 }
 
-fn with_dns(change: impl FnOnce(&mut Dns)) -> NetworkConfig {
+fn config_with_dns(change: impl FnOnce(&mut Dns)) -> NetworkConfig {
     let mut dns = Dns::default();
     change(&mut dns);
     NetworkConfig {
@@ -37,15 +37,15 @@ fn with_dns(change: impl FnOnce(&mut Dns)) -> NetworkConfig {
     }
 }
 
-fn with_parameters(parameters: Labels) -> NetworkConfig {
+fn config_with_parameters(parameters: Labels) -> NetworkConfig {
     NetworkConfig {
         parameters: Some(parameters.into()),
         ..NetworkConfig::default()
     }
 }
 
-fn many_routes(number: u8) -> NetworkConfig {
-    with_routes(
+fn config_with_route_count(number: u8) -> NetworkConfig {
+    config_with_routes(
         (0..number)
             .map(|number| route(&format!("10.{number}.0.0/16"), ""))
             .collect(),
@@ -67,55 +67,76 @@ fn network_config_limit_cases() -> Vec<(&'static str, NetworkConfig, NetworkConf
     let twice = |change: fn(&mut Route)| {
         let mut second = route("10.9.0.0/16", "10.0.0.2");
         change(&mut second);
-        with_routes(vec![route("10.9.0.0/16", "10.0.0.1"), second])
+        config_with_routes(vec![route("10.9.0.0/16", "10.0.0.1"), second])
     };
-    let nameservers = |number| with_dns(|dns| dns.nameservers = vec![address("10.0.0.53"); number]);
+    let nameservers =
+        |number| config_with_dns(|dns| dns.nameservers = vec![address("10.0.0.53"); number]);
     vec![
-        (IPV4_POOL_CIDR, with_mtu(68), with_mtu(67), "mtu"),
-        (IPV4_POOL_CIDR, with_mtu(65_535), with_mtu(65_536), "mtu"),
-        (IPV6_POOL_CIDR, with_mtu(1_280), with_mtu(1_279), "mtu"),
-        (IPV4_POOL_CIDR, many_routes(64), many_routes(65), "routes"),
         (
             IPV4_POOL_CIDR,
-            with_route("10.9.0.0/16", |one| one.gw = Some(address("10.0.0.1"))),
-            with_route("10.9.0.0/16", |one| one.gw = Some(address("fe80::1"))),
+            config_with_mtu(68),
+            config_with_mtu(67),
+            "mtu",
+        ),
+        (
+            IPV4_POOL_CIDR,
+            config_with_mtu(65_535),
+            config_with_mtu(65_536),
+            "mtu",
+        ),
+        (
+            IPV6_POOL_CIDR,
+            config_with_mtu(1_280),
+            config_with_mtu(1_279),
+            "mtu",
+        ),
+        (
+            IPV4_POOL_CIDR,
+            config_with_route_count(64),
+            config_with_route_count(65),
+            "routes",
+        ),
+        (
+            IPV4_POOL_CIDR,
+            config_with_route("10.9.0.0/16", |one| one.gw = Some(address("10.0.0.1"))),
+            config_with_route("10.9.0.0/16", |one| one.gw = Some(address("fe80::1"))),
             "routes[0].gw",
         ),
         // A route leads into either family; its parts are of that family.
         (
             IPV4_POOL_CIDR,
-            with_route("::/0", |one| one.gw = Some(address("fe80::1"))),
-            with_route("::/0", |one| one.gw = Some(address("10.0.0.1"))),
+            config_with_route("::/0", |one| one.gw = Some(address("fe80::1"))),
+            config_with_route("::/0", |one| one.gw = Some(address("10.0.0.1"))),
             "routes[0].gw",
         ),
         (
             IPV4_POOL_CIDR,
-            with_route("::/0", |one| one.mtu = Some(1_280)),
-            with_route("::/0", |one| one.mtu = Some(1_279)),
+            config_with_route("::/0", |one| one.mtu = Some(1_280)),
+            config_with_route("::/0", |one| one.mtu = Some(1_279)),
             "routes[0].mtu",
         ),
         (
             IPV6_POOL_CIDR,
-            with_route("0.0.0.0/0", |one| one.mtu = Some(68)),
-            with_route("0.0.0.0/0", |one| one.mtu = Some(67)),
+            config_with_route("0.0.0.0/0", |one| one.mtu = Some(68)),
+            config_with_route("0.0.0.0/0", |one| one.mtu = Some(67)),
             "routes[0].mtu",
         ),
         (
             IPV4_POOL_CIDR,
-            with_route("0.0.0.0/0", |one| one.advmss = Some(1)),
-            with_route("0.0.0.0/0", |one| one.advmss = Some(0)),
+            config_with_route("0.0.0.0/0", |one| one.advmss = Some(1)),
+            config_with_route("0.0.0.0/0", |one| one.advmss = Some(0)),
             "routes[0].advmss",
         ),
         (
             IPV4_POOL_CIDR,
-            with_route("0.0.0.0/0", |one| one.advmss = Some(65_535)),
-            with_route("0.0.0.0/0", |one| one.advmss = Some(65_536)),
+            config_with_route("0.0.0.0/0", |one| one.advmss = Some(65_535)),
+            config_with_route("0.0.0.0/0", |one| one.advmss = Some(65_536)),
             "routes[0].advmss",
         ),
         (
             IPV4_POOL_CIDR,
-            with_route("0.0.0.0/0", |one| one.scope = Some(255)),
-            with_route("0.0.0.0/0", |one| one.scope = Some(256)),
+            config_with_route("0.0.0.0/0", |one| one.scope = Some(255)),
+            config_with_route("0.0.0.0/0", |one| one.scope = Some(256)),
             "routes[0].scope",
         ),
         (
@@ -138,68 +159,68 @@ fn network_config_limit_cases() -> Vec<(&'static str, NetworkConfig, NetworkConf
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.search = filler_strings(16, 253)),
-            with_dns(|dns| dns.search = filler_strings(17, 253)),
+            config_with_dns(|dns| dns.search = filler_strings(16, 253)),
+            config_with_dns(|dns| dns.search = filler_strings(17, 253)),
             "dns.search",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.options = filler_strings(16, 255)),
-            with_dns(|dns| dns.options = filler_strings(17, 255)),
+            config_with_dns(|dns| dns.options = filler_strings(16, 255)),
+            config_with_dns(|dns| dns.options = filler_strings(17, 255)),
             "dns.options",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.search = filler_strings(1, 253)),
-            with_dns(|dns| dns.search = filler_strings(1, 254)),
+            config_with_dns(|dns| dns.search = filler_strings(1, 253)),
+            config_with_dns(|dns| dns.search = filler_strings(1, 254)),
             "dns.search[0]",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.options = filler_strings(1, 255)),
-            with_dns(|dns| dns.options = filler_strings(1, 256)),
+            config_with_dns(|dns| dns.options = filler_strings(1, 255)),
+            config_with_dns(|dns| dns.options = filler_strings(1, 256)),
             "dns.options[0]",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.domain = Some("cluster.local".into())),
-            with_dns(|dns| dns.domain = Some("cluster local".into())),
+            config_with_dns(|dns| dns.domain = Some("cluster.local".into())),
+            config_with_dns(|dns| dns.domain = Some("cluster local".into())),
             "dns.domain",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.domain = Some(".".into())),
-            with_dns(|dns| dns.domain = Some("".into())),
+            config_with_dns(|dns| dns.domain = Some(".".into())),
+            config_with_dns(|dns| dns.domain = Some("".into())),
             "dns.domain",
         ),
         (
             IPV4_POOL_CIDR,
-            with_dns(|dns| dns.options = vec!["ndots:5".into()]),
-            with_dns(|dns| dns.options = vec!["ndots:5\nnameserver 192.0.2.1".into()]),
+            config_with_dns(|dns| dns.options = vec!["ndots:5".into()]),
+            config_with_dns(|dns| dns.options = vec!["ndots:5\nnameserver 192.0.2.1".into()]),
             "dns.options[0]",
         ),
         (
             IPV4_POOL_CIDR,
-            with_parameters(numbered_labels(16)),
-            with_parameters(numbered_labels(17)),
+            config_with_parameters(numbered_labels(16)),
+            config_with_parameters(numbered_labels(17)),
             "parameters",
         ),
         (
             IPV4_POOL_CIDR,
-            with_parameters(labels(&[(&"k".repeat(63), "")])),
-            with_parameters(labels(&[(&"k".repeat(64), "")])),
+            config_with_parameters(labels(&[(&"k".repeat(63), "")])),
+            config_with_parameters(labels(&[(&"k".repeat(64), "")])),
             "parameters",
         ),
         (
             IPV4_POOL_CIDR,
-            with_parameters(labels(&[("k", "")])),
-            with_parameters(labels(&[("", "")])),
+            config_with_parameters(labels(&[("k", "")])),
+            config_with_parameters(labels(&[("", "")])),
             "parameters",
         ),
         (
             IPV4_POOL_CIDR,
-            with_parameters(labels(&[("k", &"v".repeat(255))])),
-            with_parameters(labels(&[("k", &"v".repeat(256))])),
+            config_with_parameters(labels(&[("k", &"v".repeat(255))])),
+            config_with_parameters(labels(&[("k", &"v".repeat(256))])),
             "parameters.k",
         ),
     ]
@@ -294,7 +315,7 @@ fn all_invalid_fields_are_reported_at_once() {
     let mut harness = StateHarness::new();
     let wrong = NetworkConfig {
         mtu: Some(1),
-        ..with_route("10.9.0.0/16", |one| {
+        ..config_with_route("10.9.0.0/16", |one| {
             (one.gw, one.scope) = (Some(address("fe80::1")), Some(256));
         })
     };
@@ -306,7 +327,7 @@ fn all_invalid_fields_are_reported_at_once() {
     // Parameters that come to too many one by one are refused too.
     harness.create_pool(with_network(
         root_pool_spec("p", IPV4_POOL_CIDR),
-        with_parameters(numbered_labels(16)),
+        config_with_parameters(numbered_labels(16)),
     ));
     let more = labels_change(&[("one-more", Some("v"))]);
     let edit = pool_edit_command("p", vec![PoolChange::Parameters(Some(more))]);

@@ -18,7 +18,7 @@ fn create_pools_and_owned_claim(harness: &mut StateHarness) {
 fn invalid_owner_releases_are_rejected() {
     let with = |change: fn(&mut OwnerRelease, &mut OwnedBefore)| {
         let mut command =
-            release_by_owner_command(OwnerMatch::Prefix(owner("node-1")), 4, Some(10_000));
+            release_by_owner_command(OwnerMatch::Prefix(parse_owner("node-1")), 4, Some(10_000));
         if let Command::OwnerRelease(release) = &mut command
             && let OwnerHoldings::Owned(mut owned) = release.what.clone()
         {
@@ -106,7 +106,7 @@ fn invalid_reconcile_requests_are_rejected() {
             with(|asked| asked.sightings = 0) => "invalid_field sightings",
             with(|asked| asked.sightings = 3) => "invalid_field sightings",
             with(|asked| asked.scope = Scope::Labels(labels(&[]))) => "invalid_field scope.labels",
-            with(|asked| { asked.live = Live::Owners(vec![owner("node-1"); 5_001]); }) => "too_many live 5001 5000",
+            with(|asked| { asked.live = Live::Owners(vec![parse_owner("node-1"); 5_001]); }) => "too_many live 5001 5000",
             with(|asked| { asked.live = Live::Claims(vec![name("a"); 5_001]); }) => "too_many liveClaims 5001 5000",
             with(|asked| asked.tenant = name("nobody")) => "tenant_not_found nobody",
             with(|asked| { (asked.sightings, asked.release_at_most) = (1, Some(0)); }) => "too_many_suspects 1 0",

@@ -96,12 +96,12 @@ fn draining_pool_rejects_new_claims_and_accepts_releases() {
 fn invalid_claim_ranges_are_rejected() {
     let setup = |harness: &mut StateHarness| {
         harness.create_pool(root_pool_spec("p", "10.0.0.0/24 10.0.2.0/24"));
-        harness.claim(within_ranges(
+        harness.claim(with_allowed_ranges(
             claim_request("there", "p", ""),
             "10.0.0.8-10.0.0.9 10.0.0.16/28",
         ));
         for number in 0..2 {
-            harness.claim(within_ranges(
+            harness.claim(with_allowed_ranges(
                 claim_request(&format!("full{number}"), "p", ""),
                 "10.0.2.4/31",
             ));
@@ -111,26 +111,26 @@ fn invalid_claim_ranges_are_rejected() {
     let sixteen = vec!["10.0.0.0/24"; 16].join(" ");
     assert_rejection_table(
         setup,
-        within_ranges(claim_request("c", "p", "30"), &sixteen),
+        with_allowed_ranges(claim_request("c", "p", "30"), &sixteen),
         refusals![
-            within_ranges(claim_request("c", "p", ""), &seventeen) => "invalid_field within",
-            within_ranges(claim_request("c", "p", ""), "10.0.0.0/30 10.0.0.9-10.0.0.8") => "invalid_field within[1]",
-            within_ranges(claim_request("c", "p", ""), "10.0.0.0-2001:db8::") => "invalid_field within[0]",
-            within_ranges(claim_request("c", "p", "10.0.0.64/32"), "10.0.0.0/26 10.0.0.65-10.0.0.70") => "invalid_field cidr",
-            within_ranges(claim_request("c", "p", "10.0.0.0/25"), "10.0.0.0/26 10.0.0.65-10.0.0.127") => "invalid_field cidr",
-            within_ranges(claim_request("c", "p", "10.0.0.0/25"), "2001:db8::/32") => "invalid_field cidr",
-            within_ranges(claim_request("c", "p", ""), "10.0.0.0/26 2001:db8::/64") => "family_mismatch within[1] IPv6 IPv4",
-            within_ranges(claim_request("c", "p", ""), "10.0.1.0/24") => "invalid_field within",
-            within_ranges(claim_request("c", "p", ""), "10.0.2.4/31") => "pool_exhausted 32 509 Some(25)",
-            within_ranges(claim_request("c", "p", "30"), "10.0.0.1-10.0.0.6") => "pool_exhausted 30 509 Some(25)",
+            with_allowed_ranges(claim_request("c", "p", ""), &seventeen) => "invalid_field within",
+            with_allowed_ranges(claim_request("c", "p", ""), "10.0.0.0/30 10.0.0.9-10.0.0.8") => "invalid_field within[1]",
+            with_allowed_ranges(claim_request("c", "p", ""), "10.0.0.0-2001:db8::") => "invalid_field within[0]",
+            with_allowed_ranges(claim_request("c", "p", "10.0.0.64/32"), "10.0.0.0/26 10.0.0.65-10.0.0.70") => "invalid_field cidr",
+            with_allowed_ranges(claim_request("c", "p", "10.0.0.0/25"), "10.0.0.0/26 10.0.0.65-10.0.0.127") => "invalid_field cidr",
+            with_allowed_ranges(claim_request("c", "p", "10.0.0.0/25"), "2001:db8::/32") => "invalid_field cidr",
+            with_allowed_ranges(claim_request("c", "p", ""), "10.0.0.0/26 2001:db8::/64") => "family_mismatch within[1] IPv6 IPv4",
+            with_allowed_ranges(claim_request("c", "p", ""), "10.0.1.0/24") => "invalid_field within",
+            with_allowed_ranges(claim_request("c", "p", ""), "10.0.2.4/31") => "pool_exhausted 32 509 Some(25)",
+            with_allowed_ranges(claim_request("c", "p", "30"), "10.0.0.1-10.0.0.6") => "pool_exhausted 30 509 Some(25)",
             claim_request("there", "p", "") => "claim_mismatch there within",
-            within_ranges(claim_request("there", "p", ""), "10.0.0.8") => "claim_mismatch there within",
+            with_allowed_ranges(claim_request("there", "p", ""), "10.0.0.8") => "claim_mismatch there within",
         ],
     );
     // Another spelling of the same addresses is the same request.
     let mut harness = StateHarness::new();
     setup(&mut harness);
-    let again = within_ranges(
+    let again = with_allowed_ranges(
         claim_request("there", "p", ""),
         "10.0.0.16-10.0.0.31 10.0.0.9 10.0.0.8",
     );

@@ -22,7 +22,7 @@ fn invalid_root_pools_are_rejected() {
             root_pool_spec("p", &many.join(" ")) => "invalid_field cidrs",
             with_exclusions(one(), &too_many_exclusions) => "invalid_field exclude",
             with_exclusions(one(), &[("10.0.0.9-10.0.0.1", "")]) => "invalid_field exclude[0]",
-            pool_create_command_with(one(), |spec| { spec.owner = Some(owner("node-1")); }) => "invalid_field owner",
+            pool_create_command_with(one(), |spec| { spec.owner = Some(parse_owner("node-1")); }) => "invalid_field owner",
             pool_create_command_with(one(), |spec| spec.tenant = name("nobody")) => "tenant_not_found nobody",
             root_pool_spec("there", "10.0.0.0/24") => "already_exists there cidrs",
             pool_create_command_with(one(), |spec| spec.family = Some(Family::IPv6)) => "family_mismatch family IPv6 IPv4",

@@ -97,12 +97,12 @@ fn parse_pool_filter(parameters: &QueryParameters) -> Result<PoolFilter, Problem
 fn parse_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
         class: parameters.parse_value("class", parse::name)?,
-        ..parse_holder_filter(parameters)?
+        ..parse_common_claim_filter(parameters)?
     })
 }
 
 /// The filters that claims and allocations have in common.
-fn parse_holder_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
+fn parse_common_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
         pool: parameters.parse_value("pool", parse::name)?,
         class: None,
@@ -121,7 +121,7 @@ fn parse_holder_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Prob
 
 /// An allocation is filtered by its holder's fields.
 fn parse_allocation_filter(parameters: &QueryParameters) -> Result<AllocationFilter, Problem> {
-    let holder = parse_holder_filter(parameters)?;
+    let holder = parse_common_claim_filter(parameters)?;
     Ok(AllocationFilter {
         pool: holder.pool,
         space: holder.space,

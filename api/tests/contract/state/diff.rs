@@ -14,7 +14,7 @@ use super::{ApiHarness, acme_tenant};
 
 const RANDOM_CASE_COUNT: u64 = 300;
 
-struct ResourceFixture {
+struct ResourceFieldSamples {
     fields: Fields,
     /// The fields of every document.
     base: Value,
@@ -33,7 +33,7 @@ fn with_metadata_samples(mut samples: Value) -> Value {
     samples
 }
 
-fn pool_fixture() -> ResourceFixture {
+fn pool_field_samples() -> ResourceFieldSamples {
     let mut samples = json!({
         "cidrs": [["10.0.0.0/24"], [{ "cidr": "10.0.0.0/24" }], ["10.0.0.0/24", "10.0.1.0/24"]],
         "minPrefixLength": [24, 26], "maxPrefixLength": [30, 32], "defaultPrefixLength": [28, 32],
@@ -52,7 +52,7 @@ fn pool_fixture() -> ResourceFixture {
             samples[&field] = json!([false, true]);
         }
     }
-    ResourceFixture {
+    ResourceFieldSamples {
         fields: PoolCreate::FIELDS,
         base: json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "defaultPrefixLength": 32, "classes": ["a"] }),
         samples: with_metadata_samples(samples),
@@ -62,8 +62,8 @@ fn pool_fixture() -> ResourceFixture {
     }
 }
 
-fn claim_fixture() -> ResourceFixture {
-    ResourceFixture {
+fn claim_field_samples() -> ResourceFieldSamples {
+    ResourceFieldSamples {
         fields: ClaimCreate::FIELDS,
         base: json!({ "name": "c", "pool": "p" }),
         samples: with_metadata_samples(
@@ -78,8 +78,8 @@ fn claim_fixture() -> ResourceFixture {
     }
 }
 
-fn class_fixture() -> ResourceFixture {
-    ResourceFixture {
+fn class_field_samples() -> ResourceFieldSamples {
+    ResourceFieldSamples {
         fields: ClassCreate::FIELDS,
         base: json!({ "name": "k", "family": "IPv4", "poolPer": ["site"], "defaultPrefixLength": 24 }),
         samples: with_metadata_samples(json!({
@@ -106,8 +106,8 @@ fn class_fixture() -> ResourceFixture {
     }
 }
 
-fn tenant_fixture() -> ResourceFixture {
-    ResourceFixture {
+fn tenant_field_samples() -> ResourceFieldSamples {
+    ResourceFieldSamples {
         fields: TenantCreate::FIELDS,
         base: json!({ "name": "acme" }),
         samples: with_metadata_samples(
@@ -127,7 +127,7 @@ fn api_at_newest_version() -> ApiHarness {
     api
 }
 
-fn to_document(value: &Value) -> Document {
+fn to_json_object(value: &Value) -> Document {
     value.as_object().unwrap().clone()
 }
 
@@ -141,15 +141,15 @@ fn strip_server_fields((status, mut shown): (u16, Value)) -> Document {
             shown.as_object_mut().unwrap().remove("exclude");
         }
     }
-    to_document(&shown)
+    to_json_object(&shown)
 }
 
-impl ResourceFixture {
+impl ResourceFieldSamples {
     /// A random document that the server accepts, the server that has it, and its response.
     fn create_random(&self, random: &mut StdRng) -> (Document, ApiHarness, Document) {
         loop {
-            let mut document = to_document(&self.base);
-            for (field, values) in to_document(&self.samples) {
+            let mut document = to_json_object(&self.base);
+            for (field, values) in to_json_object(&self.samples) {
                 if random.random_bool(0.4) {
                     let value = values.as_array().unwrap().choose(random).unwrap();
                     document.insert(field, value.clone());
@@ -167,10 +167,10 @@ impl ResourceFixture {
 #[test]
 fn patch_turns_one_random_document_into_the_other() {
     for resource in [
-        pool_fixture(),
-        claim_fixture(),
-        class_fixture(),
-        tenant_fixture(),
+        pool_field_samples(),
+        claim_field_samples(),
+        class_field_samples(),
+        tenant_field_samples(),
     ] {
         let fields = resource.fields;
         let mut unpatched: Vec<String> = fields.names().collect();
@@ -242,9 +242,9 @@ fn patch_has_only_what_differs() {
             json!({ "labels": 5, "misspelt": 1 }),
         ),
     ] {
-        let mut after = to_document(&before);
-        after.extend(to_document(&changed));
-        let patch = PoolCreate::FIELDS.patch(&to_document(&before), &after);
+        let mut after = to_json_object(&before);
+        after.extend(to_json_object(&changed));
+        let patch = PoolCreate::FIELDS.patch(&to_json_object(&before), &after);
         assert_eq!(Value::from(patch), expected, "{changed}");
     }
 }
@@ -265,7 +265,7 @@ fn pool_patch_keeps_exclusions_that_the_server_added() {
         (Value::Null, false),
         (json!(former), false),
     ] {
-        let mut patch = to_document(&json!({ "exclude": configured }));
+        let mut patch = to_json_object(&json!({ "exclude": configured }));
         keep_automatic_exclusions(&pool, &mut patch);
         assert_eq!(!patch.is_empty(), differs, "{configured}");
         pool = api.pool_edit(&patch.into()).1;

@@ -21,7 +21,7 @@ use samples::{
 };
 
 /// Each member on a line, and each of `status`.
-fn format_json_members(pretty: &str) -> String {
+fn format_one_member_per_line(pretty: &str) -> String {
     let (mut text, mut in_status) = (String::new(), false);
     for line in pretty.lines() {
         let member = line.trim_start();
@@ -53,7 +53,7 @@ pub(crate) fn assert_json_round_trip<
     expected: &Expect,
 ) {
     let text = serde_json::to_string_pretty(view).unwrap();
-    expected.assert_eq(&format_json_members(&text));
+    expected.assert_eq(&format_one_member_per_line(&text));
     assert_eq!(&serde_json::from_str::<T>(&text).unwrap(), view);
 }
 

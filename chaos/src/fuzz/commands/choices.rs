@@ -53,19 +53,19 @@ impl<'a> FuzzChoices<'a> {
     }
 
     /// The prefix length of a block with 2^`bits` addresses.
-    pub(super) fn prefix_length_for_bits(&self, bits: u8) -> u8 {
+    pub(super) fn prefix_length_for_host_bits(&self, bits: u8) -> u8 {
         self.family.bits() - bits
     }
 
     /// The prefix length of a block with between 2^`least` and 2^`most` addresses.
     pub(super) fn random_prefix_length(&mut self, least: u8, most: u8) -> u8 {
         let bits = least + self.below(most - least + 1);
-        self.prefix_length_for_bits(bits)
+        self.prefix_length_for_host_bits(bits)
     }
 
     /// The whole address space.
-    pub(super) fn address_space(&self) -> Prefix {
-        enclosing_prefix(self.nth_address(0), self.prefix_length_for_bits(8))
+    pub(super) fn whole_address_range(&self) -> Prefix {
+        enclosing_prefix(self.nth_address(0), self.prefix_length_for_host_bits(8))
     }
 
     /// An address of a block. Its first two and last two are more likely, since gateways lie there.

@@ -69,7 +69,7 @@ impl GatewayChecker {
                 let pool = claim
                     .as_ref()
                     .and_then(pool_of)
-                    .filter(|pool| !may_free_gateways(command, pool));
+                    .filter(|pool| !is_edit_of_pool_exclusions(command, pool));
                 gateways.extend(pool.map(|pool| gateway_key(pool, *gateway)));
                 pool.is_some()
             });
@@ -120,7 +120,7 @@ fn gateway_key(pool: &PoolView, address: Address) -> GatewayKey {
 }
 
 /// Whether an operator has set the pool's exclusions, and so may have freed its former gateways.
-fn may_free_gateways(command: &Command, pool: &PoolView) -> bool {
+fn is_edit_of_pool_exclusions(command: &Command, pool: &PoolView) -> bool {
     let Command::PoolEdit(edit) = command else {
         return false;
     };

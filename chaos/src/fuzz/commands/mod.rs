@@ -72,7 +72,7 @@ pub fn history_from_seed(seed: u64, options: CommandHistoryOptions) -> CommandHi
 /// The replicas disagree, or a state is inconsistent.
 fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandHistory {
     let mut choices = FuzzChoices::new(input);
-    let (mut replicas, mut history) = (Replicas::default(), CommandHistory::default());
+    let (mut replicas, mut history) = (StateMachinePair::default(), CommandHistory::default());
     let mut checker = GatewayChecker::default();
     // Some histories begin in the previous version, so that the activation finds pools.
     let is_upgraded = !options.is_for_export && choices.one_in(4);
@@ -137,13 +137,13 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
 }
 
 #[derive(Default)]
-struct Replicas {
+struct StateMachinePair {
     states: [State; 2],
     index: u64,
     mono_ms: u64,
 }
 
-impl Replicas {
+impl StateMachinePair {
     fn apply(&mut self, command: Command) -> Answer {
         let [one, other] = &mut self.states;
         let admin = one.credential_of(&Bearer::Token(ADMIN_TOKEN));

@@ -26,9 +26,9 @@ pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<TenantRequest
     };
     let (family, cidr) = (
         choices.family,
-        choices.random_block_near(choices.address_space(), 6, 7),
+        choices.random_block_near(choices.whole_address_range(), 6, 7),
     );
-    let subnets = json!({ "name": "k0", "family": family, "poolPer": ["site"], "defaultPrefixLength": choices.prefix_length_for_bits(3) });
+    let subnets = json!({ "name": "k0", "family": family, "poolPer": ["site"], "defaultPrefixLength": choices.prefix_length_for_host_bits(3) });
     vec![
         post(OWNER_TENANT, "", json!({ "name": OWNER_TENANT })),
         post(GUEST_TENANT, "", json!({ "name": GUEST_TENANT })),
@@ -146,7 +146,7 @@ impl RequestGenerator<'_, '_> {
     fn random_pool_cidr(&mut self, pool: &PoolView) -> Prefix {
         self.choices
             .one_of(&pool.cidrs)
-            .map_or(self.choices.address_space(), |one| one.cidr)
+            .map_or(self.choices.whole_address_range(), |one| one.cidr)
     }
 
     /// The pool's name or, sometimes, an alias.
@@ -166,12 +166,12 @@ impl RequestGenerator<'_, '_> {
     fn random_root_pool_body(&mut self) -> Value {
         let cidr = self
             .choices
-            .random_block_near(self.choices.address_space(), 3, 6);
+            .random_block_near(self.choices.whole_address_range(), 3, 6);
         let mut cidrs = vec![cidr.to_string()];
         if self.choices.one_in(6) {
             cidrs.push(
                 self.choices
-                    .random_block_near(self.choices.address_space(), 2, 5)
+                    .random_block_near(self.choices.whole_address_range(), 2, 5)
                     .to_string(),
             );
         }
@@ -222,7 +222,7 @@ impl RequestGenerator<'_, '_> {
                 patch["cidrs"] = json!([
                     cidr.to_string(),
                     self.choices
-                        .random_block_near(self.choices.address_space(), 2, 5)
+                        .random_block_near(self.choices.whole_address_range(), 2, 5)
                         .to_string()
                 ]);
             }
@@ -303,7 +303,7 @@ impl RequestGenerator<'_, '_> {
         let (verb, body) = match choices.below(12) {
             0 => (
                 "resize",
-                json!({ "prefixLength": (cidr.length() + 1).saturating_sub(choices.below(3)).max(choices.prefix_length_for_bits(8)) }),
+                json!({ "prefixLength": (cidr.length() + 1).saturating_sub(choices.below(3)).max(choices.prefix_length_for_host_bits(8)) }),
             ),
             1 => (
                 "resize",
@@ -311,7 +311,7 @@ impl RequestGenerator<'_, '_> {
             ),
             2 => (
                 "resize",
-                json!({ "cidrs": [cidr.to_string(), choices.random_block_near(choices.address_space(), 2, 4).to_string()] }),
+                json!({ "cidrs": [cidr.to_string(), choices.random_block_near(choices.whole_address_range(), 2, 4).to_string()] }),
             ),
             3..6 => (
                 "split",

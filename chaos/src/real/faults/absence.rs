@@ -23,15 +23,15 @@ const SNAPSHOT_INSTALLED_MESSAGE: &str = "a received snapshot is installed";
 /// The deadline for that message after the node returns.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of maximum-size claims in a batch.
-const BATCH_CLAIMS: usize = 48;
+const CLAIMS_PER_BATCH: usize = 48;
 const ANNOTATIONS_PER_CLAIM: usize = 64;
 const ANNOTATION_BYTES: usize = 255;
 
 /// Keeps a node away until the others have purged what it lacks.
-pub(super) async fn inject_long_node_outage(testbed: &mut Testbed) -> Result<()> {
+pub(super) async fn inject_outage_past_log_purge(testbed: &mut Testbed) -> Result<()> {
     let victim = testbed.random_node();
     let others = testbed.nodes_other_than(victim);
-    testbed.cluster.kill(&[victim])?;
+    testbed.cluster.kill_nodes(&[victim])?;
     testbed.record_fault_start(FaultKind::LongAbsence, &[victim], "");
     let mut lacks = Vec::new();
     for id in &others {
@@ -61,7 +61,7 @@ pub(super) async fn inject_long_node_outage(testbed: &mut Testbed) -> Result<()>
             .count()
     };
     let before = installed(testbed);
-    testbed.cluster.start(&[victim])?;
+    testbed.cluster.start_nodes(&[victim])?;
     if !purged {
         testbed.recorder.report_violation(&format!(
             "the log was not purged within {LOG_PURGE_TIMEOUT:?} of writing"
@@ -119,7 +119,7 @@ fn large_rejected_batch() -> Value {
         .map(|number| (format!("a{number}"), json!("x".repeat(ANNOTATION_BYTES))))
         .collect();
     let bad_release = json!({ "releaseClaim": { "name": "nobody", "generation": 1 } });
-    let claims = (0..BATCH_CLAIMS).map(|number| {
+    let claims = (0..CLAIMS_PER_BATCH).map(|number| {
         let claim =
             json!({ "name": format!("never-{number}"), "pool": "large", "annotations": annotations });
         json!({ "createClaim": claim })

@@ -29,14 +29,16 @@ pub(super) async fn inject_full_disk(testbed: &mut Testbed) -> Result<()> {
     let enough = CancellationToken::new();
     let flooding =
         log.then(|| tokio::spawn(inflate_raft_log(testbed.cluster.ids(), enough.clone())));
-    let ended = testbed.wait_for_exit(victim, DISK_FULL_EXIT_TIMEOUT).await;
+    let ended = testbed
+        .wait_for_failure_exit(victim, DISK_FULL_EXIT_TIMEOUT)
+        .await;
     enough.cancel();
     if let Some(flooding) = flooding {
         flooding.await??;
     }
     testbed.cluster.node(victim).volume.remove_filler_file()?;
     if ended? {
-        testbed.cluster.start(&[victim])?;
+        testbed.cluster.start_nodes(&[victim])?;
     } else {
         testbed.recorder.print_progress("  it needed none");
     }
@@ -50,11 +52,11 @@ pub(super) async fn inject_failing_fsync(testbed: &mut Testbed) -> Result<()> {
     testbed.cluster.node(victim).control.set_sync_fails()?;
     testbed.record_fault_start(FaultKind::FailingFsync, &[victim], "");
     let ended = testbed
-        .wait_for_exit(victim, FSYNC_FAILURE_EXIT_TIMEOUT)
+        .wait_for_failure_exit(victim, FSYNC_FAILURE_EXIT_TIMEOUT)
         .await?;
     testbed.cluster.node(victim).control.heal()?;
     if ended {
-        testbed.cluster.start(&[victim])?;
+        testbed.cluster.start_nodes(&[victim])?;
     } else {
         testbed.recorder.report_violation(&format!(
             "node {victim} still runs though every sync has failed for {FSYNC_FAILURE_EXIT_TIMEOUT:?}"
@@ -87,7 +89,7 @@ pub(super) async fn inject_power_loss(testbed: &mut Testbed, kind: FaultKind) ->
     testbed.record_fault_start(kind, &victims, "");
     testbed.cluster.lose_power(&victims).await?;
     testbed.sleep_random_ms(100..800).await;
-    testbed.cluster.start(&victims)?;
+    testbed.cluster.start_nodes(&victims)?;
     testbed.record_fault_end();
     Ok(())
 }

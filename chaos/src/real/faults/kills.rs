@@ -13,13 +13,13 @@ pub(super) async fn kill_and_restart_nodes(testbed: &mut Testbed, kind: FaultKin
         FaultKind::KillAll => testbed.random_nodes(all),
         _ => testbed.random_nodes(1),
     };
-    testbed.cluster.kill(&victims)?;
+    testbed.cluster.kill_nodes(&victims)?;
     testbed.record_fault_start(kind, &victims, "");
     if kind == FaultKind::KillLeader {
         testbed.wait_for_next_write().await;
     }
     testbed.sleep_random_ms(300..1_500).await;
-    testbed.cluster.start(&victims)?;
+    testbed.cluster.start_nodes(&victims)?;
     testbed.record_fault_end();
     Ok(())
 }

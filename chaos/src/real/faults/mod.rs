@@ -93,7 +93,7 @@ impl FaultKind {
 }
 
 /// The deadline for service to resume after a fault.
-const SERVICE_RESUME_TIMEOUT: Duration = Duration::from_secs(20);
+const WRITES_RESUME_TIMEOUT: Duration = Duration::from_secs(20);
 /// The polling interval while waiting for that.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -135,7 +135,7 @@ impl Testbed {
     ///
     /// # Errors
     /// The fault could not be injected, or a node did not recover.
-    pub(super) async fn inject(&mut self, kind: FaultKind) -> Result<()> {
+    pub(super) async fn inject_and_await_recovery(&mut self, kind: FaultKind) -> Result<()> {
         // The next fault's target must still be running.
         self.cluster
             .report_and_restart_exited("while nothing was broken")
@@ -170,7 +170,7 @@ impl Testbed {
                 clocks::inject_clock_skew(self, kind).await?;
             }
             FaultKind::RollingRestart => restarts::inject_rolling_restart(self).await?,
-            FaultKind::LongAbsence => absence::inject_long_node_outage(self).await?,
+            FaultKind::LongAbsence => absence::inject_outage_past_log_purge(self).await?,
         }
         let whole = self.recorder.now_us();
         self.cluster.wait_until_all_ready(&kind.name()).await?;
@@ -234,7 +234,7 @@ impl Testbed {
     async fn check_writes_resume(&self, since: u64, kind: FaultKind) {
         if self.wait_for_write_since(since).await.is_none() {
             let what = format!(
-                "no write was acknowledged for {SERVICE_RESUME_TIMEOUT:?} though {} was over and all nodes are ready",
+                "no write was acknowledged for {WRITES_RESUME_TIMEOUT:?} though {} was over and all nodes are ready",
                 kind.name()
             );
             self.recorder.report_violation(&what);
@@ -242,7 +242,7 @@ impl Testbed {
     }
 
     async fn wait_for_write_since(&self, since: u64) -> Option<u64> {
-        let until = Instant::now() + SERVICE_RESUME_TIMEOUT;
+        let until = Instant::now() + WRITES_RESUME_TIMEOUT;
         while Instant::now() < until {
             if let Some(at) = self.recorder.first_write_ack_since(since) {
                 return Some(at);
@@ -290,7 +290,7 @@ impl Testbed {
     }
 
     /// Waits for a node to exit with the failure status, and returns whether it did.
-    async fn wait_for_exit(&mut self, id: u64, within: Duration) -> Result<bool> {
+    async fn wait_for_failure_exit(&mut self, id: u64, within: Duration) -> Result<bool> {
         ensure!(self.cluster.node(id).is_started(), "node {id} is started");
         let node = self.cluster.node_mut(id);
         let Some(status) = node.wait_for_exit(within).await else {

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     /// The nodes that each node can reach, including itself.
-    fn reachable_nodes(order: &[u64], is_ring: bool) -> Vec<BTreeSet<u64>> {
+    fn reachable_nodes_by_node(order: &[u64], is_ring: bool) -> Vec<BTreeSet<u64>> {
         let shape = overlapping_majorities(order.to_vec(), is_ring);
         let of = |id: &u64| {
             let rules = &shape.rules[id];
@@ -171,7 +171,7 @@ mod tests {
             (vec![4, 2, 5, 1, 3], false),
             (vec![4, 2, 5, 1, 3], true),
         ] {
-            let seen = reachable_nodes(&order, is_ring);
+            let seen = reachable_nodes_by_node(&order, is_ring);
             for (id, sees) in order.iter().zip(&seen) {
                 assert!(sees.len() > order.len() / 2, "{id} of {order:?}: {sees:?}");
                 assert!(sees.contains(id), "{id} of {order:?}: {sees:?}");
@@ -180,7 +180,7 @@ mod tests {
             assert!(different.len() > 1, "{order:?}: {seen:?}");
         }
         assert!(
-            reachable_nodes(&[1, 2, 3, 4, 5], true)
+            reachable_nodes_by_node(&[1, 2, 3, 4, 5], true)
                 .iter()
                 .all(|sees| sees.len() == 3),
             "in a ring nobody sees all"

@@ -18,7 +18,7 @@ pub(super) async fn inject_rolling_restart(testbed: &mut Testbed) -> Result<()> 
     let order = testbed.random_nodes(testbed.cluster.ids().len());
     testbed.record_fault_start(FaultKind::RollingRestart, &order, "in this order");
     for id in order {
-        testbed.cluster.signal(&[id], Signal::TERM)?;
+        testbed.cluster.signal_nodes(&[id], Signal::TERM)?;
         let node = testbed.cluster.node_mut(id);
         match node.wait_for_exit(STOP_TIMEOUT).await {
             Some(status) if status.success() => {}
@@ -36,7 +36,7 @@ pub(super) async fn inject_rolling_restart(testbed: &mut Testbed) -> Result<()> 
                 ));
             }
         }
-        testbed.cluster.start(&[id])?;
+        testbed.cluster.start_nodes(&[id])?;
         if wait_until_ready(id, READY_TIMEOUT).await.is_err() {
             // The later wait for all nodes reports a failure.
             break;

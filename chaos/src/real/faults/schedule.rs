@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     /// The kinds of a run in which each fault takes 50 % longer than estimated.
-    fn scheduled_fault_kinds(seed: u64, seconds: u64) -> Vec<FaultKind> {
+    fn simulate_fault_schedule(seed: u64, seconds: u64) -> Vec<FaultKind> {
         let mut schedule = FaultSchedule::new(FaultKind::value_variants(), seed);
         let mut left = Duration::from_secs(seconds);
         let mut drawn = Vec::new();
@@ -98,13 +98,13 @@ mod tests {
     fn long_run_has_every_fault_and_short_run_half_of_priority_faults() {
         for seed in 0..100 {
             let ten_minutes: BTreeSet<FaultKind> =
-                scheduled_fault_kinds(seed, 600).into_iter().collect();
+                simulate_fault_schedule(seed, 600).into_iter().collect();
             assert_eq!(
                 ten_minutes.len(),
                 FaultKind::value_variants().len(),
                 "{seed}"
             );
-            let minute = scheduled_fault_kinds(seed, 60);
+            let minute = simulate_fault_schedule(seed, 60);
             let first = minute
                 .iter()
                 .filter(|kind| PRIORITY_FAULT_KINDS.contains(kind))
@@ -118,8 +118,14 @@ mod tests {
 
     #[test]
     fn fault_schedule_depends_only_on_seed() {
-        assert_eq!(scheduled_fault_kinds(7, 600), scheduled_fault_kinds(7, 600));
-        assert_ne!(scheduled_fault_kinds(7, 600), scheduled_fault_kinds(8, 600));
+        assert_eq!(
+            simulate_fault_schedule(7, 600),
+            simulate_fault_schedule(7, 600)
+        );
+        assert_ne!(
+            simulate_fault_schedule(7, 600),
+            simulate_fault_schedule(8, 600)
+        );
     }
 
     #[test]

@@ -31,18 +31,18 @@ pub(super) fn classify_response(op: &ClientOp, answer: &Answer) -> ResponseClass
     match answer.status {
         200 | 201 => parse_revision_header(answer)
             .and_then(|revision| parse_success_reply(op, answer.status, &answer.json(), revision))
-            .map_or_else(|| classify_as_invalid(answer), ResponseClass::Ok),
+            .map_or_else(|| classify_as_invalid_response(answer), ResponseClass::Ok),
         // Returned before the command was proposed.
         408 | 429 | 503 => ResponseClass::Fail(code()),
         500 | 504 if is_read => ResponseClass::Fail(code()),
         500 | 504 => ResponseClass::Unknown(code()),
         _ => parse_revision_header(answer)
             .and_then(|revision| expected_rejection_reply(op, &code(), revision))
-            .map_or_else(|| classify_as_invalid(answer), ResponseClass::Ok),
+            .map_or_else(|| classify_as_invalid_response(answer), ResponseClass::Ok),
     }
 }
 
-fn classify_as_invalid(answer: &Answer) -> ResponseClass {
+fn classify_as_invalid_response(answer: &Answer) -> ResponseClass {
     let body = String::from_utf8_lossy(&answer.body);
     ResponseClass::Invalid(format!("{} {body}", answer.status))
 }

@@ -139,13 +139,13 @@ impl WorkloadClient {
             Ok(Err(error)) => return SendOutcome::NotSent(format!("{error:#}")),
             Err(_) => return SendOutcome::NotSent("no connection".to_owned()),
         }
-        match self.send(op).await {
+        match self.send_http_request(op).await {
             Ok(answer) => SendOutcome::Answer(answer),
             Err(error) => SendOutcome::NoResponse(format!("{error:#}")),
         }
     }
 
-    async fn send(&mut self, op: &ClientOp) -> Result<Answer> {
+    async fn send_http_request(&mut self, op: &ClientOp) -> Result<Answer> {
         let connection = &mut self.connection;
         match op {
             ClientOp::Claim { .. } => self.tenant.claim(connection, &claim_request_body(op)).await,

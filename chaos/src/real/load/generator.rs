@@ -76,7 +76,7 @@ impl OperationGenerator {
             return renew_or_claim_op(&subject, number, known);
         }
         let block = self.random_below(u64::MAX);
-        match subject.candidate_block(block) {
+        match subject.possible_block_for_lookup(block) {
             Some(block) if drawn >= to_renew + gets => ClientOp::Lookup {
                 block,
                 consistency: self.random_consistency(seen),

@@ -101,7 +101,7 @@ impl ClaimTemplate {
     }
 
     /// A block that the name may get, if its pool makes that predictable.
-    pub(super) fn candidate_block(&self, number: u64) -> Option<String> {
+    pub(super) fn possible_block_for_lookup(&self, number: u64) -> Option<String> {
         match self.pool {
             SMALL_POOL => Some(format!("10.1.0.{}/32", number % 32)),
             GRACE_PERIOD_POOL => Some(format!("10.2.0.{}/32", number % 16)),

@@ -16,7 +16,7 @@ use rand::seq::IndexedRandom;
 
 use super::SimClient;
 use super::pools::{self, parse_name};
-use crate::sim::ledger::{HOST_COUNT, POD_COUNT, PodState, RecoveryStage};
+use crate::sim::ledger::{DisasterRecoveryStage, POD_COUNT, POD_HOST_COUNT, PodState};
 
 /// The tenant of all pods.
 pub(in crate::sim) const POD_TENANT: &str = "hosts";
@@ -43,7 +43,7 @@ fn host_name(host: usize) -> Result<Name> {
 }
 
 fn pod_claim_spec(number: usize) -> Result<ClaimSpec> {
-    let node = host_name(number % HOST_COUNT)?;
+    let node = host_name(number % POD_HOST_COUNT)?;
     let pool = PoolRef {
         tenant: None,
         name: parse_name(POD_POOLS[number % 2].0)?,
@@ -64,23 +64,25 @@ fn pod_claim_spec(number: usize) -> Result<ClaimSpec> {
 
 impl SimClient {
     /// Does the next thing for one pod, or for the operator.
-    pub(super) async fn run_host_step(&mut self) -> Result<()> {
+    pub(super) async fn run_pod_or_operator_step(&mut self) -> Result<()> {
         let number = self.random.random_range(..POD_COUNT);
-        let host = number % HOST_COUNT;
+        let host = number % POD_HOST_COUNT;
         let ledger = self.oracle.lock().ledger.clone();
         if ledger.all_pods_recovered()
             && matches!(
                 ledger.recovery,
-                RecoveryStage::Running | RecoveryStage::Ending
+                DisasterRecoveryStage::Running | DisasterRecoveryStage::Ending
             )
         {
-            return self.advance_recovery(host).await;
+            return self.advance_disaster_recovery(host).await;
         }
         if ledger.admin.is_none() {
             return self.run_pod_step(number, None).await;
         }
         let tokens = &ledger.tokens[host];
-        let valid = tokens.last().filter(|token| !ledger.is_revoked(**token));
+        let valid = tokens
+            .last()
+            .filter(|token| !ledger.is_token_revoked(**token));
         match (valid, self.random.random_range(0..20)) {
             (None, _) => self.create_host_token(host).await,
             (Some(token), 0) => self.revoke_host_token(*token).await,
@@ -132,7 +134,7 @@ impl SimClient {
         match (pod, answer.result) {
             (_, Ok(Outcome::ClaimCreated(claim) | Outcome::ClaimRepeated(claim))) => {
                 let (address, generation) = (claim.block, claim.generation);
-                if let RecoveryStage::Ended { started } = &mut ledger.recovery {
+                if let DisasterRecoveryStage::Ended { started } = &mut ledger.recovery {
                     *started += 1;
                 }
                 ledger.set_pod_state(
@@ -202,7 +204,7 @@ impl SimClient {
         let Some(token) = tokens.into_iter().find(|token| token.id == id) else {
             // An earlier revocation went through unacknowledged, or this node lags. The host gets another token.
             let ledger = &mut self.oracle.lock().ledger;
-            return if ledger.is_revoked(id) {
+            return if ledger.is_token_revoked(id) {
                 Ok(())
             } else {
                 ledger.record_token_revoked(id, u64::MAX)
@@ -223,8 +225,8 @@ impl SimClient {
     }
 
     /// A host reports, and the operator opens one pool and then all.
-    async fn advance_recovery(&mut self, host: usize) -> Result<()> {
-        self.oracle.lock().ledger.recovery = RecoveryStage::Ending;
+    async fn advance_disaster_recovery(&mut self, host: usize) -> Result<()> {
+        self.oracle.lock().ledger.recovery = DisasterRecoveryStage::Ending;
         let applied = self.replica.applied();
         let Some(restore) = applied.read(|state| state.restores().last().copied()) else {
             return Ok(());
@@ -251,8 +253,8 @@ impl SimClient {
             ensure!(answer.result.is_ok(), "the recovery ends: {answer:?}");
         }
         let ledger = &mut self.oracle.lock().ledger;
-        if ledger.recovery == RecoveryStage::Ending {
-            ledger.recovery = RecoveryStage::Ended { started: 0 };
+        if ledger.recovery == DisasterRecoveryStage::Ending {
+            ledger.recovery = DisasterRecoveryStage::Ended { started: 0 };
         }
         Ok(())
     }

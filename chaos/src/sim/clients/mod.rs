@@ -83,7 +83,7 @@ pub(super) async fn run_client(
             0..7 => client.send_misc_command().await?,
             7..17 if config.changes_plan => client.change_address_plan().await?,
             7..75 if !is_restored => client.send_next_operation().await?,
-            _ => client.run_host_step().await?,
+            _ => client.run_pod_or_operator_step().await?,
         }
     }
 }

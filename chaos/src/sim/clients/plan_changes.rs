@@ -23,9 +23,9 @@ const SHARED_POOL_CIDR: &str = "10.3.0.0/29";
 impl SimClient {
     pub(super) async fn change_address_plan(&mut self) -> Result<()> {
         let command = if self.random.random_ratio(1, 8) {
-            self.random_grow_or_handover()?
+            self.random_claim_grow_or_handover()?
         } else {
-            self.random_plan_change()?
+            self.random_shared_pool_change()?
         };
         let Some(command) = command else {
             return Ok(());
@@ -40,7 +40,7 @@ impl SimClient {
         Ok(())
     }
 
-    fn random_plan_change(&mut self) -> Result<Option<Command>> {
+    fn random_shared_pool_change(&mut self) -> Result<Option<Command>> {
         let (tenant, shared) = (
             parse_name(hosts::POD_TENANT)?,
             parse_prefix(SHARED_POOL_CIDR)?,
@@ -111,7 +111,7 @@ impl SimClient {
     }
 
     /// Grows or hands over a claim that no ledger follows, since both start a new generation.
-    fn random_grow_or_handover(&mut self) -> Result<Option<Command>> {
+    fn random_claim_grow_or_handover(&mut self) -> Result<Option<Command>> {
         let tenant = parse_name(other_commands::MISC_COMMANDS_TENANT)?;
         let name = parse_name(&format!("c{}", self.random.random_range(0..4)))?;
         let applied = self.replica.applied();

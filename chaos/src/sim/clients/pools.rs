@@ -62,7 +62,7 @@ pub(in crate::sim) const CONTENDED_NAMES_PER_POOL: [(&str, u64); 4] =
     [("full", 24), ("grace", 12), ("lease", 12), ("xact", 24)];
 
 /// The grace periods and leases of these pools, for the invariants.
-pub(in crate::sim) const GRACE_AND_TTL_RULES: LifecycleRules = LifecycleRules {
+pub(in crate::sim) const WORKLOAD_LIFECYCLE_RULES: LifecycleRules = LifecycleRules {
     grace_ms: pool_grace_ms,
     ttl_ms: claim_ttl_ms,
 };

@@ -54,12 +54,12 @@ impl SimClient {
         let leases = oracle
             .last_known
             .iter()
-            .filter(|(name, _)| (pools::GRACE_AND_TTL_RULES.ttl_ms)(name).is_some());
+            .filter(|(name, _)| (pools::WORKLOAD_LIFECYCLE_RULES.ttl_ms)(name).is_some());
         let (name, (_, generation)) = leases.choose(&mut self.random)?;
         Some(ClientOp::Renew {
             name: name.clone(),
             generation: *generation,
-            ttl_ms: (pools::GRACE_AND_TTL_RULES.ttl_ms)(name)?,
+            ttl_ms: (pools::WORKLOAD_LIFECYCLE_RULES.ttl_ms)(name)?,
         })
     }
 
@@ -112,7 +112,7 @@ fn claim_op(name: String) -> ClientOp {
     ClientOp::Claim {
         pool: pools::pool_for_claim_name(&name).to_owned(),
         cidr: pools::cidr_for_claim_name(&name),
-        ttl_ms: (pools::GRACE_AND_TTL_RULES.ttl_ms)(&name),
+        ttl_ms: (pools::WORKLOAD_LIFECYCLE_RULES.ttl_ms)(&name),
         name,
     }
 }

@@ -128,7 +128,7 @@ impl FaultInjector {
         for over in self.active.extract_if(.., |active| active.until <= now) {
             undo_fault(run, &over);
         }
-        self.restart_stopped(run)
+        self.restart_disk_failed_nodes(run)
     }
 
     /// Ends all faults and starts all nodes.
@@ -140,11 +140,11 @@ impl FaultInjector {
         for id in run.world.scenario.nodes.clone() {
             heal_disk(run, id);
         }
-        self.restart_stopped(run)
+        self.restart_disk_failed_nodes(run)
     }
 
     /// Restarts nodes that stopped after a disk failure, as a supervisor would. Any other stop is a violation.
-    fn restart_stopped(&mut self, run: &mut SimulationRun<'_>) -> Result<()> {
+    fn restart_disk_failed_nodes(&mut self, run: &mut SimulationRun<'_>) -> Result<()> {
         let ended: Vec<(u64, String)> = run
             .world
             .hosts()

@@ -7,13 +7,13 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::index::{GrantedClaim, HistoryIndex, flatten_batch};
+use super::index::{GrantedClaim, ValidHistoryIndex, flatten_batch};
 
 /// A corruption: its name, the checker that must detect it, and the mutation.
 pub(crate) type HistoryCorruption = (
     &'static str,
     &'static str,
-    fn(&HistoryIndex<'_>, &mut StdRng) -> Option<Vec<HistoryLine>>,
+    fn(&ValidHistoryIndex<'_>, &mut StdRng) -> Option<Vec<HistoryLine>>,
 );
 
 pub(crate) const HISTORY_CORRUPTIONS: &[HistoryCorruption] = &[
@@ -77,7 +77,7 @@ pub(crate) const HISTORY_CORRUPTIONS: &[HistoryCorruption] = &[
     (
         "a failed claim that allocates",
         "nothing_unasked",
-        mark_granted_claim_as_failed,
+        inject_grant_reported_as_failed,
     ),
 ];
 
@@ -98,13 +98,16 @@ fn conflicting_claim_op(block: &str) -> ClientOp {
     }
 }
 
-fn inject_lost_claim(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
+fn inject_lost_claim(
+    history: &ValidHistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let lost = (*history.permanent_allocations().choose(random)?).clone();
     Some(history.with_changed_claim_lists(|claims| claims.retain(|held| held.name != lost.name)))
 }
 
 fn inject_read_missing_claim(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let lost = (*history.permanent_allocations().choose(random)?).clone();
@@ -113,8 +116,8 @@ fn inject_read_missing_claim(
     Some(history.with_inserted_request(after, get_op(&lost.name), Reply::Nothing { revision }))
 }
 
-fn with_conflicting_claim(
-    history: &HistoryIndex<'_>,
+fn history_with_conflicting_claim(
+    history: &ValidHistoryIndex<'_>,
     after: usize,
     block: &str,
 ) -> Vec<HistoryLine> {
@@ -128,11 +131,11 @@ fn with_conflicting_claim(
 }
 
 fn inject_double_allocation(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
-    Some(with_conflicting_claim(
+    Some(history_with_conflicting_claim(
         history,
         history.last_response_index(),
         &permanent.choose(random)?.block,
@@ -140,20 +143,23 @@ fn inject_double_allocation(
 }
 
 fn inject_overlapping_allocation(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
     let block = &permanent.choose(random)?.block;
     let (network, _) = block.rsplit_once('.')?;
-    Some(with_conflicting_claim(
+    Some(history_with_conflicting_claim(
         history,
         history.last_response_index(),
         &format!("{network}.0/24"),
     ))
 }
 
-fn inject_stale_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
+fn inject_stale_read(
+    history: &ValidHistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let (name, generation, index) = *history.acknowledged_releases().choose(random)?;
     let known = history
         .granted
@@ -168,7 +174,10 @@ fn inject_stale_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<
     Some(history.with_inserted_request(after, get_op(name), reply))
 }
 
-fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
+fn inject_early_reuse(
+    history: &ValidHistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let released = history.acknowledged_releases();
     let in_grace: Vec<(&GrantedClaim, usize)> = released
         .iter()
@@ -205,11 +214,15 @@ fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option
         })
         .collect();
     let (granted, index) = *in_grace.choose(random)?;
-    Some(with_conflicting_claim(history, index, &granted.block))
+    Some(history_with_conflicting_claim(
+        history,
+        index,
+        &granted.block,
+    ))
 }
 
 fn inject_early_lease_expiry(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let leased: Vec<&GrantedClaim> = history
@@ -234,7 +247,10 @@ fn inject_early_lease_expiry(
     ))
 }
 
-fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
+fn inject_watch_gap(
+    history: &ValidHistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     // Drop an event after which the watch continues. The other watch still reports it.
     let events = history.matching_line_indexes(|what| {
         matches!(
@@ -270,7 +286,7 @@ fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<V
 }
 
 fn inject_duplicate_watch_event(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let events = history.matching_line_indexes(|what| {
@@ -289,7 +305,7 @@ fn inject_duplicate_watch_event(
 }
 
 fn inject_reused_generation(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let alone: Vec<&GrantedClaim> = history.granted.iter().filter(|one| !one.in_batch).collect();
@@ -309,7 +325,7 @@ fn inject_reused_generation(
 }
 
 fn inject_revision_regression(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let after = random.random_range(1..=history.last_response_index());
@@ -319,7 +335,7 @@ fn inject_revision_regression(
 }
 
 fn inject_duplicate_revision(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let alone: Vec<&GrantedClaim> = history.granted.iter().filter(|one| !one.in_batch).collect();
@@ -342,7 +358,7 @@ fn inject_duplicate_revision(
 }
 
 fn inject_read_below_min_revision(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let reads = history.matching_line_indexes(|what| match what {
@@ -361,7 +377,7 @@ fn inject_read_below_min_revision(
 }
 
 fn inject_wrong_local_read(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
@@ -377,7 +393,7 @@ fn inject_wrong_local_read(
 }
 
 fn inject_digest_mismatch(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let digests = history.matching_line_indexes(|what| matches!(what, HistoryEvent::Digest { .. }));
@@ -390,7 +406,7 @@ fn inject_digest_mismatch(
 }
 
 fn inject_undone_release(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let released = history.acknowledged_releases();
@@ -411,7 +427,7 @@ fn inject_undone_release(
 }
 
 fn inject_partial_batch(
-    history: &HistoryIndex<'_>,
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
@@ -420,8 +436,8 @@ fn inject_partial_batch(
     Some(history.with_changed_claim_lists(|claims| claims.retain(|held| held.name != lost.name)))
 }
 
-fn mark_granted_claim_as_failed(
-    history: &HistoryIndex<'_>,
+fn inject_grant_reported_as_failed(
+    history: &ValidHistoryIndex<'_>,
     random: &mut StdRng,
 ) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chaos::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
 
 /// An index of a correct history.
-pub(crate) struct HistoryIndex<'a> {
+pub(crate) struct ValidHistoryIndex<'a> {
     pub(super) lines: &'a [HistoryLine],
     pub(super) ops: BTreeMap<u64, &'a ClientOp>,
     /// Acknowledged new allocations.
@@ -28,7 +28,7 @@ pub(super) struct GrantedClaim {
     pub(super) in_batch: bool,
 }
 
-impl<'a> HistoryIndex<'a> {
+impl<'a> ValidHistoryIndex<'a> {
     pub(crate) fn from_history(lines: &'a [HistoryLine]) -> Self {
         let mut history = Self {
             lines,

@@ -23,8 +23,8 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use corruptions::HISTORY_CORRUPTIONS;
-use index::HistoryIndex;
-use simulator::{HistoryConfig, generate_history};
+use index::ValidHistoryIndex;
+use simulator::{HistoryGeneratorConfig, generate_history};
 
 /// Each faulty history with the checkers that must reject it. `NAME.good.jsonl` is its corrected twin.
 const FAULTY_HISTORY_EXAMPLES: &[(&str, &[&str])] = &[
@@ -166,7 +166,7 @@ fn checkers_accept_correct_random_histories_and_reject_corrupted_ones() -> Resul
                 *counts.entry((examined.checker, what)).or_default() += count;
             }
         }
-        let facts = HistoryIndex::from_history(&lines);
+        let facts = ValidHistoryIndex::from_history(&lines);
         let mut random = StdRng::seed_from_u64(seed);
         for (kind, checker, corrupt) in HISTORY_CORRUPTIONS {
             let Some(corrupted) = corrupt(&facts, &mut random) else {
@@ -224,14 +224,14 @@ fn checkers_detect_most_randomly_altered_responses() -> Result<()> {
 #[test]
 fn linearizability_check_stays_linear_despite_unknown_outcomes() {
     // A third of the operations that a run of ten minutes has; half of them on contended names, one in twenty unknown.
-    let long = generate_history(HistoryConfig {
+    let long = generate_history(HistoryGeneratorConfig {
         seed: 1,
         operations: quick_or_full(2_000, 20_000),
         clients: 24,
         unknown_percent: 5,
         contended: 16,
     });
-    let many_unknown = generate_history(HistoryConfig {
+    let many_unknown = generate_history(HistoryGeneratorConfig {
         unknown_percent: 30,
         ..small_history_config(2)
     });
@@ -252,8 +252,8 @@ fn linearizability_check_stays_linear_despite_unknown_outcomes() {
     }
 }
 
-fn small_history_config(seed: u64) -> HistoryConfig {
-    HistoryConfig {
+fn small_history_config(seed: u64) -> HistoryGeneratorConfig {
+    HistoryGeneratorConfig {
         seed,
         operations: 400,
         clients: 6,

@@ -16,7 +16,7 @@ use super::world::{
 
 /// The parameters of a history.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct HistoryConfig {
+pub(crate) struct HistoryGeneratorConfig {
     pub(crate) seed: u64,
     pub(crate) operations: u64,
     pub(crate) clients: u64,
@@ -26,7 +26,7 @@ pub(crate) struct HistoryConfig {
     pub(crate) contended: u64,
 }
 
-pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<HistoryLine> {
+pub(crate) fn generate_history(setup: HistoryGeneratorConfig) -> Vec<HistoryLine> {
     let mut run = HistoryGenerator {
         setup,
         random: StdRng::seed_from_u64(setup.seed),
@@ -38,7 +38,7 @@ pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<HistoryLine> {
         invoked: 0,
         seen_allocations: BTreeMap::new(),
         min_revisions: BTreeMap::new(),
-        watchers: [Watcher::default(); 2],
+        watchers: [WatchCursor::default(); 2],
     };
     run.start_run();
     while let Some(Reverse((us, _, step))) = run.scheduled.pop() {
@@ -50,7 +50,7 @@ pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<HistoryLine> {
 }
 
 struct HistoryGenerator {
-    setup: HistoryConfig,
+    setup: HistoryGeneratorConfig,
     random: StdRng,
     model: AllocatorModel,
     scheduled: BinaryHeap<Reverse<(u64, u64, ScheduledStep)>>,
@@ -62,7 +62,7 @@ struct HistoryGenerator {
     seen_allocations: BTreeMap<String, ClaimedBlock>,
     /// The minimum revision of each client's local reads.
     min_revisions: BTreeMap<u64, u64>,
-    watchers: [Watcher; 2],
+    watchers: [WatchCursor; 2],
 }
 
 struct GeneratedRequest {
@@ -91,7 +91,7 @@ enum ScheduledStep {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Watcher {
+struct WatchCursor {
     /// The number of changes delivered.
     delivered: usize,
 }
@@ -118,14 +118,14 @@ impl HistoryGenerator {
 
     fn step(&mut self, step: ScheduledStep) {
         match step {
-            ScheduledStep::Send(client) => self.send(client),
+            ScheduledStep::Send(client) => self.start_client_request(client),
             ScheduledStep::Apply(slot) => {
                 let op = self.requests[slot].op.clone();
                 self.requests[slot].reply = Some(self.apply(slot, &op));
             }
             ScheduledStep::Answer(slot) => self.complete_request(slot),
             ScheduledStep::Due => {
-                self.model.expire(self.now_us);
+                self.model.expire_one_due(self.now_us);
                 if self.has_operations_left() {
                     let wait_us = self.random.random_range(1_000..120_000);
                     self.schedule(wait_us, ScheduledStep::Due);
@@ -145,7 +145,7 @@ impl HistoryGenerator {
         self.invoked < self.setup.operations
     }
 
-    fn send(&mut self, client: u64) {
+    fn start_client_request(&mut self, client: u64) {
         if !self.has_operations_left() {
             return;
         }
@@ -237,7 +237,7 @@ impl HistoryGenerator {
         let (id, client, outcome) = (index_to_u64(slot), *client, *outcome);
         match (outcome, reply.clone()) {
             (RequestOutcome::Answered, Some(reply)) => {
-                self.remember_reply(slot, &reply);
+                self.remember_seen_allocations(slot, &reply);
                 let least = self.min_revisions.entry(client).or_default();
                 *least = (*least).max(reply.revision());
                 self.record(HistoryEvent::Ok { id, reply });
@@ -256,19 +256,19 @@ impl HistoryGenerator {
         self.schedule(wait_us, ScheduledStep::Send(client));
     }
 
-    fn remember_reply(&mut self, slot: usize, reply: &Reply) {
+    fn remember_seen_allocations(&mut self, slot: usize, reply: &Reply) {
         let op = self.requests[slot].op.clone();
         match (&op, reply) {
             (ClientOp::Batch { operations }, Reply::Batch { replies, .. }) => {
                 for (op, reply) in operations.iter().zip(replies) {
-                    self.remember_single_reply(op, reply);
+                    self.remember_seen_allocation(op, reply);
                 }
             }
-            (op, reply) => self.remember_single_reply(op, reply),
+            (op, reply) => self.remember_seen_allocation(op, reply),
         }
     }
 
-    fn remember_single_reply(&mut self, op: &ClientOp, reply: &Reply) {
+    fn remember_seen_allocation(&mut self, op: &ClientOp, reply: &Reply) {
         match (op, reply) {
             (
                 ClientOp::Claim { name, .. } | ClientOp::Get { name, .. },

@@ -58,7 +58,7 @@ impl AllocatorModel {
     }
 
     /// Expires at most one lease or grace period that is due.
-    pub(crate) fn expire(&mut self, now_us: u64) {
+    pub(crate) fn expire_one_due(&mut self, now_us: u64) {
         let over = self.allocations.iter().find(|(_, allocation)| {
             let ends = allocation.lease_ends_us;
             ends.is_some_and(|ends| ends <= now_us)

@@ -11,8 +11,8 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const RECOVERY_TOKEN: &str = "another-token-of-an-administrator-0123456789";
-const RECOVERY_TOKEN_FILE: &str = "new-admin-token";
+const NEW_ADMIN_TOKEN: &str = "another-token-of-an-administrator-0123456789";
+const NEW_ADMIN_TOKEN_FILE: &str = "new-admin-token";
 
 /// Runs `ipamctl` with the file `token` of a directory.
 fn run_ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Result<Output> {
@@ -66,7 +66,7 @@ async fn cluster_with_0_1_0_data_accepts_only_bootstrap_token_until_upgraded() -
         .post("/v1/tenants", &json!({ "name": "x" }))
         .await?
         .expect(401)?;
-    let mut outsider = cluster.connection(1).with_token(RECOVERY_TOKEN);
+    let mut outsider = cluster.connection(1).with_token(NEW_ADMIN_TOKEN);
     outsider.get("/v1/cluster/backup").await?.expect(401)?;
     let health = anonymous.get("/readyz").await?.expect(200)?;
     ensure!(
@@ -98,21 +98,21 @@ async fn recovery_token_file_works_once_on_any_node() -> Result<()> {
     cluster.kill(stopped)?;
     for id in [follower, stopped] {
         fs::write(
-            cluster.data_dir(id).join(RECOVERY_TOKEN_FILE),
-            RECOVERY_TOKEN,
+            cluster.data_dir(id).join(NEW_ADMIN_TOKEN_FILE),
+            NEW_ADMIN_TOKEN,
         )?;
     }
-    wait_for_http_status(&cluster, leader, RECOVERY_TOKEN, "/v1/tokens", 200).await?;
-    let mut admin = cluster.connection(leader).with_token(RECOVERY_TOKEN);
+    wait_for_http_status(&cluster, leader, NEW_ADMIN_TOKEN, "/v1/tokens", 200).await?;
+    let mut admin = cluster.connection(leader).with_token(NEW_ADMIN_TOKEN);
     admin.delete("/v1/tokens/recovery").await?.expect(200)?;
 
     fs::write(
-        cluster.data_dir(leader).join(RECOVERY_TOKEN_FILE),
-        RECOVERY_TOKEN,
+        cluster.data_dir(leader).join(NEW_ADMIN_TOKEN_FILE),
+        NEW_ADMIN_TOKEN,
     )?;
     cluster.start(stopped)?;
     wait::until("all copies are removed", READY_TIMEOUT, || async {
-        let is_gone = |id| !cluster.data_dir(id).join(RECOVERY_TOKEN_FILE).exists();
+        let is_gone = |id| !cluster.data_dir(id).join(NEW_ADMIN_TOKEN_FILE).exists();
         cluster.ids().into_iter().all(is_gone).then_some(())
     })
     .await?;
@@ -141,7 +141,7 @@ async fn node_without_leader_returns_503_for_admin_reads() -> Result<()> {
         admin.get(path).await?.expect(503)?;
     }
     admin.get("/v1/pools").await?.expect(200)?;
-    let mut unknown = cluster.connection(1).with_token(RECOVERY_TOKEN);
+    let mut unknown = cluster.connection(1).with_token(NEW_ADMIN_TOKEN);
     unknown.get("/v1/pools").await?.expect(503)?;
     Ok(())
 }
@@ -174,7 +174,7 @@ async fn revoking_last_admin_token_prints_recovery_instructions() -> Result<()> 
         ("bootstrap", "--yes", true),
     ] {
         let output = run_ipamctl(&cluster, &first, &["token", "revoke", name, how])?;
-        let warned = String::from_utf8_lossy(&output.stderr).contains(RECOVERY_TOKEN_FILE);
+        let warned = String::from_utf8_lossy(&output.stderr).contains(NEW_ADMIN_TOKEN_FILE);
         ensure!(warned == is_warned, "{name} {how}: {output:?}");
     }
     Ok(())

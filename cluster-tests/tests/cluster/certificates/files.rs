@@ -44,11 +44,11 @@ impl Pki {
     fn new() -> Result<Self> {
         require(&[Requirement::Program("openssl")])?;
         let pki = Self(TempDir::with_prefix("ipam-openssl-")?);
-        pki.run("root ca; issue good ca '1 year' $HOST $BOTH")?;
+        pki.run_shell_script("root ca; issue good ca '1 year' $HOST $BOTH")?;
         Ok(pki)
     }
 
-    fn run(&self, script: &str) -> Result<String> {
+    fn run_shell_script(&self, script: &str) -> Result<String> {
         let mut shell = Command::new("sh");
         shell.args(["-ec", &format!("{SHELL_PRELUDE}{script}")]);
         let output = shell.current_dir(&self.0).output()?;
@@ -125,7 +125,7 @@ async fn an_unusable_key_or_certificate_is_refused_with_its_cause() -> Result<()
         .into_iter()
         .chain([(ISSUE_X509_V1_SCRIPT, "X.509 v1")])
     {
-        pki.run(&format!("{COPY_CERTIFICATE_SCRIPT} rm -f log; {script}"))?;
+        pki.run_shell_script(&format!("{COPY_CERTIFICATE_SCRIPT} rm -f log; {script}"))?;
         let mut node = Process::start(&mut cluster.serve_command(1)?, &pki.path("log"))?;
         let status = node.wait_for_exit(READY_TIMEOUT).await.context(script)?;
         let printed = node.output();
@@ -143,7 +143,7 @@ async fn an_unusable_key_or_certificate_is_refused_with_its_cause() -> Result<()
 #[ignore = "needs openssl"]
 async fn pem_files_with_byte_order_mark_load_and_health_check_detects_tls() -> Result<()> {
     let pki = Pki::new()?;
-    pki.run(COPY_CERTIFICATE_SCRIPT)?;
+    pki.run_shell_script(COPY_CERTIFICATE_SCRIPT)?;
     for file in ["x/tls.crt", "x/tls.key", "x/ca.crt"] {
         let text = fs::read_to_string(pki.path(file))?.replace('\n', "\r\n");
         fs::write(pki.path(file), format!("\u{feff}{text}"))?;
@@ -176,7 +176,7 @@ async fn pem_files_with_byte_order_mark_load_and_health_check_detects_tls() -> R
 #[ignore = "needs openssl"]
 async fn ca_certificate_as_server_certificate_is_rejected_with_working_fix() -> Result<()> {
     let pki = Pki::new()?;
-    pki.run(
+    pki.run_shell_script(
         "cp -r good x; openssl req -x509 -key x/tls.key -subj /CN=x -addext $HOST -out x/tls.crt",
     )?;
     let flags = [&pki.path_flag("tls-cert", "x"), "--allow-plain"];
@@ -186,7 +186,7 @@ async fn ca_certificate_as_server_certificate_is_rejected_with_working_fix() -> 
     let (succeeded, printed) = pki.whoami(&cluster, "x/tls.crt", None)?;
     ensure!(!succeeded && printed.contains("CA:TRUE"), "{printed}");
     let command = printed.split('`').nth(1).context("a command")?;
-    pki.run(&format!(
+    pki.run_shell_script(&format!(
         "cd x; {}",
         command.replace("DNS:HOST", "IP:127.0.0.1")
     ))?;
@@ -218,7 +218,7 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
     const CERTIFICATE_EXPIRY_METRIC: &str = "ipam_certificate_end_timestamp_seconds";
     const RELOAD_FAILED_METRIC: &str = "ipam_certificate_reload_failed";
     let pki = Pki::new()?;
-    pki.run("root other; ln -s good live")?;
+    pki.run_shell_script("root other; ln -s good live")?;
     let flags = [
         &pki.path_flag("tls-cert", "live"),
         &pki.path_flag("peer-cert", "live"),
@@ -261,7 +261,7 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
         ),
     ];
     for (number, (script, cause)) in cases.into_iter().enumerate() {
-        pki.run(&format!("n=bad{number}; {script}; ln -sfn $n live"))?;
+        pki.run_shell_script(&format!("n=bad{number}; {script}; ln -sfn $n live"))?;
         cluster.signal(1, Signal::HUP)?;
         wait_for_log_text(&cluster, cause).await?;
         wait::until(cause, READY_TIMEOUT, || async {
@@ -293,8 +293,11 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
     wait_for_log_text(&cluster, "SIGHUP").await?;
 
     // The metric shows an intermediate that expires before the leaf.
-    let soon = pki.run("date -d '30 days' +%s")?.trim().parse::<u64>()?;
-    pki.run(&format!(
+    let soon = pki
+        .run_shell_script("date -d '30 days' +%s")?
+        .trim()
+        .parse::<u64>()?;
+    pki.run_shell_script(&format!(
         "n=chain; {}; ln -sfn $n live",
         through(&format!("@{soon}"))
     ))?;
@@ -339,7 +342,7 @@ async fn access_ends_when_the_client_certificate_expires() -> Result<()> {
     let made = admin.post("/v1/bindings", &binding).await?.expect(201)?;
     ensure!(made["warnings"].is_null(), "{made}");
 
-    pki.run("issue robot ca '8 seconds' extendedKeyUsage=clientAuth")?;
+    pki.run_shell_script("issue robot ca '8 seconds' extendedKeyUsage=clientAuth")?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(pki.path("ca/tls.crt"))?)?;
     #[expect(deprecated, reason = "the nodes use the same provider")]

@@ -8,17 +8,18 @@ use super::ImportTestNode;
 async fn infoblox_rows_use_the_header_of_their_record_type() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.70.0.0/16")?;
-    fixture.import("infoblox-stacked-headers.csv")?;
+    fixture.import_and_check_idempotent("infoblox-stacked-headers.csv")?;
     assert_eq!(fixture.taken_last_octets([10, 70, 0])?, "0 20 100-199 255");
-    fixture.import("infoblox-stacked-ranges.csv")?;
+    fixture.import_and_check_idempotent("infoblox-stacked-ranges.csv")?;
     assert_eq!(
         fixture.taken_last_octets([10, 70, 0])?,
         "0 16-31 100-199 255"
     );
 
     let fixture = node.new_fixture()?;
-    fixture.import("infoblox-stacked-headers.csv infoblox-stacked-ranges.csv")?;
-    assert_eq!(fixture.pools()?, ["10.70.0.0/24"]);
+    fixture
+        .import_and_check_idempotent("infoblox-stacked-headers.csv infoblox-stacked-ranges.csv")?;
+    assert_eq!(fixture.pool_cidrs_with_gateways()?, ["10.70.0.0/24"]);
     assert_eq!(
         fixture.taken_last_octets([10, 70, 0])?,
         "0 16-31 100-199 255"
@@ -30,16 +31,16 @@ async fn infoblox_rows_use_the_header_of_their_record_type() -> Result<()> {
 async fn infoblox_routers_become_gateways_and_loopback_networks_are_claimed() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.new_fixture()?;
-    fixture.import("infoblox-routers.csv")?;
+    fixture.import_and_check_idempotent("infoblox-routers.csv")?;
     assert_eq!(
-        fixture.pools()?,
+        fixture.pool_cidrs_with_gateways()?,
         ["10.71.0.0/24 via 10.71.0.1", "10.71.255.7/32"]
     );
     assert_eq!(fixture.taken_last_octets([10, 71, 255])?, "7");
 
     let fixture = node.fixture_with_lan_pool("10.71.0.0/24")?;
     fixture
-        .import("infoblox-routers.csv")?
+        .import_and_check_idempotent("infoblox-routers.csv")?
         .expect_stderr("pool lan has no gateway");
     assert_eq!(fixture.taken_last_octets([10, 71, 0])?, "1");
     Ok(())
@@ -50,8 +51,11 @@ async fn available_cloud_subnets_become_pools_and_import_without_usable_rows_fai
     let node = ImportTestNode::start().await?;
     for flags in ["", " --column CidrBlock=cidr"] {
         let fixture = node.new_fixture()?;
-        fixture.import(&format!("cloud-subnets-available.csv{flags}"))?;
-        assert_eq!(fixture.pools()?, ["10.72.0.0/24", "10.72.1.0/24"]);
+        fixture.import_and_check_idempotent(&format!("cloud-subnets-available.csv{flags}"))?;
+        assert_eq!(
+            fixture.pool_cidrs_with_gateways()?,
+            ["10.72.0.0/24", "10.72.1.0/24"]
+        );
     }
     let fixture = node.fixture_with_lan_pool("10.72.0.0/24")?;
     fixture.write(
@@ -69,16 +73,19 @@ async fn available_cloud_subnets_become_pools_and_import_without_usable_rows_fai
 async fn phpipam_state_subnet_and_gateway_columns_are_imported() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.78.0.0/24")?;
-    fixture.import("phpipam-addresses.csv")?;
+    fixture.import_and_check_idempotent("phpipam-addresses.csv")?;
     assert_eq!(fixture.taken_last_octets([10, 78, 0])?, "1 5-6");
 
     let fixture = node.new_fixture()?;
-    fixture.import("phpipam-addresses.csv")?;
-    assert_eq!(fixture.pools()?, ["10.78.0.0/24 via 10.78.0.1"]);
+    fixture.import_and_check_idempotent("phpipam-addresses.csv")?;
+    assert_eq!(
+        fixture.pool_cidrs_with_gateways()?,
+        ["10.78.0.0/24 via 10.78.0.1"]
+    );
     assert_eq!(fixture.taken_last_octets([10, 78, 0])?, "0-1 5-6 255");
 
     let fixture = node.new_fixture()?;
-    let outcome = fixture.import("phpipam-subnets.csv")?;
+    let outcome = fixture.import_and_check_idempotent("phpipam-subnets.csv")?;
     assert_eq!(outcome.import_counts(), [3, 2, 0, 0, 0, 1, 0]);
     outcome.expect_stderr("1 row skipped: it has no address");
     Ok(())
@@ -100,7 +107,7 @@ async fn range_and_hosts_inside_it_import_in_any_order() -> Result<()> {
     for commands in orders {
         let fixture = node.fixture_with_lan_pool("10.76.0.0/24")?;
         for files in commands {
-            fixture.import(files)?;
+            fixture.import_and_check_idempotent(files)?;
         }
         assert_eq!(
             fixture.taken_last_octets([10, 76, 0])?,
@@ -109,19 +116,21 @@ async fn range_and_hosts_inside_it_import_in_any_order() -> Result<()> {
         );
         assert!(
             fixture
-                .host_claims()?
+                .single_address_claims()?
                 .contains(&"printer.example.org 10.76.0.120/24".to_owned())
         );
     }
     // Several hosts split the same block of a range that has a name.
     let fixture = node.fixture_with_lan_pool("10.70.0.0/24")?;
-    fixture.import("infoblox-stacked-ranges.csv")?;
+    fixture.import_and_check_idempotent("infoblox-stacked-ranges.csv")?;
     fixture.write(
         "in.csv",
         "IP,Hostname\n10.70.0.101,a\n10.70.0.100,b\n10.70.0.130,c\n10.70.0.140,d\n",
     )?;
     assert_eq!(
-        fixture.import("in.csv")?.import_counts(),
+        fixture
+            .import_and_check_idempotent("in.csv")?
+            .import_counts(),
         [4, 4, 0, 0, 0, 0, 0]
     );
     assert_eq!(fixture.taken_last_octets([10, 70, 0])?, "16-31 100-199");
@@ -144,7 +153,7 @@ async fn row_with_several_blocks_counts_once_in_import_summary() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let outcome = node
         .fixture_with_lan_pool("10.76.0.0/24")?
-        .import("netbox-ranges.csv")?;
+        .import_and_check_idempotent("netbox-ranges.csv")?;
     assert_eq!(outcome.import_counts(), [1, 1, 0, 0, 0, 0, 0]);
     Ok(())
 }
@@ -156,9 +165,9 @@ async fn importing_address_with_prefix_length_creates_its_pool() -> Result<()> {
         node.fixture_with_lan_pool("10.63.0.0/16")?,
         node.new_fixture()?,
     ] {
-        fixture.import("hosts-with-mask.csv")?;
+        fixture.import_and_check_idempotent("hosts-with-mask.csv")?;
         assert_eq!(
-            fixture.host_claims()?,
+            fixture.single_address_claims()?,
             [
                 "import-10.63.1.1-32 10.63.1.1/30",
                 "import-10.63.1.2-32 10.63.1.2/30"
@@ -173,7 +182,7 @@ async fn importing_address_with_prefix_length_creates_its_pool() -> Result<()> {
         "IP,Host,Gateway\n10.63.0.9/24,a,10.63.0.1\n10.63.7.0/31,b,\n",
     )?;
     fixture
-        .import("edge.csv")?
+        .import_and_check_idempotent("edge.csv")?
         .expect_stderr("pool net-10.63.0.0-24 is not created");
     assert_eq!(fixture.taken_last_octets([10, 63, 0])?, "0-1 9");
     assert_eq!(fixture.taken_last_octets([10, 63, 7])?, "0");
@@ -185,7 +194,7 @@ async fn duplicate_rows_are_reported_with_the_columns_that_differ() -> Result<()
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.79.0.0/24")?;
     for _ in 0..2 {
-        let outcome = fixture.import("firewall-reservations.csv")?;
+        let outcome = fixture.import_and_check_idempotent("firewall-reservations.csv")?;
         outcome.expect_stderr(
             "10.79.0.50 is in lines 2 and 3, which differ in hw_address, description",
         );
@@ -195,7 +204,7 @@ async fn duplicate_rows_are_reported_with_the_columns_that_differ() -> Result<()
         "Subnet,Customer\n10.80.0.0/24,a\n10.80.0.0/24,b\n",
     )?;
     fixture
-        .import("twice.csv")?
+        .import_and_check_idempotent("twice.csv")?
         .expect_stderr("10.80.0.0/24 is in lines 2 and 3, which differ in Customer");
     Ok(())
 }
@@ -204,11 +213,11 @@ async fn duplicate_rows_are_reported_with_the_columns_that_differ() -> Result<()
 async fn address_columns_are_detected_by_content() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.new_fixture()?;
-    fixture.import("netbox-german.csv")?;
-    assert_eq!(fixture.pools()?, ["10.75.0.0/24"]);
-    fixture.import("netbox-french.csv")?;
+    fixture.import_and_check_idempotent("netbox-german.csv")?;
+    assert_eq!(fixture.pool_cidrs_with_gateways()?, ["10.75.0.0/24"]);
+    fixture.import_and_check_idempotent("netbox-french.csv")?;
     assert_eq!(
-        fixture.host_claims()?,
+        fixture.single_address_claims()?,
         [
             "import-10.75.0.6-32 10.75.0.6/24",
             "srv.example.org 10.75.0.5/24"
@@ -216,15 +225,18 @@ async fn address_columns_are_detected_by_content() -> Result<()> {
     );
 
     let fixture = node.new_fixture()?;
-    fixture.import("dual-stack-hosts.csv")?;
+    fixture.import_and_check_idempotent("dual-stack-hosts.csv")?;
     assert_eq!(
-        fixture.host_claims()?,
+        fixture.single_address_claims()?,
         ["web 10.79.0.80/24", "web-fd00:1::80 fd00:1::80/64"]
     );
 
     let fixture = node.new_fixture()?;
-    fixture.import("netbox-bullets.csv")?;
-    assert_eq!(fixture.pools()?, ["10.74.0.0/20", "10.74.1.0/24"]);
+    fixture.import_and_check_idempotent("netbox-bullets.csv")?;
+    assert_eq!(
+        fixture.pool_cidrs_with_gateways()?,
+        ["10.74.0.0/20", "10.74.1.0/24"]
+    );
     Ok(())
 }
 
@@ -232,14 +244,20 @@ async fn address_columns_are_detected_by_content() -> Result<()> {
 async fn imported_cidr_becomes_claim_inside_a_pool_and_pool_otherwise() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.new_fixture()?;
-    fixture.import("vpcs.csv")?;
-    assert_eq!(fixture.pools()?, ["10.61.0.0/16", "10.62.0.0/16"]);
+    fixture.import_and_check_idempotent("vpcs.csv")?;
+    assert_eq!(
+        fixture.pool_cidrs_with_gateways()?,
+        ["10.61.0.0/16", "10.62.0.0/16"]
+    );
     assert!(fixture.export("claims")?.is_empty());
 
     let fixture = node.fixture_with_lan_pool("10.0.0.0/8")?;
-    fixture.import("vpcs.csv")?;
+    fixture.import_and_check_idempotent("vpcs.csv")?;
     assert_eq!(
-        (fixture.pools()?.len(), fixture.export("claims")?.len()),
+        (
+            fixture.pool_cidrs_with_gateways()?.len(),
+            fixture.export("claims")?.len()
+        ),
         (1, 2)
     );
     Ok(())
@@ -249,7 +267,7 @@ async fn imported_cidr_becomes_claim_inside_a_pool_and_pool_otherwise() -> Resul
 async fn two_comment_columns_are_joined_into_one_description() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.new_fixture()?;
-    fixture.import("sheet-two-comments.csv")?;
+    fixture.import_and_check_idempotent("sheet-two-comments.csv")?;
     assert_eq!(
         fixture.export("claims")?[0]["description"],
         "by the window\nchecked"
@@ -272,11 +290,14 @@ async fn address_in_unknown_column_stops_import_until_column_is_mapped() -> Resu
         let fixture = node.new_fixture()?;
         fixture.write("plan.csv", text)?;
         let outcome = fixture.run("import vpcs.csv plan.csv")?;
-        assert_eq!((outcome.code, fixture.pools()?.len()), (1, 0));
+        assert_eq!(
+            (outcome.code, fixture.pool_cidrs_with_gateways()?.len()),
+            (1, 0)
+        );
         outcome.expect_stderr("plan.csv, line 2: column \"Desde\" has 10.1.0.100");
         outcome.expect_stderr("--column 'Hasta=reserved'");
         fixture
-            .import(&format!("plan.csv {flags}"))?
+            .import_and_check_idempotent(&format!("plan.csv {flags}"))?
             .expect_stderr("\"DNS1\" has 10.1.0.53, which stays free");
         assert_eq!(fixture.taken_last_octets([10, 1, 0])?, taken);
     }
@@ -286,12 +307,12 @@ async fn address_in_unknown_column_stops_import_until_column_is_mapped() -> Resu
     assert_eq!(
         (
             fixture.run("import own.csv")?.code,
-            fixture.host_claims()?.len()
+            fixture.single_address_claims()?.len()
         ),
         (1, 0)
     );
     fixture.run_ok("claim create ilo --pool lan --cidr 10.1.0.6/32")?;
-    fixture.import("own.csv")?;
+    fixture.import_and_check_idempotent("own.csv")?;
     Ok(())
 }
 
@@ -306,9 +327,12 @@ async fn cidr_in_table_title_becomes_pool_only_if_no_pool_covers_it() -> Result<
             "title.csv",
             "Intranet\n10.5.0.0/24\nIP,Host\n10.5.0.5,web\n",
         )?;
-        fixture.import("title.csv")?;
+        fixture.import_and_check_idempotent("title.csv")?;
         assert_eq!(
-            (fixture.pools()?, fixture.host_claims()?.len()),
+            (
+                fixture.pool_cidrs_with_gateways()?,
+                fixture.single_address_claims()?.len()
+            ),
             (vec![pool.to_owned()], 1)
         );
     }
@@ -320,8 +344,11 @@ async fn import_reads_same_slash_suffix_on_all_rows_as_prefix_length() -> Result
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.0.0.0/8")?;
     fixture.write("hosts.csv", "IP,Host\n10.0.8.20/21,a\n10.0.9.7/21,b\n")?;
-    fixture.import("hosts.csv")?;
-    assert_eq!(fixture.host_claims()?, ["a 10.0.8.20/21", "b 10.0.9.7/21"]);
+    fixture.import_and_check_idempotent("hosts.csv")?;
+    assert_eq!(
+        fixture.single_address_claims()?,
+        ["a 10.0.8.20/21", "b 10.0.9.7/21"]
+    );
     Ok(())
 }
 
@@ -332,10 +359,10 @@ async fn import_reserves_address_mentioned_in_unmapped_comment_column() -> Resul
     fixture.run_ok("claim create pods --pool lan --cidr 10.0.0.64/26")?;
     let text = "IP,Host,Comment\n10.0.0.5,a,iLO 10.0.0.7\n10.0.0.6,b,talks to 10.0.0.70\n";
     fixture.write("hosts.csv", text)?;
-    fixture.import("hosts.csv --column Comment=description")?;
+    fixture.import_and_check_idempotent("hosts.csv --column Comment=description")?;
     assert_eq!(fixture.taken_last_octets([10, 0, 0])?, "5-6 64-127");
     fixture
-        .import("hosts.csv")?
+        .import_and_check_idempotent("hosts.csv")?
         .expect_stderr("line 2: 10.0.0.7 is reserved because column \"Comment\" mentions it");
     assert_eq!(fixture.taken_last_octets([10, 0, 0])?, "5-7 64-127");
     fixture.write("hosts.csv", &format!("{text}10.0.0.7,ilo,\n"))?;

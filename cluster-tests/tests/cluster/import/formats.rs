@@ -14,10 +14,10 @@ async fn kea_lease_files_are_merged_and_latest_lease_wins() -> Result<()> {
     ] {
         let fixture = node.fixture_with_lan_pool("10.79.0.0/24")?;
         fixture
-            .import(files)?
+            .import_and_check_idempotent(files)?
             .expect_stderr("2 rows skipped: a later line has the same lease");
         assert_eq!(
-            fixture.host_claims()?,
+            fixture.single_address_claims()?,
             ["laptop-c 10.79.0.11/24", "phone 10.79.0.12/24"],
             "{files}"
         );
@@ -34,10 +34,10 @@ async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()
         "127.0.0.1\tlocalhost\n::1 localhost\nff02::1 ip6-allnodes\n",
     )?;
     fixture
-        .import("dhcpd.leases dnsmasq.leases hosts etc-hosts")?
+        .import_and_check_idempotent("dhcpd.leases dnsmasq.leases hosts etc-hosts")?
         .expect_stderr("3 rows skipped: it is a loopback");
     assert_eq!(
-        fixture.host_claims()?,
+        fixture.single_address_claims()?,
         [
             "nas 10.79.0.61/24",
             "scanner 10.79.0.62/24",
@@ -47,7 +47,7 @@ async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()
 
     let fixture = node.fixture_with_lan_pool("10.79.0.0/24")?;
     fixture.run_ok("pool create six --cidr fd00::/48")?;
-    fixture.import("dhcpd-log.leases")?;
+    fixture.import_and_check_idempotent("dhcpd-log.leases")?;
     assert_eq!(fixture.taken_last_octets([10, 79, 0])?, "2 5 7");
     let claims = fixture.export("claims")?;
     let blocks: Vec<_> = claims.iter().map(|claim| &claim["cidr"]).collect();
@@ -66,17 +66,17 @@ async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()
 async fn json_output_of_aws_azure_and_gcloud_is_imported() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.new_fixture()?;
-    fixture.import("describe-subnets.json describe-instances.json")?;
-    assert_eq!(fixture.pools()?, ["10.72.0.0/24"]);
+    fixture.import_and_check_idempotent("describe-subnets.json describe-instances.json")?;
+    assert_eq!(fixture.pool_cidrs_with_gateways()?, ["10.72.0.0/24"]);
     assert_eq!(fixture.taken_last_octets([10, 72, 0])?, "0-3 10-11 255");
     assert!(
         fixture
-            .host_claims()?
+            .single_address_claims()?
             .contains(&"web 10.72.0.10/24".to_owned())
     );
 
     let fixture = node.new_fixture()?;
-    fixture.import("az-vnet-list.json gcloud-subnets-list.json")?;
+    fixture.import_and_check_idempotent("az-vnet-list.json gcloud-subnets-list.json")?;
     let expected = [
         "10.73.0.0/16",
         "10.73.1.0/24",
@@ -84,7 +84,7 @@ async fn json_output_of_aws_azure_and_gcloud_is_imported() -> Result<()> {
         "10.74.0.0/20 via 10.74.0.1",
         "10.75.0.0/16",
     ];
-    assert_eq!(fixture.pools()?, expected);
+    assert_eq!(fixture.pool_cidrs_with_gateways()?, expected);
     Ok(())
 }
 
@@ -96,7 +96,7 @@ async fn workbook_import_reads_all_sheets_or_the_named_one() -> Result<()> {
         fixture
             .run(&format!("import {file} --sheet Nope"))?
             .expect_stderr("Its sheets are About, Networks, Hosts");
-        fixture.import(&format!("{file} --sheet networks"))?;
+        fixture.import_and_check_idempotent(&format!("{file} --sheet networks"))?;
         assert_eq!(
             fixture.taken_last_octets([10, 30, 0])?,
             "0-1 100-199 255",
@@ -105,9 +105,12 @@ async fn workbook_import_reads_all_sheets_or_the_named_one() -> Result<()> {
 
         let fixture = node.new_fixture()?;
         fixture
-            .import(file)?
+            .import_and_check_idempotent(file)?
             .expect_stderr("sheet About has no column of addresses");
-        assert_eq!(fixture.pools()?, ["10.30.0.0/24 via 10.30.0.1"]);
+        assert_eq!(
+            fixture.pool_cidrs_with_gateways()?,
+            ["10.30.0.0/24 via 10.30.0.1"]
+        );
         assert_eq!(
             fixture.taken_last_octets([10, 30, 0])?,
             "0-1 10-11 100-199 255"
@@ -116,14 +119,14 @@ async fn workbook_import_reads_all_sheets_or_the_named_one() -> Result<()> {
     }
     for file in ["merged.xlsx", "merged.xls", "merged.xlsb", "merged.ods"] {
         let fixture = node.fixture_with_lan_pool("10.30.0.0/24")?;
-        fixture.import(file)?;
+        fixture.import_and_check_idempotent(file)?;
         assert_eq!(fixture.taken_last_octets([10, 30, 0])?, "10-12", "{file}");
     }
     // Its sheets are called `10.30.1.0_24` and `Lab 10.30.2.x`, and have a column `Host #`.
     let fixture = node.fixture_with_lan_pool("10.30.0.0/16")?;
-    fixture.import("last-octets.ods")?;
+    fixture.import_and_check_idempotent("last-octets.ods")?;
     assert_eq!(
-        fixture.host_claims()?,
+        fixture.single_address_claims()?,
         ["scope 10.30.2.7/16", "web 10.30.1.5/24"]
     );
     Ok(())

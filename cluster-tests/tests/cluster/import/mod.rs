@@ -90,7 +90,7 @@ impl ImportFixture {
     }
 
     /// Imports, and checks that a second run finds nothing to do.
-    fn import(&self, arguments: &str) -> Result<CommandOutput> {
+    fn import_and_check_idempotent(&self, arguments: &str) -> Result<CommandOutput> {
         let first = self.run_ok(&format!("import {arguments}"))?;
         let again = self.run_ok(&format!("import {arguments} --update"))?;
         let [_, created, _, _, changed, ..] = again.import_counts()[..] else {
@@ -107,7 +107,7 @@ impl ImportFixture {
     }
 
     /// The block of each pool, with its gateway.
-    fn pools(&self) -> Result<Vec<String>> {
+    fn pool_cidrs_with_gateways(&self) -> Result<Vec<String>> {
         let pools = self.export("pools")?;
         let pools = pools.iter().map(|pool| {
             let block = &pool["status"]["cidrs"][0];
@@ -124,7 +124,7 @@ impl ImportFixture {
     }
 
     /// The name and the address, as its holder configures it, of each claim of a single address.
-    fn host_claims(&self) -> Result<Vec<String>> {
+    fn single_address_claims(&self) -> Result<Vec<String>> {
         let claims = self.export("claims")?;
         let hosts = claims.iter().filter_map(|claim| {
             let block = claim["status"]["allocatedCIDR"].as_str()?;

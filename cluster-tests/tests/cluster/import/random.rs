@@ -41,13 +41,13 @@ const UNKNOWN_HEADING_LETTERS: std::ops::RangeInclusive<char> = 'q'..='z';
 
 type Row = [String; COLUMN_HEADINGS.len()];
 
-struct AddressPlan {
+struct GeneratedImportFiles {
     files: Vec<String>,
     used_addresses: Vec<u32>,
     has_unknown_headings: bool,
 }
 
-fn random_address_plan(random: &mut StdRng) -> AddressPlan {
+fn random_import_files(random: &mut StdRng) -> GeneratedImportFiles {
     let (mut networks, mut hosts, mut used_addresses) = (Vec::new(), Vec::new(), Vec::new());
     let [
         has_gateways,
@@ -126,7 +126,7 @@ fn random_address_plan(random: &mut StdRng) -> AddressPlan {
                 .chars()
                 .all(|one| UNKNOWN_HEADING_LETTERS.contains(&one))
     });
-    AddressPlan {
+    GeneratedImportFiles {
         files,
         used_addresses,
         has_unknown_headings,
@@ -178,11 +178,11 @@ async fn import_of_random_tables_fails_or_allocates_every_used_address() -> Resu
     let mut imported = 0;
     for seed in 0..plans {
         let mut random = StdRng::seed_from_u64(seed);
-        let AddressPlan {
+        let GeneratedImportFiles {
             files,
             used_addresses,
             has_unknown_headings,
-        } = random_address_plan(&mut random);
+        } = random_import_files(&mut random);
         // A pool around all networks makes every other address claimable.
         let fixture = node.fixture_with_lan_pool("10.0.0.0/8")?;
         let before = fixture.taken_ranges()?;
@@ -193,7 +193,7 @@ async fn import_of_random_tables_fails_or_allocates_every_used_address() -> Resu
         }
         let outcome = fixture.run(&line)?;
         let (taken, shown) = (fixture.taken_ranges()?, files.join("\n"));
-        if outcome.code != 0 && taken == before && fixture.pools()?.len() == 1 {
+        if outcome.code != 0 && taken == before && fixture.pool_cidrs_with_gateways()?.len() == 1 {
             ensure!(
                 has_unknown_headings,
                 "seed {seed}: a needless stop\n{shown}\n{}",

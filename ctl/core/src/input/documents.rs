@@ -27,14 +27,14 @@ pub fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
             Ok(trees) => trees,
             // YAML would treat it as a letter, and the following quotes too.
             Err(error) if is_error_at_no_break_space(text, &error) => {
-                return Err(explain_parse_error("JSON", text, &error.to_string()));
+                return Err(add_copy_paste_hint("JSON", text, &error.to_string()));
             }
             // YAML has braces and brackets, too.
             Err(error) => from_yaml(text)
-                .map_err(|_| explain_parse_error("JSON", text, &error.to_string()))?,
+                .map_err(|_| add_copy_paste_hint("JSON", text, &error.to_string()))?,
         }
     } else {
-        from_yaml(text).map_err(|error| explain_parse_error("YAML", text, &error.to_string()))?
+        from_yaml(text).map_err(|error| add_copy_paste_hint("YAML", text, &error.to_string()))?
     };
     // Skip empty documents, such as the one after a final `---`.
     let trees = trees.into_iter().filter(|tree| !tree.0.is_null());
@@ -74,7 +74,7 @@ fn is_error_at_no_break_space(text: &str, error: &serde_json::Error) -> bool {
 }
 
 /// Adds the cause to an error if it is an artifact of copy and paste.
-fn explain_parse_error(format_name: &str, text: &str, error: &str) -> String {
+fn add_copy_paste_hint(format_name: &str, text: &str, error: &str) -> String {
     let first = text.trim_start();
     // The parser may report it only in the next line.
     let has_nbsp = |(index, line): &(usize, &str)| {

@@ -10,7 +10,7 @@ pub fn read(
     path: &Path,
     validate: impl Fn(&str) -> Result<(), String>,
 ) -> Result<Vec<String>, CliError> {
-    let entries = parse_list_entries(&text::whole(path)?);
+    let entries = parse_plain_list_lines(&text::whole(path)?);
     let entries =
         entries.map_err(|reason| CliError::File(format!("{}: {reason}", text::named(path))))?;
     for (line, entry) in &entries {
@@ -25,7 +25,7 @@ pub fn read(
 }
 
 /// The entries with their line numbers. Blank lines and `#` comments are skipped; quotes and a YAML list dash are removed.
-fn parse_list_entries(text: &str) -> Result<Vec<(usize, String)>, String> {
+fn parse_plain_list_lines(text: &str) -> Result<Vec<(usize, String)>, String> {
     if text.trim_start().starts_with('[') {
         // The YAML parser reads JSON arrays too, and arrays without quotes.
         let entries: Vec<String> = serde_saphyr::from_str(text)
@@ -76,14 +76,14 @@ mod tests {
             "[k8s/node-1, k8s/node-2]",
             "- k8s/node-1 # the first\n- k8s/node-2\n",
         ] {
-            let found: Vec<String> = parse_list_entries(text)
+            let found: Vec<String> = parse_plain_list_lines(text)
                 .unwrap()
                 .into_iter()
                 .map(|(_, entry)| entry)
                 .collect();
             assert_eq!(found, expected, "{text:?}");
         }
-        assert_eq!(parse_list_entries("\n# nobody\n").unwrap(), []);
+        assert_eq!(parse_plain_list_lines("\n# nobody\n").unwrap(), []);
     }
 
     #[test]
@@ -96,7 +96,7 @@ mod tests {
             ("{\"items\": []}", "one entry per line"),
             ("a;b", "one entry per line"),
         ] {
-            let error = parse_list_entries(text).unwrap_err();
+            let error = parse_plain_list_lines(text).unwrap_err();
             assert!(error.contains(message), "{error}");
         }
     }

@@ -53,7 +53,7 @@ pub(super) fn unwrap_milo_document(
         "IPClass" => (Kind::Class, translate::class(&object)),
         "IPPool" => (
             Kind::Pool,
-            translate::pool(&object).map(|pool| with_space_from_scope(pool, &object)),
+            translate::pool(&object).map(|pool| derive_space_from_scope(pool, &object)),
         ),
         "IPClaim" => (Kind::Claim, translate::claim(&object)),
         other => {
@@ -92,7 +92,7 @@ pub(super) fn unwrap_milo_document(
 }
 
 /// A pool that has a scope but no classes gets a space of that name, in which `import --from milo` finds it.
-fn with_space_from_scope(mut pool: Translation, object: &Value) -> Translation {
+fn derive_space_from_scope(mut pool: Translation, object: &Value) -> Translation {
     let has_classes = ["classes", "carvedFor"]
         .iter()
         .any(|field| pool.fields.contains_key(*field));

@@ -5,7 +5,7 @@ use api::requests::PoolResize;
 use serde_json::{Map, Value};
 
 /// The fields that give a pool its blocks.
-const SIZE_FIELDS: [&str; 3] = ["cidrs", "cidr", "prefixLength"];
+const POOL_BLOCK_FIELDS: [&str; 3] = ["cidrs", "cidr", "prefixLength"];
 
 /// The resize that a patch asks for. A pool never moves to wholly different addresses in this way.
 pub fn request(patch: &Map<String, Value>, pool: &Value) -> Option<PoolResize> {
@@ -43,7 +43,7 @@ pub(super) fn remove_redundant_size_fields(patch: &mut Map<String, Value>, pool:
         }
     };
     if is_restated && !pool["parent"].is_null() {
-        patch.retain(|field, _| !SIZE_FIELDS.contains(&field.as_str()));
+        patch.retain(|field, _| !POOL_BLOCK_FIELDS.contains(&field.as_str()));
     }
 }
 

@@ -8,8 +8,8 @@ use super::{Column, columns, joined, printable, shown, table};
 
 const POOL_COLUMNS: &[Column] =
     columns!("NAME" "SPACE" "CIDRS" "SUBNETS" "GATEWAYS" "CLAIMS" "ALIASES");
-const HOLDER_COLUMNS: &[Column] = columns!("CLAIM" "BLOCK" "SUBNET" "GATEWAY" "ROUTES");
-const ROUTE_COLUMNS: &[Column] = columns!("POOL" "BEFORE" "AFTER");
+const HOLDER_CHANGE_COLUMNS: &[Column] = columns!("CLAIM" "BLOCK" "SUBNET" "GATEWAY" "ROUTES");
+const ROUTE_CHANGE_COLUMNS: &[Column] = columns!("POOL" "BEFORE" "AFTER");
 const DIFFERENCE_COLUMNS: &[Column] = columns!("POOL" "FIELD" "BEFORE" "AFTER");
 
 /// Maximum number of holders that are shown, unless the output is wide.
@@ -52,7 +52,7 @@ pub fn render(change: &PlanChange, wide: bool) -> String {
             format_routes(&it.after),
         ]
     });
-    section("Routes", ROUTE_COLUMNS, routes.collect());
+    section("Routes", ROUTE_CHANGE_COLUMNS, routes.collect());
     let most = if wide { usize::MAX } else { HOLDERS_SHOWN_MAX };
     let holders: Vec<Vec<String>> = change
         .holders
@@ -66,7 +66,7 @@ pub fn render(change: &PlanChange, wide: bool) -> String {
     let total = counted(change.holders_total, "holder");
     section(
         &format!("The network configuration changes for {total}"),
-        HOLDER_COLUMNS,
+        HOLDER_CHANGE_COLUMNS,
         holders,
     );
     if change.holders_total == 0 {

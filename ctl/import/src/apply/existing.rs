@@ -11,7 +11,7 @@ use api::views::Claim;
 use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
-use super::run::{ImportRun, is_row_block_covered};
+use super::run::{ImportRun, is_row_block_already_held};
 use crate::export_claims::is_of_other_tenant;
 use crate::report::RowOutcome;
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix};
@@ -61,23 +61,23 @@ impl ImportRun<'_> {
             ));
         }
         if is_already_imported(location, problem)
-            || (is_of_other_tenant(&claim) && is_row_block_covered(location, problem))
+            || (is_of_other_tenant(&claim) && is_row_block_already_held(location, problem))
         {
             self.report.record_outcome(location, RowOutcome::Unchanged);
             return Ok(());
         }
-        self.retry_under_previous_name(location, claim, problem)
+        self.retry_under_pre_edit_name(location, claim, problem)
             .await
     }
 
     /// A sheet's row may already exist under another name, or its name may belong to another host.
-    async fn retry_under_previous_name(
+    async fn retry_under_pre_edit_name(
         &mut self,
         location: &RowRef,
         mut claim: ClaimCreate,
         problem: &Problem,
     ) -> Result<(), CliError> {
-        let Some(name) = previous_claim_name(location, problem) else {
+        let Some(name) = pre_edit_name(location, problem) else {
             let tenant = self.context.tenant()?;
             if location.is_from_sheet
                 && split::split_range_around_host(&self.client, tenant, &claim, problem).await?
@@ -220,7 +220,7 @@ fn is_already_imported(location: &RowRef, problem: &Problem) -> bool {
 }
 
 /// The name that the row's claim may have had before the sheet was corrected.
-fn previous_claim_name(location: &RowRef, problem: &Problem) -> Option<Name> {
+fn pre_edit_name(location: &RowRef, problem: &Problem) -> Option<Name> {
     if !location.is_from_sheet {
         return None;
     }

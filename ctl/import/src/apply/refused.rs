@@ -25,7 +25,7 @@ use crate::step::RowRef;
 /// The label of these reservations.
 const REFUSED_ROW_LABEL: &str = "ipamd/refused-row";
 /// The beginning of their names.
-const RESERVATION_NAME_PREFIX: &str = "refused-";
+const REFUSED_ROW_NAME_PREFIX: &str = "refused-";
 const RESERVATIONS_PER_BATCH_MAX: usize = 500;
 
 impl ImportRun<'_> {
@@ -175,7 +175,7 @@ impl ImportRun<'_> {
             .facts
             .get("held")
             .and_then(|held| held["claim"].as_str());
-        if !holder.is_some_and(|name| name.starts_with(RESERVATION_NAME_PREFIX)) {
+        if !holder.is_some_and(|name| name.starts_with(REFUSED_ROW_NAME_PREFIX)) {
             return Ok(Vec::new());
         }
         if self.earlier_reservations.is_none() {
@@ -213,7 +213,7 @@ fn reserve_block_operation((pool, block): &(String, Prefix)) -> BatchOperation {
     let mut hasher = DefaultHasher::new();
     (pool, block.to_string()).hash(&mut hasher);
     let claim = ClaimCreate {
-        name: Some(format!("{RESERVATION_NAME_PREFIX}{:016x}", hasher.finish())),
+        name: Some(format!("{REFUSED_ROW_NAME_PREFIX}{:016x}", hasher.finish())),
         pool: Some(PoolRef {
             tenant: None,
             name: pool.clone(),

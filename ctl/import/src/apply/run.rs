@@ -33,7 +33,7 @@ pub(super) struct PendingBatch {
 }
 
 /// A batch that was sent, and its answer.
-pub(super) type SentBatch = (
+pub(super) type CompletedBatch = (
     Vec<RowRef>,
     Batch,
     Result<Vec<api::views::BatchResult>, client::Error>,
@@ -59,7 +59,7 @@ pub(super) struct ImportRun<'a> {
     /// New pools that are drained once they have their claims.
     pub(super) pools_to_drain: Vec<Name>,
     pub(super) batch: PendingBatch,
-    pub(super) sent: JoinSet<SentBatch>,
+    pub(super) sent: JoinSet<CompletedBatch>,
     /// The number of rows that a dry run has described.
     dry_run_rows_shown: u64,
     notes: u64,
@@ -199,7 +199,7 @@ impl<'a> ImportRun<'a> {
     ) -> Result<(), CliError> {
         self.record_local_step(ImportStep::refused(location.clone(), problem))?;
         let is_pool_there = problem.known_code() == Some(Code::AlreadyExists);
-        let is_covered = is_row_block_covered(location, problem);
+        let is_covered = is_row_block_already_held(location, problem);
         // The rows of an export never collide, so one of the two may be from another space.
         let is_suspect = is_covered && location.generation.is_some();
         if (is_pool_there || is_covered) && !is_suspect {
@@ -210,7 +210,7 @@ impl<'a> ImportRun<'a> {
 }
 
 /// Whether a claim or a reservation has the whole block of a row.
-pub(super) fn is_row_block_covered(location: &RowRef, problem: &Problem) -> bool {
+pub(super) fn is_row_block_already_held(location: &RowRef, problem: &Problem) -> bool {
     let held = problem
         .facts
         .get("held")

@@ -18,7 +18,7 @@ use crate::grid::{ImportTable, TableSource, check_row_limit};
 use crate::scanner;
 use elements::{ROOT_ELEMENT_INDEX, TextStatement};
 use facts::{HostFacts, UniqueValue};
-use roles::{AddressRole, FreeTextAddress, FreeTextAddressCollector};
+use roles::{FreeTextAddress, FreeTextAddressCollector, KeywordRole};
 
 /// The largest text: it is held in memory.
 pub(crate) const INPUT_BYTES_MAX: usize = 256 << 20;
@@ -27,7 +27,7 @@ const STATEMENTS_MAX: usize = 5_000_000;
 /// A longer line is not one record, so only the statement is kept as the description.
 const DESCRIPTION_LINE_BYTES_MAX: usize = 300;
 /// How many elements around an address are searched.
-const ENCLOSING_ELEMENTS_MAX: usize = 4;
+const ENCLOSING_SEARCH_DEPTH_MAX: usize = 4;
 
 /// The headings of the table, with their fields of `--column`.
 pub(crate) const FREE_TEXT_COLUMNS: [(&str, &str); 6] = [
@@ -39,9 +39,9 @@ pub(crate) const FREE_TEXT_COLUMNS: [(&str, &str); 6] = [
     ("neighbor", "ignore"),
 ];
 /// The column with the reason why the row is skipped.
-pub(crate) const SKIP_REASON_COLUMN: usize = 4;
+pub(crate) const SKIP_REASON_COLUMN_INDEX: usize = 4;
 /// The column with another address of the same statement, if neither has a role.
-pub(crate) const NEIGHBOR_ADDRESS_COLUMN: usize = 5;
+pub(crate) const OTHER_ADDRESS_COLUMN_INDEX: usize = 5;
 
 pub(crate) const SKIP_REASON_NETWORK: &str = "a network in a text may be a route or an access list";
 pub(crate) const SKIP_REASON_SCAN_TARGET: &str = "it is the target of a scan";
@@ -57,7 +57,7 @@ pub(crate) const SKIP_REASONS: [&str; 5] = [
 ];
 
 pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTable> {
-    check_size_and_completeness(text)
+    check_text_fully_readable(text)
         .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason))?;
     let mut addresses = FreeTextAddressCollector::default();
     let (mut own_facts, mut elements) = (Vec::new(), Vec::<HostFacts<'_>>::new());
@@ -100,7 +100,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
         });
         let outer = outer
             .take_while(|element| *element != ROOT_ELEMENT_INDEX)
-            .take(ENCLOSING_ELEMENTS_MAX)
+            .take(ENCLOSING_SEARCH_DEPTH_MAX)
             .map(|element| &elements[element]);
         let first = one.item.span().first;
         let scopes = one
@@ -131,7 +131,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
 }
 
 /// Refuses a text that is too large, or of which the reader would silently miss a part.
-fn check_size_and_completeness(text: &str) -> Result<(), String> {
+fn check_text_fully_readable(text: &str) -> Result<(), String> {
     let statements = text.bytes().filter(|byte| b"\n\r{<".contains(byte)).count();
     if text.len() > INPUT_BYTES_MAX || statements > STATEMENTS_MAX {
         let reason =
@@ -186,7 +186,7 @@ fn link_addresses_to_host_facts(
             || facts.name != UniqueValue::None
             || facts.is_unanswered);
     let is_subject = |one: &&mut FreeTextAddress<'_>| {
-        matches!(one.item, AddressItem::Host(..)) && (is_described || one.role == AddressRole::None)
+        matches!(one.item, AddressItem::Host(..)) && (is_described || one.role == KeywordRole::None)
     };
     let mut subjects: Vec<&mut FreeTextAddress<'_>> = found.iter_mut().filter(is_subject).collect();
     subjects.sort_by_key(|one| one.item.span().first);
@@ -202,8 +202,8 @@ fn link_addresses_to_host_facts(
                 .replace(address)
                 .filter(|lower| *lower != address && !is_list),
         );
-        one.role = if is_described && one.role == AddressRole::Broadcast {
-            AddressRole::None
+        one.role = if is_described && one.role == KeywordRole::Broadcast {
+            KeywordRole::None
         } else {
             one.role
         };
@@ -234,7 +234,7 @@ fn push_address_row(
         AddressItem::Network(_) if line.starts_with("##") => SKIP_REASON_NETWORK,
         _ if is_comment => SKIP_REASON_COMMENT,
         AddressItem::Network(_) => SKIP_REASON_NETWORK,
-        AddressItem::Host(..) if found.role == AddressRole::Broadcast => SKIP_REASON_BROADCAST,
+        AddressItem::Host(..) if found.role == KeywordRole::Broadcast => SKIP_REASON_BROADCAST,
         _ if scopes.iter().any(|facts| facts.is_unanswered) => SKIP_REASON_NO_RESPONSE,
         _ => "",
     };

@@ -9,11 +9,10 @@ use crate::headings::{self, ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, word_list_c
 use crate::scanner::AddressToken;
 
 /// Words that give an address a role, besides the headings of gateways and servers.
-const ROLE_KEYWORDS: &str =
+const OTHER_ROLE_KEYWORDS: &str =
     "via src source destination server servers peer local remote neighbor standby dhcp-option";
 /// Words for an end of a range that mean nothing else, unlike `to` or `last`.
-const UNAMBIGUOUS_RANGE_END_KEYWORDS: &str =
-    "start startip begin end endip stop low lower high upper";
+const UNAMBIGUOUS_BOUND_KEYWORDS: &str = "start startip begin end endip stop low lower high upper";
 /// Words in a key that do not tell one range from another.
 const FILLER_KEYWORDS: &str = "ip ipv v address addr range pool dhcp";
 /// How many of the latest unjoined ends are searched for a counterpart.
@@ -21,7 +20,7 @@ const UNPAIRED_ENDS_SEARCHED_MAX: usize = 16;
 
 /// What the word before an address says about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AddressRole {
+pub(super) enum KeywordRole {
     None,
     Broadcast,
     /// A gateway, a server or another known role.
@@ -32,7 +31,7 @@ pub(super) enum AddressRole {
 #[derive(Debug)]
 pub(super) struct FreeTextAddress<'a> {
     pub(super) item: AddressItem,
-    pub(super) role: AddressRole,
+    pub(super) role: KeywordRole,
     pub(super) statement: TextStatement<'a>,
     /// An index into the facts of the statements, if the address is the subject of its statement.
     pub(super) facts: Option<usize>,
@@ -74,7 +73,7 @@ impl<'a> FreeTextAddressCollector<'a> {
             .iter()
             .filter_map(|mark| text.find(mark))
             .min();
-        let (mut end, mut role, mut is_pair, mut previous) = (0, AddressRole::None, false, None);
+        let (mut end, mut role, mut is_pair, mut previous) = (0, KeywordRole::None, false, None);
         for token in tokens {
             let gap = &text[end..token.start];
             end = token.end;
@@ -130,7 +129,7 @@ impl<'a> FreeTextAddressCollector<'a> {
                     });
                 }
                 if let Some(end) = range_end.filter(|_| !statement.is_comment) {
-                    if self.pair_range_end(address, &end) {
+                    if self.join_range_bounds(address, &end) {
                         continue;
                     }
                     if !address::is_special_use_address(address) {
@@ -180,7 +179,7 @@ impl<'a> FreeTextAddressCollector<'a> {
 
     /// Joins an end to its nearest counterpart. Words such as `from` and `to` must follow each other, in that order, unless the
     /// keys have more in common.
-    fn pair_range_end(&mut self, address: Address, end: &RangeBoundKey) -> bool {
+    fn join_range_bounds(&mut self, address: Address, end: &RangeBoundKey) -> bool {
         let latest = (0..self.open_ends.len()).rev();
         for at in latest.take(UNPAIRED_ENDS_SEARCHED_MAX) {
             let (index, open) = &self.open_ends[at];
@@ -246,7 +245,7 @@ impl RangeBoundKey {
         }
         Some(Self {
             is_start: is_first?,
-            is_certain: headings::heading_has_any_word(key, UNAMBIGUOUS_RANGE_END_KEYWORDS),
+            is_certain: headings::heading_has_any_word(key, UNAMBIGUOUS_BOUND_KEYWORDS),
             stem,
         })
     }
@@ -296,14 +295,14 @@ fn last_word(text: &str) -> &str {
 }
 
 /// The role that a word gives the address after it.
-fn address_role_for_keyword(word: &str, follows_address: bool) -> AddressRole {
+fn address_role_for_keyword(word: &str, follows_address: bool) -> KeywordRole {
     if word_list_contains("brd Bcast", word) || word.to_lowercase().contains("broadcast") {
-        return AddressRole::Broadcast;
+        return KeywordRole::Broadcast;
     }
     match headings::guess_heading_meaning(word) {
-        ColumnMeaning::Gateway | ColumnMeaning::Reference => AddressRole::Other,
-        _ if word_list_contains(ROLE_KEYWORDS, word) => AddressRole::Other,
-        _ if follows_address && has_any_word(word, EXTRA_INTERFACE_KEYWORDS) => AddressRole::Other,
-        _ => AddressRole::None,
+        ColumnMeaning::Gateway | ColumnMeaning::Reference => KeywordRole::Other,
+        _ if word_list_contains(OTHER_ROLE_KEYWORDS, word) => KeywordRole::Other,
+        _ if follows_address && has_any_word(word, EXTRA_INTERFACE_KEYWORDS) => KeywordRole::Other,
+        _ => KeywordRole::None,
     }
 }

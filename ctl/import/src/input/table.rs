@@ -123,11 +123,11 @@ impl<R: BufRead> CsvRowParser<R> {
                 (CsvCellState::Plain | CsvCellState::Closing, Some(byte))
                     if byte == self.delimiter =>
                 {
-                    cells.push(decode_cell(std::mem::take(&mut cell), was_quoted)?);
+                    cells.push(cell_bytes_to_string(std::mem::take(&mut cell), was_quoted)?);
                     (at, was_quoted) = (CsvCellState::Plain, false);
                 }
                 (CsvCellState::Plain | CsvCellState::Closing, None | Some(b'\n' | b'\r')) => {
-                    cells.push(decode_cell(cell, was_quoted)?);
+                    cells.push(cell_bytes_to_string(cell, was_quoted)?);
                     self.is_after_cr = byte == Some(b'\r');
                     self.line += u64::from(byte.is_some());
                     return Ok(Some(InputRow { line, cells }));
@@ -145,7 +145,7 @@ impl<R: BufRead> CsvRowParser<R> {
     }
 }
 
-fn decode_cell(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
+fn cell_bytes_to_string(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
     let text = String::from_utf8(cell)
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not a text file"))?;
     Ok(if was_quoted {

@@ -22,7 +22,7 @@ use crate::step::RowRef;
 /// The number of items that a message names.
 const EXAMPLES_MAX: usize = 5;
 
-const SKIP_REASON_MASK: &str = "a mask or a special address";
+const SKIP_REASON_MASK_OR_SPECIAL: &str = "a mask or a special address";
 const SKIP_REASON_UNUSED: &str = "listed as unused";
 const SKIP_REASON_NO_POOL: &str = "not in any pool";
 const SKIP_REASON_MENTIONED: &str = "only mentioned";
@@ -127,7 +127,8 @@ impl ImportTables {
         let mut assigned = Vec::new();
         for entry in &self.entries {
             let (space, first) = (&self.spaces[entry.space as usize], entry.span.first);
-            let own = (entry.role == AddressRole::Network).then(|| entry.span.enclosing());
+            let own =
+                (entry.role == AddressRole::Network).then(|| entry.span.smallest_enclosing_block());
             let subnet = entry
                 .subnet
                 .and_then(|length| Prefix::around(first, length));
@@ -138,7 +139,7 @@ impl ImportTables {
             let pool = pools.pool_for_block(space, Prefix::single(first));
             let reserved = pool
                 .and_then(|(_, pool)| pool.reservation_reason(first))
-                .filter(|_| !entry.role.is_claimed_around_allocations());
+                .filter(|_| !entry.role.skips_existing_allocations());
             let outcome = match (entry.role, entry.disposition) {
                 (AddressRole::Native, _) => AddressOutcome::Native,
                 (AddressRole::Free, _) if self.locate_row(entry.row).0.native.is_none() => {
@@ -298,12 +299,12 @@ impl ImportTables {
             &self.spaces[self.space_index_of_row(table, row) as usize],
         );
         let (block, own) = (
-            span.enclosing(),
+            span.smallest_enclosing_block(),
             self.entries[self.entry_indexes_of_row(to_u32_index(table.first_row + row))].first(),
         );
         let is_around = pools.pools_within(space, block).next().is_some()
             || ledger.assigned.overlapping(0, span).next().is_some()
-            || own.is_some_and(|own| block.contains(own.span.enclosing()));
+            || own.is_some_and(|own| block.contains(own.span.smallest_enclosing_block()));
         // A network may have its length in another column, or nowhere.
         let is_bare_network = matches!(span.first, Address::V4(first) if first.is_private() && first.octets()[3] == 0)
             && block.is_single()
@@ -340,7 +341,7 @@ impl ImportTables {
                 AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
                 AddressOutcome::Skipped(reason) => {
                     results.push(format!("{count} skipped ({reason})"));
-                    if ![SKIP_REASON_MASK, SKIP_REASON_UNUSED, SKIP_REASON_NETWORK_BOUNDS].contains(&reason) && !SKIP_REASONS.contains(&reason) {
+                    if ![SKIP_REASON_MASK_OR_SPECIAL, SKIP_REASON_UNUSED, SKIP_REASON_NETWORK_BOUNDS].contains(&reason) && !SKIP_REASONS.contains(&reason) {
                         account.summary.push(format!("skipped ({reason}): {names}"));
                     }
                 }
@@ -393,7 +394,7 @@ impl ImportedAddresses {
     }
 
     fn item_outcome(&self, item: AddressItem) -> Option<AddressOutcome> {
-        let (span, block) = (item.span(), item.span().enclosing());
+        let (span, block) = (item.span(), item.span().smallest_enclosing_block());
         if !matches!(item, AddressItem::Host(..))
             && self.pools.contains(&block)
             && AddressSpan::from(block) == span
@@ -408,7 +409,7 @@ impl ImportedAddresses {
             return fates.max();
         }
         if address::is_special_use_address(span.first) {
-            return Some(AddressOutcome::Skipped(SKIP_REASON_MASK));
+            return Some(AddressOutcome::Skipped(SKIP_REASON_MASK_OR_SPECIAL));
         }
         (block.is_single() && self.broadcasts.contains(&span.first))
             .then_some(AddressOutcome::Skipped(SKIP_REASON_NETWORK_BOUNDS))

@@ -39,7 +39,7 @@ impl AddressRole {
     }
 
     /// Whether the addresses are claimed around the allocations that exist in them.
-    pub(super) fn is_claimed_around_allocations(self) -> bool {
+    pub(super) fn skips_existing_allocations(self) -> bool {
         matches!(self, Self::Range | Self::Reserved | Self::Mentioned)
     }
 }
@@ -76,7 +76,7 @@ impl ClassifiedTable {
     pub(super) fn row_addresses(&self, row: usize) -> RowAddresses {
         let cells = self.cells(row);
         let mut record = RowAddresses {
-            range_bound: self.range_end_named_in_text(&cells),
+            range_bound: self.range_bound_named_in_text(&cells),
             ..RowAddresses::default()
         };
         if let Err(reason) = self.read_row_addresses(row, &cells, &mut record) {
@@ -125,7 +125,8 @@ impl ClassifiedTable {
             .iter_mut()
             .filter(|part| part.role != AddressRole::Network)
         {
-            let around = around.filter(|block| block.contains(part.span.enclosing()));
+            let around =
+                around.filter(|block| block.contains(part.span.smallest_enclosing_block()));
             part.subnet = around.or(part.subnet);
         }
         let own = parts.first().copied();
@@ -149,7 +150,10 @@ impl ClassifiedTable {
                 return Ok(());
             }
         }
-        let around = own.and_then(|own| own.subnet.or(is_network.then(|| own.span.enclosing())));
+        let around = own.and_then(|own| {
+            own.subnet
+                .or(is_network.then(|| own.span.smallest_enclosing_block()))
+        });
         if let Some(own) = own.filter(|_| is_network) {
             self.require_matching_broadcast(cells, own.span)?;
             parts.extend(self.provider_reserved_addresses(cells, own));
@@ -200,7 +204,7 @@ impl ClassifiedTable {
             for item in parse_range_cells(cells.at(first), cells.at(last), mask, around)? {
                 let is_bounds =
                     around.is_some_and(|block| covers_whole_network(item.span(), block, &[]));
-                if !is_bounds || self.is_whole_range_in_use(cells, first) {
+                if !is_bounds || self.is_full_network_range_used(cells, first) {
                     push_unique_span(
                         parts,
                         item_to_row_span(item, first, &self.columns.columns[first]),
@@ -218,7 +222,7 @@ impl ClassifiedTable {
             || self.columns.has_column_meaning(&ColumnMeaning::Network);
         !has_others
             || (column.basis != ClassificationBasis::Content
-                && !self.is_flagged_as_range_start(first))
+                && !self.is_user_marked_range_start(first))
     }
 
     /// Further networks and addresses of a row, such as those of the other family.
@@ -351,7 +355,7 @@ impl ClassifiedTable {
             for span in items.into_iter().map(AddressItem::span) {
                 let is_bounds =
                     around.is_some_and(|block| covers_whole_network(span, block, parts));
-                if !is_bounds || self.is_whole_range_in_use(cells, column) {
+                if !is_bounds || self.is_full_network_range_used(cells, column) {
                     parts.push(RowAddressSpan {
                         role: AddressRole::Reserved,
                         span,
@@ -365,7 +369,7 @@ impl ClassifiedTable {
     }
 
     /// Whether a range that is its whole network is in use, and does not just show the network's bounds.
-    fn is_whole_range_in_use(&self, cells: &RowCells<'_>, column: usize) -> bool {
+    fn is_full_network_range_used(&self, cells: &RowCells<'_>, column: usize) -> bool {
         let column = &self.columns.columns[column];
         let mut texts = cells
             .with_meaning(&ColumnMeaning::Description)
@@ -536,7 +540,7 @@ fn covers_whole_network(span: AddressSpan, network: Prefix, parts: &[RowAddressS
     };
     let [first, last, low, high] =
         [span.first, span.last, network.first(), network.last()].map(address_number);
-    network.contains(span.enclosing())
+    network.contains(span.smallest_enclosing_block())
         && first < last
         && (first - low <= 1 || (first - low == 2 && is_gateway(low + 1)))
         && (high - last <= 1 || (high - last == 2 && is_gateway(high - 1)))

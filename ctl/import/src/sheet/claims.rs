@@ -10,7 +10,7 @@ use api::views::Allocation;
 use serde_json::{Map, Value};
 
 use super::assignment::subtract_spans;
-use super::coverage::column_field_without_addresses;
+use super::coverage::column_flag_field_name;
 use super::{
     AddressEntry, AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index,
 };
@@ -24,7 +24,7 @@ use crate::step::{ImportStep, RowRef};
 
 /// A request of a row, before validation.
 #[derive(Debug)]
-pub(crate) enum RowRequest {
+pub(crate) enum UnvalidatedRequest {
     Pool(RowRef, Map<String, Value>),
     Row(RowRef, ParsedRow),
     Step(ImportStep),
@@ -38,7 +38,7 @@ impl ImportTables {
         let wanted = entries
             .iter()
             .filter(|entry| entry.disposition == EntryDisposition::Import);
-        let ranges = wanted.filter(|entry| entry.role.is_claimed_around_allocations());
+        let ranges = wanted.filter(|entry| entry.role.skips_existing_allocations());
         (
             &self.spaces[space],
             ranges.map(|entry| entry.span).collect(),
@@ -59,20 +59,20 @@ impl ImportTables {
         pools: &ImportPoolIndex,
         held: &[Allocation],
         tenant: &Name,
-    ) -> Vec<RowRequest> {
+    ) -> Vec<UnvalidatedRequest> {
         let (table, within) = self.locate_row(to_u32_index(row));
         let location = self.location(to_u32_index(row));
         let mut queued = Vec::new();
         match (&table.native, self.skipped_rows.get(&to_u32_index(row))) {
             (Some(native), _) if native.is_pool_table => {}
-            (Some(native), _) => queued.push(RowRequest::Row(
+            (Some(native), _) => queued.push(UnvalidatedRequest::Row(
                 location.clone(),
                 native.parse_row(&table.grid.row(within), tenant),
             )),
             (None, Some(RowSkipReason::Free(cause) | RowSkipReason::Skipped(cause)))
                 if self.is_row_counted(row) =>
             {
-                queued.push(RowRequest::Step(ImportStep::skipped(
+                queued.push(UnvalidatedRequest::Step(ImportStep::skipped(
                     location.clone(),
                     cause,
                 )));
@@ -87,8 +87,9 @@ impl ImportTables {
                 is_implied: entry.role.is_implied_reservation(),
                 ..location.clone()
             };
-            let skipped =
-                |reason: &str| RowRequest::Step(ImportStep::skipped(location.clone(), reason));
+            let skipped = |reason: &str| {
+                UnvalidatedRequest::Step(ImportStep::skipped(location.clone(), reason))
+            };
             match (entry.role, entry.disposition) {
                 (AddressRole::Mentioned, EntryDisposition::Import) => {
                     self.queue_mention_reservation(at, &location, pools, held, &mut queued);
@@ -117,7 +118,7 @@ impl ImportTables {
                     AddressRole::Network | AddressRole::Host | AddressRole::Range,
                     EntryDisposition::SameAs(first),
                 ) => {
-                    queued.push(RowRequest::Step(ImportStep::Skipped {
+                    queued.push(UnvalidatedRequest::Step(ImportStep::Skipped {
                         location,
                         reason: "another row has the same addresses".to_owned(),
                         // A text often repeats an address.
@@ -177,10 +178,10 @@ impl ImportTables {
         location: &RowRef,
         pools: &ImportPoolIndex,
         held: &[Allocation],
-        queued: &mut Vec<RowRequest>,
+        queued: &mut Vec<UnvalidatedRequest>,
     ) {
         let entry = &self.entries[at];
-        let (address, block) = (entry.span.first, entry.span.enclosing());
+        let (address, block) = (entry.span.first, entry.span.smallest_enclosing_block());
         let pool = pools.pool_for_block(&self.spaces[entry.space as usize], block);
         let is_allocated = held.iter().any(|one| {
             one.cidr.0.contains(block)
@@ -194,9 +195,9 @@ impl ImportTables {
         let (table, column) = (self.locate_row(entry.row).0, entry.column as usize);
         let (heading, field) = (
             table.grid.heading(column),
-            column_field_without_addresses(table, column),
+            column_flag_field_name(table, column),
         );
-        queued.push(RowRequest::Step(ImportStep::Note(format!(
+        queued.push(UnvalidatedRequest::Step(ImportStep::Note(format!(
             "{}: {address} is reserved because column {heading:?} mentions it; --column '{heading}={field}' leaves such addresses free",
             location.at()
         ))));
@@ -215,7 +216,7 @@ impl ImportTables {
         location: &RowRef,
         pools: &ImportPoolIndex,
         held: &[Allocation],
-        queued: &mut Vec<RowRequest>,
+        queued: &mut Vec<UnvalidatedRequest>,
     ) {
         let entry = &self.entries[at];
         let space = &self.spaces[entry.space as usize];
@@ -226,7 +227,7 @@ impl ImportTables {
         let mut holes: Vec<AddressSpan> = others.map(|(span, _)| span).collect();
         holes.extend(
             pools
-                .reserved_addresses(space, entry.span.enclosing())
+                .reserved_addresses(space, entry.span.smallest_enclosing_block())
                 .map(AddressSpan::single),
         );
         holes.sort_by_key(|hole| hole.first);
@@ -288,17 +289,19 @@ impl ImportTables {
                 entry.span,
                 counted(claims.len(), "other claim"),
             );
-            queued.push(RowRequest::Step(ImportStep::Note(format!(
+            queued.push(UnvalidatedRequest::Step(ImportStep::Note(format!(
                 "{at}: {span} is claimed around {count} in it, such as {example}"
             ))));
         }
         if wanted.is_empty() {
-            queued.push(RowRequest::Step(ImportStep::skipped(
+            queued.push(UnvalidatedRequest::Step(ImportStep::skipped(
                 location.clone(),
                 "other rows have all its addresses",
             )));
         } else if blocks.is_empty() {
-            queued.push(RowRequest::Step(ImportStep::Exists(location.clone())));
+            queued.push(UnvalidatedRequest::Step(ImportStep::Exists(
+                location.clone(),
+            )));
         }
         queued.extend(
             blocks
@@ -313,7 +316,7 @@ impl ImportTables {
         location: RowRef,
         block: Prefix,
         name: String,
-    ) -> RowRequest {
+    ) -> UnvalidatedRequest {
         let (table, row) = self.locate_row(entry.row);
         let mut fields = Map::new();
         if location.is_implied {
@@ -330,7 +333,7 @@ impl ImportTables {
             fields.insert("description".to_owned(), heading.into());
         } else {
             fields = table.row_metadata_fields(row, false);
-            table.set_host_labels(row, self.is_host_address(entry), &mut fields);
+            table.set_host_labels(row, self.takes_row_dns_name_and_mac(entry), &mut fields);
             annotate_original_name(&mut fields, table.row_name(row), &name);
         }
         fields.insert("name".to_owned(), name.into());
@@ -342,12 +345,12 @@ impl ImportTables {
             );
         }
         sanitize_fields(&mut fields);
-        RowRequest::Row(location, ParsedRow::Claim(fields))
+        UnvalidatedRequest::Row(location, ParsedRow::Claim(fields))
     }
 
     /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
     /// and a further interface have neither.
-    fn is_host_address(&self, entry: &AddressEntry) -> bool {
+    fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
         if entry.role != AddressRole::Extra {
             return entry.role == AddressRole::Host;
         }

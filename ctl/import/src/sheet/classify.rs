@@ -496,7 +496,7 @@ impl ColumnStatistics {
             AddressItem::Host(_, None) => self.bare_hosts += 1,
             AddressItem::Host(host, Some(subnet)) => {
                 add(&mut self.masked_hosts, !subnet.is_single());
-                if !address::may_be_address_pair(cell, host) {
+                if !address::has_pair_shorthand(cell, host) {
                     self.host_lengths.insert(subnet.length());
                 }
             }

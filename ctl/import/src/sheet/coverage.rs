@@ -7,7 +7,7 @@ use api::plural::counted;
 
 use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;
-use super::status_words::is_reference_comment;
+use super::status_words::only_refers_to_address;
 use super::table::ClassifiedTable;
 use super::{ImportTables, RowSkipReason, to_u32_index};
 use crate::address::{self, AddressItem, AddressSpan};
@@ -20,7 +20,7 @@ const EXAMPLE_ADDRESSES_MAX: usize = 50;
 
 /// Addresses of one column that would stay free.
 #[derive(Debug)]
-pub(crate) struct UnclaimedAddresses {
+pub(crate) struct AddressesLeftFree {
     /// The import must not go on.
     pub(crate) is_fatal: bool,
     /// Where the first ones are, each with its space.
@@ -31,7 +31,7 @@ pub(crate) struct UnclaimedAddresses {
     advice: String,
 }
 
-impl UnclaimedAddresses {
+impl AddressesLeftFree {
     /// The message for the user; `None` if no address is left.
     pub(crate) fn message(&self) -> Option<String> {
         let Self {
@@ -84,10 +84,10 @@ impl ImportTables {
     }
 
     /// The addresses that would stay free, by column.
-    pub(crate) fn find_unclaimed_addresses(
+    pub(crate) fn find_addresses_left_free(
         &self,
         pools: &ImportPoolIndex,
-    ) -> Vec<UnclaimedAddresses> {
+    ) -> Vec<AddressesLeftFree> {
         let mut findings = BTreeMap::new();
         for (number, table) in self.tables.iter().enumerate() {
             for row in 0..table.grid.len() {
@@ -102,14 +102,14 @@ impl ImportTables {
                 }
                 let cells = table.grid.cells(row).into_iter().enumerate();
                 for (column, cell) in
-                    cells.filter(|(column, _)| may_have_unclaimed_addresses(table, *column))
+                    cells.filter(|(column, _)| may_leave_addresses_free(table, *column))
                 {
                     for (span, stops) in
-                        self.find_unclaimed_in_cell(table, row, column, cell, pools)
+                        self.find_left_free_in_cell(table, row, column, cell, pools)
                     {
                         let finding = findings
                             .entry((number, table.grid.heading(column), stops))
-                            .or_insert_with(|| new_unclaimed_finding(table, column, stops));
+                            .or_insert_with(|| new_left_free_finding(table, column, stops));
                         if finding.examples.len() < EXAMPLE_ADDRESSES_MAX {
                             let space =
                                 self.spaces[self.space_index_of_row(table, row) as usize].clone();
@@ -127,7 +127,7 @@ impl ImportTables {
     }
 
     /// The addresses of a cell that would stay free, each with whether it stops the import.
-    fn find_unclaimed_in_cell(
+    fn find_left_free_in_cell(
         &self,
         table: &ClassifiedTable,
         row: usize,
@@ -180,9 +180,14 @@ impl ImportTables {
             let is_imported = is_declared
                 || (table.native.is_none()
                     && !is_whole_network
-                    && self.is_in_import_scope(row, space, span.enclosing(), pools));
+                    && self.is_in_named_network_or_row_pool(
+                        row,
+                        space,
+                        span.smallest_enclosing_block(),
+                        pools,
+                    ));
             let refers = *meaning == ColumnMeaning::Reference
-                || (is_prose && is_reference_comment(cell))
+                || (is_prose && only_refers_to_address(cell))
                 || (meaning.is_free_text() && !is_imported);
             found.push((span, !refers));
         }
@@ -211,7 +216,7 @@ impl ImportTables {
                 .iter()
                 .filter(|entry| !entry.is_secondary);
             if pools.pools_within(name, block).next().is_some()
-                || own.any(|entry| block.contains(entry.span.enclosing()))
+                || own.any(|entry| block.contains(entry.span.smallest_enclosing_block()))
             {
                 return None;
             }
@@ -221,7 +226,7 @@ impl ImportTables {
 }
 
 /// Whether a column may have addresses that nothing has accounted for.
-fn may_have_unclaimed_addresses(table: &ClassifiedTable, index: usize) -> bool {
+fn may_leave_addresses_free(table: &ClassifiedTable, index: usize) -> bool {
     let Some(column) = table.columns.columns.get(index) else {
         return true;
     };
@@ -245,11 +250,11 @@ fn may_have_unclaimed_addresses(table: &ClassifiedTable, index: usize) -> bool {
     }
 }
 
-fn new_unclaimed_finding(
+fn new_left_free_finding(
     table: &ClassifiedTable,
     column: usize,
     is_fatal: bool,
-) -> UnclaimedAddresses {
+) -> AddressesLeftFree {
     let heading = table.grid.heading(column);
     let meaning = table.columns.columns.get(column).map(|it| &it.meaning);
     let advice = if meaning == Some(&ColumnMeaning::Address) {
@@ -257,12 +262,12 @@ fn new_unclaimed_finding(
     } else if is_fatal {
         format!(
             "Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
-            column_field_without_addresses(table, column)
+            column_flag_field_name(table, column)
         )
     } else {
         format!("--column '{heading}=reserved' reserves such addresses")
     };
-    UnclaimedAddresses {
+    AddressesLeftFree {
         is_fatal,
         examples: Vec::new(),
         omitted_count: 0,
@@ -272,7 +277,7 @@ fn new_unclaimed_finding(
 }
 
 /// The field of `--column` that keeps a column as it is read, without its addresses.
-pub(super) fn column_field_without_addresses(table: &ClassifiedTable, column: usize) -> String {
+pub(super) fn column_flag_field_name(table: &ClassifiedTable, column: usize) -> String {
     match table
         .columns
         .columns

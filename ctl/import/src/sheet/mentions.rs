@@ -4,13 +4,14 @@ use allocator::prefix::{Prefix, address_number};
 
 use super::cells::{AddressRole, RowAddressSpan};
 use super::classify::ClassificationBasis;
-use super::status_words::is_reference_comment;
+use super::status_words::only_refers_to_address;
 use super::table::{ClassifiedTable, RowCells};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::headings::{self, ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
 
 /// Words in a comment that make an address the end of a range.
-const RANGE_WORDS: &str = "between from range upwards onwards above below zwischen ab bereich";
+const RANGE_BOUND_HINT_WORDS: &str =
+    "between from range upwards onwards above below zwischen ab bereich";
 
 impl ClassifiedTable {
     /// Single addresses in comments and other text. The coverage check deals with ranges, and with text that may mean more.
@@ -51,9 +52,9 @@ impl ClassifiedTable {
             // "DHCP from 10.0.0.100" and "between 10.0.0.100 and 10.0.0.199" are ranges.
             if scan.items.is_empty()
                 || !is_comment
-                || is_reference_comment(cell)
+                || only_refers_to_address(cell)
                 || heading_has_any_word(cell, RESERVED_RANGE_KEYWORDS)
-                || heading_has_any_word(cell, RANGE_WORDS)
+                || heading_has_any_word(cell, RANGE_BOUND_HINT_WORDS)
             {
                 continue;
             }
@@ -78,7 +79,7 @@ impl ClassifiedTable {
     }
 
     /// Which end of a reserved range the text of a row says it is.
-    pub(super) fn range_end_named_in_text(&self, cells: &RowCells<'_>) -> Option<ColumnMeaning> {
+    pub(super) fn range_bound_named_in_text(&self, cells: &RowCells<'_>) -> Option<ColumnMeaning> {
         let texts = cells.non_empty().filter(|(index, cell)| {
             // A host called `dhcp-start` is only a host.
             self.columns.columns[*index].meaning.is_free_text()

@@ -35,8 +35,8 @@ use ctl_core::failure::CliError;
 
 use assignment::AddressIntervalMap;
 use cells::{AddressRole, RowAddressSpan, RowSkipReason};
-pub(super) use claims::RowRequest;
-pub(super) use coverage::UnclaimedAddresses;
+pub(super) use claims::UnvalidatedRequest;
+pub(super) use coverage::AddressesLeftFree;
 use table::ClassifiedTable;
 
 use super::address::{self, AddressSpan};
@@ -125,7 +125,7 @@ impl ImportTables {
             let mut table = ClassifiedTable::new(grid, sheets.row_count(), stated)?;
             let file = table.grid.file.clone();
             if table.grid.origin == TableSource::Title {
-                titles = Some((file, table.networks()));
+                titles = Some((file, table.networks_in_cells()));
             } else if let Some((_, networks)) = titles.as_ref().filter(|(of, _)| *of == file) {
                 table.title_networks.clone_from(networks);
             }
@@ -179,13 +179,13 @@ impl ImportTables {
         &mut self,
         pools: &mut ImportPoolIndex,
         stated: &[(String, String)],
-    ) -> Vec<RowRequest> {
+    ) -> Vec<UnvalidatedRequest> {
         for table in 0..self.tables.len() {
             self.read_table_entries(table);
         }
         self.drop_replaced_leases();
         self.classify_ambiguous_native_tables(pools);
-        self.add_ha_pair_addresses(pools);
+        self.add_ha_partner_addresses(pools);
         for table in &self.tables {
             let remarks = table.remarks(stated).into_iter();
             let remarks = remarks.chain(table.invalid_macs_remark());
@@ -222,7 +222,7 @@ impl ImportTables {
                     let span = span.filter(|span| {
                         span.first < last
                             && span.first.is_ipv4() == last.is_ipv4()
-                            && span.enclosing().length() >= 16
+                            && span.smallest_enclosing_block().length() >= 16
                     });
                     record.spans.extend(span.map(|span| RowAddressSpan {
                         role: AddressRole::Reserved,
@@ -294,7 +294,7 @@ impl ImportTables {
             let entry = &self.entries[*at as usize];
             (
                 entry.role,
-                std::cmp::Reverse(entry.span.enclosing().length()),
+                std::cmp::Reverse(entry.span.smallest_enclosing_block().length()),
             )
         });
         for entry in self
@@ -359,7 +359,7 @@ impl ImportTables {
             // A row that calls the address unused outweighs a comment.
             AddressRole::Mentioned
                 if self.listed_free.holder(entry.space, first).is_some()
-                    || !self.is_in_import_scope(
+                    || !self.is_in_named_network_or_row_pool(
                         entry.row,
                         entry.space,
                         Prefix::single(first),
@@ -397,7 +397,7 @@ impl ImportTables {
     }
 
     /// Whether a block is in a network that the files name, or in the same pool as the address of `row`.
-    fn is_in_import_scope(
+    fn is_in_named_network_or_row_pool(
         &self,
         row: u32,
         space: u32,
@@ -406,7 +406,7 @@ impl ImportTables {
     ) -> bool {
         let pool_of = |block| pools.pool_for_block(&self.spaces[space as usize], block);
         let own = self.nearest_entry(row);
-        let own = own.and_then(|own| pool_of(own.span.enclosing()));
+        let own = own.and_then(|own| pool_of(own.span.smallest_enclosing_block()));
         pool_of(block).is_some_and(|(existing, pool)| {
             pool.is_declared || own.is_some_and(|own| own.0 == existing)
         })

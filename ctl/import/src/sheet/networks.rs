@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use allocator::prefix::{Address, Prefix};
 use serde_json::{Map, json};
 
-use super::claims::{RowRequest, annotate_original_name};
+use super::claims::{UnvalidatedRequest, annotate_original_name};
 use super::names::{dashed_cidr, default_pool_name};
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables, to_u32_index};
 use crate::address::{self, AddressSpan};
@@ -39,7 +39,7 @@ impl ImportTables {
             .filter(|entry| self.locate_row(entry.row).0.native.is_none());
         let networks = of_sheets.filter(|entry| entry.role == AddressRole::Network);
         let mut declared: HashSet<_> = networks
-            .map(|entry| (entry.space, entry.span.enclosing()))
+            .map(|entry| (entry.space, entry.span.smallest_enclosing_block()))
             .collect();
         for at in 0..self.tables.len() {
             let table = &self.tables[at];
@@ -57,7 +57,7 @@ impl ImportTables {
                 .filter(|entry| entry.role == AddressRole::Network)
                 .peekable();
             let is_new = |entry: &AddressEntry| {
-                let block = entry.span.enclosing();
+                let block = entry.span.smallest_enclosing_block();
                 let name = sanitize_name(table.row_name(entry.row as usize - table.first_row));
                 let name = name.unwrap_or_else(|| default_pool_name(block));
                 match pools.pool_for_block(&self.spaces[entry.space as usize], block) {
@@ -70,7 +70,9 @@ impl ImportTables {
                 && !pools.has_forced_pool()
                 && networks.peek().is_some();
             if may_be && networks.clone().all(is_new) {
-                declared.extend(networks.map(|entry| (entry.space, entry.span.enclosing())));
+                declared.extend(
+                    networks.map(|entry| (entry.space, entry.span.smallest_enclosing_block())),
+                );
                 self.tables[at].native = None;
                 continue;
             }
@@ -93,7 +95,10 @@ impl ImportTables {
         }
     }
 
-    pub(super) fn build_pool_requests(&mut self, pools: &mut ImportPoolIndex) -> Vec<RowRequest> {
+    pub(super) fn build_pool_requests(
+        &mut self,
+        pools: &mut ImportPoolIndex,
+    ) -> Vec<UnvalidatedRequest> {
         let mut networks = ImportedNetworks::new();
         for at in 0..self.entries.len() {
             let entry = &mut self.entries[at];
@@ -104,7 +109,7 @@ impl ImportTables {
                     gateway: None,
                 };
                 let first = networks
-                    .entry((entry.space, entry.span.enclosing()))
+                    .entry((entry.space, entry.span.smallest_enclosing_block()))
                     .or_insert(new)
                     .entry;
                 if first != at {
@@ -142,7 +147,10 @@ impl ImportTables {
         for is_last_resort in [false, true] {
             for (at, entry) in self.entries.iter().enumerate() {
                 let (table, _) = self.locate_row(entry.row);
-                let (block, space) = (entry.span.enclosing(), &self.spaces[entry.space as usize]);
+                let (block, space) = (
+                    entry.span.smallest_enclosing_block(),
+                    &self.spaces[entry.space as usize],
+                );
                 let subnet = entry
                     .subnet
                     .and_then(|length| Prefix::around(entry.span.first, length));
@@ -253,13 +261,13 @@ impl ImportTables {
         network: &ImportedNetwork,
         is_leaf: bool,
         pools: &mut ImportPoolIndex,
-    ) -> RowRequest {
+    ) -> UnvalidatedRequest {
         let entry = &self.entries[network.entry];
         let space = &self.spaces[entry.space as usize];
         let mut location = self.location(entry.row);
         location.is_implied = network.is_implied;
         if pools.mark_pool_declared(space, block) {
-            return RowRequest::Step(ImportStep::Exists(location));
+            return UnvalidatedRequest::Step(ImportStep::Exists(location));
         }
         let (table, row) = self.locate_row(entry.row);
         let (mut fields, name, written) = if network.is_implied {
@@ -309,6 +317,6 @@ impl ImportTables {
             PoolBlock::pending(&name, is_leaf.then_some(block), network.gateway),
         );
         pools.mark_pool_declared(space, block);
-        RowRequest::Pool(location, fields)
+        UnvalidatedRequest::Pool(location, fields)
     }
 }

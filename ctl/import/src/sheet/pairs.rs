@@ -15,7 +15,7 @@ use crate::pools::{ImportPoolIndex, enclosing_blocks};
 
 impl ImportTables {
     /// Adds an entry for the second address of each pair.
-    pub(super) fn add_ha_pair_addresses(&mut self, pools: &ImportPoolIndex) {
+    pub(super) fn add_ha_partner_addresses(&mut self, pools: &ImportPoolIndex) {
         let candidates =
             (0..self.entries.len()).filter_map(|at| Some((at, self.ha_pair_candidate(at)?)));
         let candidates: Vec<(usize, (Prefix, AddressSpan))> = candidates.collect();
@@ -25,13 +25,13 @@ impl ImportTables {
         let mut networks: HashSet<Prefix> = self
             .tables
             .iter()
-            .flat_map(ClassifiedTable::networks)
+            .flat_map(ClassifiedTable::networks_in_cells)
             .collect();
         // `10.0.0.30/31` looks like a network, and is no evidence for itself.
         networks.retain(|network| network.length() != 31);
         for (at, entry) in self.entries.iter().enumerate() {
             if entry.role == AddressRole::Network {
-                networks.insert(entry.span.enclosing());
+                networks.insert(entry.span.smallest_enclosing_block());
             } else if candidates.binary_search_by_key(&at, |(at, _)| *at).is_err() {
                 networks.extend(
                     entry
@@ -46,7 +46,7 @@ impl ImportTables {
             let is_known = |block: Prefix| {
                 networks.contains(&block) || pools.find_exact(space, block).is_some()
             };
-            let is_contradicted = enclosing_blocks(entry.span.enclosing())
+            let is_contradicted = enclosing_blocks(entry.span.smallest_enclosing_block())
                 .take_while(|block| *block != subnet)
                 .any(is_known);
             let content =
@@ -76,7 +76,7 @@ impl ImportTables {
     /// The subnet and the second address that the cell of an entry may mean.
     fn ha_pair_candidate(&self, at: usize) -> Option<(Prefix, AddressSpan)> {
         let entry = &self.entries[at];
-        let (subnet, partner) = address::slash_suffix_interpretations(entry.span.first)?;
+        let (subnet, partner) = address::subnet_and_pair_readings(entry.span.first)?;
         let (table, row) = self.locate_row(entry.row);
         let column = entry.column as usize;
         let is_open = entry.span.first == entry.span.last
@@ -86,7 +86,7 @@ impl ImportTables {
                 .content
                 .host_lengths
                 .contains(&subnet.length())
-            && address::may_be_address_pair(table.cells(row).at(column), entry.span.first);
+            && address::has_pair_shorthand(table.cells(row).at(column), entry.span.first);
         is_open.then_some((subnet, AddressSpan::single(partner)))
     }
 }

@@ -6,7 +6,7 @@ use api::host_labels::{MAC_LABEL, parse_mac};
 use super::ImportTables;
 use super::cells::AddressRole;
 use crate::address;
-use crate::free_text::{SKIP_REASON_COLUMN, SKIP_REASON_NETWORK, SKIP_REASON_SCAN_TARGET};
+use crate::free_text::{SKIP_REASON_COLUMN_INDEX, SKIP_REASON_NETWORK, SKIP_REASON_SCAN_TARGET};
 use crate::grid::TableSource;
 use crate::headings::ColumnMeaning;
 use crate::observed::{Observed, Sighting};
@@ -24,7 +24,7 @@ impl ImportTables {
             match entry.role {
                 AddressRole::Network => observed
                     .networks
-                    .push((space.clone(), entry.span.enclosing())),
+                    .push((space.clone(), entry.span.smallest_enclosing_block())),
                 AddressRole::Free => observed.unused += 1,
                 AddressRole::Mentioned => {}
                 _ if address::is_special_use_address(address) => {}
@@ -56,7 +56,7 @@ impl ImportTables {
             let rows = (0..table.grid.len()).map(|row| table.cells(row));
             for cells in rows.filter(|cells| {
                 [SKIP_REASON_NETWORK, SKIP_REASON_SCAN_TARGET]
-                    .contains(&cells.at(SKIP_REASON_COLUMN))
+                    .contains(&cells.at(SKIP_REASON_COLUMN_INDEX))
             }) {
                 let blocks = address::scan_for_addresses(cells.at(0))
                     .items

@@ -30,7 +30,7 @@ pub(super) fn is_dhcp_conflict_status(state: &str) -> bool {
 }
 
 /// Whether a comment with one address only refers to it, as in "was 10.0.0.7" or "DNS server 10.0.0.53".
-pub(super) fn is_reference_comment(comment: &str) -> bool {
+pub(super) fn only_refers_to_address(comment: &str) -> bool {
     let before = comment.split(|one: char| one.is_ascii_digit()).next();
     let clause = before.and_then(|text| text.rsplit([',', ';', '\n']).next());
     let mut words = clause

@@ -172,7 +172,7 @@ impl ClassifiedTable {
         self.grid.origin == TableSource::Sheet && !self.is_kea
     }
 
-    pub(super) fn is_flagged_as_range_start(&self, column: usize) -> bool {
+    pub(super) fn is_user_marked_range_start(&self, column: usize) -> bool {
         self.range_start_columns.contains(&column)
     }
 
@@ -194,7 +194,7 @@ impl ClassifiedTable {
     }
 
     /// All networks that its cells name.
-    pub(super) fn networks(&self) -> Vec<Prefix> {
+    pub(super) fn networks_in_cells(&self) -> Vec<Prefix> {
         let cells = (0..self.grid.len()).flat_map(|row| self.grid.cells(row));
         let items = cells.flat_map(|cell| address::scan_for_addresses(cell).items);
         let networks = items.filter_map(|item| match item {

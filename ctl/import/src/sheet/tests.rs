@@ -38,26 +38,28 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
             .iter()
             .map(|row| format!("stop: {row}")),
     );
-    for finding in sheets.find_unclaimed_addresses(&pools) {
+    for finding in sheets.find_addresses_left_free(&pools) {
         let kind = if finding.is_fatal { "stop" } else { "note" };
         let message = finding.message().unwrap();
         messages.push(format!("{kind}: {}", message.split(". ").next().unwrap()));
     }
     messages.extend(queued.into_iter().filter_map(|queued| {
         let (location, text) = match queued {
-            RowRequest::Pool(location, fields) => {
+            UnvalidatedRequest::Pool(location, fields) => {
                 (location, format!("pool {}", Value::from(fields)))
             }
-            RowRequest::Row(location, ParsedRow::Claim(fields)) => {
+            UnvalidatedRequest::Row(location, ParsedRow::Claim(fields)) => {
                 (location, format!("claim {}", Value::from(fields)))
             }
-            RowRequest::Row(location, ParsedRow::Invalid(cause)) => {
+            UnvalidatedRequest::Row(location, ParsedRow::Invalid(cause)) => {
                 (location, format!("wrong: {cause}"))
             }
-            RowRequest::Step(ImportStep::Skipped { location, .. }) if location.is_implied => {
+            UnvalidatedRequest::Step(ImportStep::Skipped { location, .. })
+                if location.is_implied =>
+            {
                 return None;
             }
-            RowRequest::Step(ImportStep::Skipped {
+            UnvalidatedRequest::Step(ImportStep::Skipped {
                 location,
                 reason,
                 detail,

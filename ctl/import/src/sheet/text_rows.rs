@@ -8,7 +8,7 @@ use super::cells::{AddressRole, RowAddressSpan, RowAddresses, RowSkipReason};
 use super::table::ClassifiedTable;
 use super::{EntryDisposition, ImportTables};
 use crate::address::{self, AddressItem};
-use crate::free_text::{NEIGHBOR_ADDRESS_COLUMN, SKIP_REASON_COLUMN, SKIP_REASON_NETWORK};
+use crate::free_text::{OTHER_ADDRESS_COLUMN_INDEX, SKIP_REASON_COLUMN_INDEX, SKIP_REASON_NETWORK};
 use crate::grid::TableSource;
 use crate::pools::ImportPoolIndex;
 
@@ -18,9 +18,9 @@ const ADDRESSES_SHOWN_MAX: usize = 20;
 impl ClassifiedTable {
     pub(super) fn text_row_addresses(&self, row: usize) -> RowAddresses {
         let (cells, mut record) = (self.cells(row), RowAddresses::default());
-        if !cells.at(SKIP_REASON_COLUMN).is_empty() {
+        if !cells.at(SKIP_REASON_COLUMN_INDEX).is_empty() {
             record.skip_reason = Some(RowSkipReason::Skipped(
-                cells.at(SKIP_REASON_COLUMN).to_owned(),
+                cells.at(SKIP_REASON_COLUMN_INDEX).to_owned(),
             ));
             return record;
         }
@@ -64,7 +64,7 @@ impl ImportTables {
                 continue;
             }
             let (cells, span) = (table.cells(row), entry.span);
-            if let Ok(lower) = cells.at(NEIGHBOR_ADDRESS_COLUMN).parse()
+            if let Ok(lower) = cells.at(OTHER_ADDRESS_COLUMN_INDEX).parse()
                 && pool_of(lower) == pool_of(span.first)
             {
                 let reason = if lower == span.first {
@@ -101,7 +101,7 @@ impl ImportTables {
         {
             let rows = (0..table.grid.len()).map(|row| table.cells(row));
             let blocks = rows
-                .filter(|cells| cells.at(SKIP_REASON_COLUMN) == SKIP_REASON_NETWORK)
+                .filter(|cells| cells.at(SKIP_REASON_COLUMN_INDEX) == SKIP_REASON_NETWORK)
                 .filter_map(|cells| cells.at(0).parse::<Prefix>().ok());
             networks
                 .extend(blocks.filter(|block| pools.find_exact(&self.spaces[0], *block).is_none()));

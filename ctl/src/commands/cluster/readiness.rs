@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::digest::node_endpoints;
 
 /// The timeout per node, so that a hung node does not block the status.
-const NODE_TIMEOUT: Duration = Duration::from_secs(1);
+const READINESS_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One line per reason and per warning. Unreachable nodes are omitted: this host may not be able to reach all of them, and the
 /// status already shows when the leader last heard from each.
@@ -21,7 +21,7 @@ pub(super) async fn fetch_readiness_lines(context: &Context, cluster: &Cluster) 
             continue;
         };
         asked.spawn(async move {
-            let health = timeout(NODE_TIMEOUT, client.readyz_show())
+            let health = timeout(READINESS_REQUEST_TIMEOUT, client.readyz_show())
                 .await
                 .ok()
                 .flatten();

@@ -121,7 +121,7 @@ fn upgrade_resource_state(
     let stored: Value = serde_json::from_slice(&stored)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let state = AttributeType::Object(kind.attributes().to_vec()).conform_value_to_type(&stored);
-    provider.record_resource_in_state(kind, &state);
+    provider.record_prior_state_identity(kind, &state);
     Ok(StateResponse {
         state: Some(encode_dynamic_value(&state)),
         ..StateResponse::default()

@@ -83,7 +83,7 @@ pub(crate) async fn serve_plugin() -> anyhow::Result<()> {
     loop {
         tokio::select! {
             accepted = listener.accept() => {
-                tokio::spawn(handshake_and_serve(Arc::clone(&server), acceptor.clone(), accepted?.0));
+                tokio::spawn(accept_tls_and_serve(Arc::clone(&server), acceptor.clone(), accepted?.0));
             }
             () = server.shutdown.notified() => return Ok(()),
             _ = terminate.recv() => return Ok(()),
@@ -114,7 +114,7 @@ fn self_signed_tls_acceptor() -> anyhow::Result<(TlsAcceptor, String)> {
     Ok((Arc::new(config).into(), STANDARD_NO_PAD.encode(certificate)))
 }
 
-async fn handshake_and_serve(
+async fn accept_tls_and_serve(
     server: Arc<PluginServer>,
     acceptor: Option<TlsAcceptor>,
     stream: UnixStream,

@@ -69,7 +69,7 @@ impl AccessControl {
             Some(token) => self.identify_by_token(token).await?,
         };
         self.uses
-            .note_uses(&identity.credentials, self.env.wall_ms());
+            .queue_last_used_updates(&identity.credentials, self.env.wall_ms());
         Ok(identity)
     }
 

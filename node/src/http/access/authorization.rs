@@ -13,7 +13,7 @@ use raft_store::AppliedState;
 use super::CallerIdentity;
 
 /// A revision that never comes.
-const UNREACHABLE_REVISION: u64 = u64::MAX;
+const NO_VISIBLE_REVISION: u64 = u64::MAX;
 
 /// The authorization of a request.
 #[derive(Debug, Clone, Default)]
@@ -45,7 +45,7 @@ impl RequestAuthorization {
                 return Err(Problem::unauthenticated(detail));
             }
             match &self.tenant {
-                Some(tenant) if self.first_visible_revision(state) == UNREACHABLE_REVISION => {
+                Some(tenant) if self.first_visible_revision(state) == NO_VISIBLE_REVISION => {
                     Err(hidden_tenant_problem(tenant, state.revision()))
                 }
                 _ => Ok(()),
@@ -61,7 +61,7 @@ impl RequestAuthorization {
         self.credential
             .as_ref()
             .map_or(Some(0), from)
-            .unwrap_or(UNREACHABLE_REVISION)
+            .unwrap_or(NO_VISIBLE_REVISION)
     }
 
     /// Removes other tenants' names from rejections. Users of a shared pool know its owner, but not each other.

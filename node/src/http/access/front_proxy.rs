@@ -25,7 +25,8 @@ impl AccessControl {
             );
             return Err(Problem::new(Code::Forbidden, detail));
         }
-        self.uses.note_uses(&credentials, self.env.wall_ms());
+        self.uses
+            .queue_last_used_updates(&credentials, self.env.wall_ms());
         Ok(CallerIdentity {
             actor: format!("kubernetes:{}", user.name).into(),
             credentials,

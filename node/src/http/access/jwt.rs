@@ -74,7 +74,7 @@ struct JwtClaims {
 }
 
 #[derive(Deserialize)]
-struct JwtIssuerClaim {
+struct JwtIssuerAndAudience {
     iss: String,
     #[serde(default)]
     aud: Value,
@@ -123,7 +123,7 @@ impl JwtIssuers {
     pub(super) async fn verify_token(&self, token: &str) -> Result<VerifiedJwtClaims, Problem> {
         let invalid =
             |reason: &str| Problem::unauthenticated(format!("The token is not valid: {reason}."));
-        let JwtIssuerClaim { iss, aud } =
+        let JwtIssuerAndAudience { iss, aud } =
             insecure_decode_claims(token).map_err(|_| invalid(MALFORMED_TOKEN_REASON))?;
         // One issuer may be configured twice, such as for the console and for scripts. The audience tells them apart.
         let audiences = aud.as_array().map_or(slice::from_ref(&aud), Vec::as_slice);

@@ -176,7 +176,7 @@ impl IssuerSigningKeys {
             if let Some(keys) = keys {
                 known.keys = keys;
             }
-            metrics::record_jwks_load(&self.issuer.name, succeeded, known.keys.len());
+            metrics::record_jwks_load_metrics(&self.issuer.name, succeeded, known.keys.len());
         });
         match self.warning() {
             _ if !is_noteworthy => {}

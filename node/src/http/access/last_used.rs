@@ -21,7 +21,7 @@ const CREDENTIAL_USES_PER_FLUSH_MAX: usize = 1_000;
 pub(super) struct PendingCredentialUses(Mutex<BTreeMap<u64, u64>>);
 
 impl PendingCredentialUses {
-    pub(super) fn note_uses(&self, credentials: &[Held], now_ms: u64) {
+    pub(super) fn queue_last_used_updates(&self, credentials: &[Held], now_ms: u64) {
         for credential in credentials {
             if credential
                 .used_at_ms

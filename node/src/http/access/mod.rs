@@ -156,7 +156,7 @@ impl AccessControl {
     }
 
     /// A warning if this node cannot authenticate any caller for a binding.
-    pub(super) fn binding_warning(&self, bearer: &Bearer) -> Option<String> {
+    pub(super) fn unusable_binding_warning(&self, bearer: &Bearer) -> Option<String> {
         let node = self.replica.status().node_id;
         let issuer = match bearer {
             Bearer::Subject(identity) | Bearer::Group(identity) => &identity.issuer,
@@ -182,13 +182,13 @@ impl AccessControl {
     }
 
     /// Whether the cluster was restored without its tokens, and the bootstrap token is not created yet.
-    pub(super) fn awaits_bootstrap_token(&self) -> bool {
+    pub(super) fn awaits_token_after_restore(&self) -> bool {
         let applied = self.replica.applied();
         self.first_token.is_configured() && applied.read(State::awaits_first_token)
     }
 
     /// Whether requests are refused until access control is enabled.
-    pub(super) fn awaits_access_control(&self) -> bool {
+    pub(super) fn refuses_until_secured(&self) -> bool {
         self.allows_anonymous()
             && self.first_token.requires_access_control()
             && !self.awaits_upgrade()

@@ -17,7 +17,7 @@ use crate::replica::{Consistency, Replica};
 
 const RECOVERY_TOKEN_FILE: &str = "new-admin-token";
 /// The state version that remembers used recovery tokens.
-const SINGLE_USE_TOKEN_STATE_VERSION: u32 = 4;
+const RECOVERY_TOKEN_STATE_VERSION: u32 = 4;
 const TOKEN_FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RAFT_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -45,7 +45,7 @@ pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path
             continue;
         }
         let token = read_bootstrap_token_hash(&path);
-        let is_remembered = replica.applied().version() >= SINGLE_USE_TOKEN_STATE_VERSION;
+        let is_remembered = replica.applied().version() >= RECOVERY_TOKEN_STATE_VERSION;
         if let Ok(hash) = token
             && is_remembered
             && !propose_recovery_token(replica, hash).await
@@ -62,7 +62,7 @@ pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path
             Err(error) => tracing::error!(%error, "no admin token was created; write another file"),
             Ok(_) if is_remembered => {}
             Ok(_) if has_waited && replica.status().members.len() > 1 => tracing::error!(
-                "{RECOVERY_TOKEN_FILE} was removed unused: before state version {SINGLE_USE_TOKEN_STATE_VERSION} it must be written while the node runs and has a leader; write it again"
+                "{RECOVERY_TOKEN_FILE} was removed unused: before state version {RECOVERY_TOKEN_STATE_VERSION} it must be written while the node runs and has a leader; write it again"
             ),
             Ok(hash) => {
                 if !propose_recovery_token(replica, hash).await {

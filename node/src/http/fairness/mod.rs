@@ -20,7 +20,7 @@ use tokio::time::Instant;
 pub(super) use self::shares::ReadWriteLane;
 use self::shares::{NoRequestSlot, RequesterLimiter};
 use super::Limits;
-use crate::replica::active_tenants::{ActiveTenants, ActiveTenantsByNode, Requester};
+use crate::replica::active_tenants::{ActiveRequesters, ClusterRequesterActivity, Requester};
 
 /// The share of concurrent requests for one of several active requesters. More would not finish sooner, and would delay
 /// occasional clients.
@@ -38,7 +38,7 @@ pub(super) struct FairShareLimiter {
     tenants: RequesterLimiter,
     tokens: RequesterLimiter,
     /// The active tenants and tokens on all nodes.
-    active_tenants: Arc<ActiveTenantsByNode>,
+    active_tenants: Arc<ClusterRequesterActivity>,
 }
 
 /// A slot for one request, released on drop.
@@ -50,13 +50,13 @@ pub(crate) struct FairSharePermit<'a> {
 
 impl FairSharePermit<'_> {
     /// Whether the request is entitled to a slot even on a full node, because another requester exceeds its share.
-    pub(super) fn may_exceed_node_limit(&self) -> bool {
+    pub(super) fn may_bypass_in_flight_limit(&self) -> bool {
         self.tenant.has_priority || self.token.as_ref().is_some_and(|token| token.has_priority)
     }
 }
 
 impl FairShareLimiter {
-    pub(super) fn new(limits: &Limits, active_tenants: Arc<ActiveTenantsByNode>) -> Self {
+    pub(super) fn new(limits: &Limits, active_tenants: Arc<ClusterRequesterActivity>) -> Self {
         let share = (limits.requests_in_flight_max / FAIR_SHARE_DIVISOR).max(FAIR_SHARE_SLOTS_MIN);
         Self {
             share,
@@ -74,7 +74,7 @@ impl FairShareLimiter {
         lane: ReadWriteLane,
     ) -> Result<FairSharePermit<'_>, NoRequestSlot> {
         let now = Instant::now();
-        let most = |activity: &ActiveTenants, requester, share, now| {
+        let most = |activity: &ActiveRequesters, requester, share, now| {
             if tenant.is_some() {
                 activity.record_request(requester, now);
             }
@@ -143,11 +143,12 @@ mod tests {
             let fairness = test_limiter();
             let mut held = acquire_available_slots(&fairness, loud, 20).await;
             assert_eq!(held.len(), 20, "{loud:?}");
-            assert!(!held.iter().any(FairSharePermit::may_exceed_node_limit));
+            assert!(!held.iter().any(FairSharePermit::may_bypass_in_flight_limit));
             // A refusal never frees a slot.
             for _ in 0..20 {
                 assert!(
-                    acquire_available_slots(&fairness, quiet, 1).await[0].may_exceed_node_limit()
+                    acquire_available_slots(&fairness, quiet, 1).await[0]
+                        .may_bypass_in_flight_limit()
                 );
                 assert!(
                     acquire_available_slots(&fairness, loud, 1).await.is_empty(),
@@ -155,7 +156,9 @@ mod tests {
                 );
             }
             held.truncate(5);
-            assert!(!acquire_available_slots(&fairness, quiet, 1).await[0].may_exceed_node_limit());
+            assert!(
+                !acquire_available_slots(&fairness, quiet, 1).await[0].may_bypass_in_flight_limit()
+            );
             assert_eq!(
                 acquire_available_slots(&fairness, loud, 20).await.len(),
                 3,

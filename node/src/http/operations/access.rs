@@ -94,7 +94,7 @@ pub(super) async fn binding_create(server: &Server, mut call: ApiRequest) -> Han
     let body = call.read_json_body(server.limits()).await?;
     let command = BindingCreate::parse(&body)?;
     let warning = match &command {
-        Command::CredentialCreate(spec) => server.access().binding_warning(&spec.bearer),
+        Command::CredentialCreate(spec) => server.access().unusable_binding_warning(&spec.bearer),
         _ => None,
     };
     let written = propose_command(server, &call, command, dry_run).await?;
@@ -171,5 +171,5 @@ fn reply_with_warning(written: &WriteResult, warning: Option<String>) -> Handler
         Body::Binding(binding) => binding.warnings.extend(warning),
         _ => {}
     }
-    Ok(written.encode_reply(&reply))
+    Ok(written.reply_to_response(&reply))
 }

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::observe::record_claim_outcome;
+use crate::http::observe::count_and_log_claim_outcome;
 use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
@@ -64,7 +64,7 @@ pub(super) async fn allocation_reclaim(server: &Server, mut call: ApiRequest) ->
     let command = AllocationReclaim::parse(&body, &tenant)?;
     let written = propose_command(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     written.to_response(Viewer::Tenant(&tenant))
 }

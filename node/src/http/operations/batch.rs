@@ -11,7 +11,7 @@ use api::views::BatchResult;
 
 use crate::http::answer::{HandlerError, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::observe::{count_refused_claim, record_claim_outcome, requested_pool};
+use crate::http::observe::{count_and_log_claim_outcome, count_refused_claim, requested_pool};
 use crate::http::server::Server;
 use crate::http::write::{WriteResult, propose_command};
 
@@ -64,7 +64,7 @@ fn batch_response(
     if let Body::Batch { results } = &mut reply.body {
         *results = refused.merge(std::mem::take(results));
     }
-    Ok(written.encode_reply(&reply))
+    Ok(written.reply_to_response(&reply))
 }
 
 /// The pool of each operation that claims; a release names none.
@@ -89,7 +89,7 @@ fn record_batch_outcomes(server: &Server, call: &ApiRequest, written: &WriteResu
                 Outcome::ClaimCreated(claim) | Outcome::ClaimReleased(claim) => claim.revision,
                 _ => written.answer.revision,
             };
-            record_claim_outcome(server, call, outcome, revision);
+            count_and_log_claim_outcome(server, call, outcome, revision);
         }
     }
 }

@@ -13,7 +13,7 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::observe::{count_refused_claim, record_claim_outcome, requested_pool};
+use crate::http::observe::{count_and_log_claim_outcome, count_refused_claim, requested_pool};
 use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
@@ -44,13 +44,13 @@ pub(super) async fn claim_create(server: &Server, mut call: ApiRequest) -> Handl
         }
     };
     if let Ok(outcome) = &written.answer.result {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     let replied = written.to_reply(Viewer::Tenant(&tenant));
     if let Err(failure) = &replied {
         count_refused_claim(server, &call, pool.as_ref(), &failure.problem);
     }
-    replied.map(|reply| written.encode_reply(&reply))
+    replied.map(|reply| written.reply_to_response(&reply))
 }
 
 pub(super) async fn claim_list(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -126,7 +126,7 @@ pub(super) async fn claim_release(server: &Server, call: ApiRequest) -> HandlerR
     let command = command.if_revision(call.parse_revision_header(IF_REVISION)?);
     let written = propose_command(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     written.to_response(Viewer::Tenant(&tenant))
 }

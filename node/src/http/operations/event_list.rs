@@ -32,7 +32,7 @@ pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResu
         Viewer::Admin,
         |state| {
             let page = state.feed(list.after, limit.min(ALLOCATIONS_PER_LOCK));
-            let document = empty_event_page(state, now_ms, ahead_ms);
+            let document = event_page_without_items(state, now_ms, ahead_ms);
             Ok((page, document, state.restores().to_vec()))
         },
     )
@@ -74,7 +74,7 @@ pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResu
 }
 
 /// The page without its events; `None` before the cluster has formed.
-fn empty_event_page(
+fn event_page_without_items(
     state: &State,
     now_ms: Option<u64>,
     ahead_ms: Option<u64>,

@@ -23,7 +23,7 @@ pub(super) fn readyz_show(server: &Server, call: &ApiRequest) -> HandlerResult {
     none(call.query())?;
     let health = server.replica().health();
     let access = server.access();
-    let awaited = access.awaits_access_control() || access.awaits_bootstrap_token();
+    let awaited = access.refuses_until_secured() || access.awaits_token_after_restore();
     let awaited = awaited.then(|| "access control is not enabled yet".to_owned());
     let reasons = health.not_live.into_iter().chain(health.not_ready);
     let reasons = reasons.chain(awaited);

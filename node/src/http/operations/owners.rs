@@ -6,7 +6,7 @@ use api::requests::{OwnerRelease, OwnersReconcile};
 
 use crate::http::answer::HandlerResult;
 use crate::http::call::ApiRequest;
-use crate::http::observe::record_claim_outcome;
+use crate::http::observe::count_and_log_claim_outcome;
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -17,7 +17,7 @@ pub(super) async fn owner_release(server: &Server, mut call: ApiRequest) -> Hand
     let command = OwnerRelease::parse(&body, &tenant)?;
     let written = propose_command(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     written.to_response(Viewer::Tenant(&tenant))
 }
@@ -30,7 +30,7 @@ pub(super) async fn owners_reconcile(server: &Server, mut call: ApiRequest) -> H
     let dry_run = dry_run || tried;
     let written = propose_command(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     written.to_response(Viewer::Tenant(&tenant))
 }

@@ -15,27 +15,27 @@ use crate::http::server::Server;
 use crate::http::write::propose_command;
 
 pub(super) async fn pool_resize(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolResize::parse).await
+    handle_pool_restructure(server, call, PoolResize::parse).await
 }
 
 pub(super) async fn pool_split(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolSplit::parse).await
+    handle_pool_restructure(server, call, PoolSplit::parse).await
 }
 
 pub(super) async fn pool_merge(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolMerge::parse).await
+    handle_pool_restructure(server, call, PoolMerge::parse).await
 }
 
 pub(super) async fn pool_move(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolMove::parse).await
+    handle_pool_restructure(server, call, PoolMove::parse).await
 }
 
 pub(super) async fn pool_insert(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolInsert::parse).await
+    handle_pool_restructure(server, call, PoolInsert::parse).await
 }
 
 pub(super) async fn pool_rename(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_address_plan_change(server, call, PoolRename::parse).await
+    handle_pool_restructure(server, call, PoolRename::parse).await
 }
 
 pub(super) async fn alias_delete(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -53,22 +53,22 @@ pub(super) async fn alias_delete(server: &Server, call: ApiRequest) -> HandlerRe
 }
 
 pub(super) async fn claim_grow(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_claim_change(server, call, ClaimGrow::parse).await
+    handle_claim_restructure(server, call, ClaimGrow::parse).await
 }
 
 pub(super) async fn claim_handover(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_claim_change(server, call, ClaimHandover::parse).await
+    handle_claim_restructure(server, call, ClaimHandover::parse).await
 }
 
 pub(super) async fn claim_rename(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_claim_change(server, call, ClaimRename::parse).await
+    handle_claim_restructure(server, call, ClaimRename::parse).await
 }
 
 pub(super) async fn claim_move(server: &Server, call: ApiRequest) -> HandlerResult {
-    handle_claim_change(server, call, ClaimMove::parse).await
+    handle_claim_restructure(server, call, ClaimMove::parse).await
 }
 
-async fn handle_address_plan_change(
+async fn handle_pool_restructure(
     server: &Server,
     mut call: ApiRequest,
     parse: fn(&[u8], PlanTarget) -> Result<Command, Problem>,
@@ -94,7 +94,7 @@ async fn handle_address_plan_change(
     })
 }
 
-async fn handle_claim_change(
+async fn handle_claim_restructure(
     server: &Server,
     mut call: ApiRequest,
     parse: fn(&[u8], &Name, &Name) -> Result<Command, Problem>,

@@ -13,7 +13,7 @@ use hyper::StatusCode;
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::budget::estimate_bulk_response_bytes;
 use crate::http::call::ApiRequest;
-use crate::http::observe::record_claim_outcome;
+use crate::http::observe::count_and_log_claim_outcome;
 use crate::http::page_size::page_limit_to_usize;
 use crate::http::read::{
     POOLS_PER_LOCK, PageRequest, read_page, read_state, read_state_min_revision,
@@ -100,7 +100,7 @@ pub(super) async fn pool_delete(server: &Server, call: ApiRequest) -> HandlerRes
     let command = removal.command(tenant.clone(), pool, if_revision);
     let written = propose_command(server, &call, command, removal.dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, removal.dry_run) {
-        record_claim_outcome(server, &call, outcome, written.answer.revision);
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
     }
     written.to_response(Viewer::Tenant(&tenant))
 }

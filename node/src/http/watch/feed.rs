@@ -157,7 +157,7 @@ impl EventFeed {
 
     /// Waits before a stream reads the state by itself. One such stream proceeds in each round of the scheduler, so that a claim
     /// does not wait for hundreds of them at each of its own steps.
-    pub(crate) async fn throttle_direct_read(&self) {
+    pub(crate) async fn throttle_history_read(&self) {
         let steps = Arc::clone(&self.catch_up_permits);
         // In a task, since a stream is not polled while it waits for the response budget, and would keep its turn.
         let step = tokio::spawn(async move {
@@ -257,12 +257,12 @@ impl RecentEventWindow {
     fn push_page_and_evict(&mut self, page: EventFeedPage) {
         self.end = page.end_position();
         self.pages.push_back(Arc::new(page));
-        let mut bytes: usize = self.pages.iter().map(|page| page.bytes_max()).sum();
+        let mut bytes: usize = self.pages.iter().map(|page| page.memory_bytes_max()).sum();
         while (self.pages.len() > EVENT_WINDOW_PAGES_MAX || bytes > self.bytes_max)
             && let Some(page) = self.pages.pop_front()
         {
             self.start = page.end_position();
-            bytes -= page.bytes_max();
+            bytes -= page.memory_bytes_max();
         }
         self.charge.force_resize(bytes);
     }
@@ -279,7 +279,7 @@ impl WatchPermit {
     }
 
     /// Waits until it is this watcher's turn.
-    pub(crate) async fn wait_for_turn(&self) {
+    pub(crate) async fn wait_for_staggered_wakeup(&self) {
         if *self.feed.count.borrow() < STAGGERED_WATCHERS_MIN {
             return;
         }

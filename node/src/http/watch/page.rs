@@ -61,7 +61,7 @@ impl EventFeedPage {
     }
 
     /// The most memory that its events and their encodings take.
-    pub(super) fn bytes_max(&self) -> usize {
+    pub(super) fn memory_bytes_max(&self) -> usize {
         self.rendered_bytes_max / 2 * 3
     }
 

@@ -89,8 +89,8 @@ impl Watcher {
                     bytes
                 }
                 NextEvents::Behind => {
-                    self.slot.feed().throttle_direct_read().await;
-                    self.read_history()
+                    self.slot.feed().throttle_history_read().await;
+                    self.read_page_from_history()
                 }
                 NextEvents::UpToDate if Instant::now() >= self.bookmark_at => {
                     self.encode_bookmark()
@@ -119,7 +119,7 @@ impl Watcher {
             self.timer.as_mut().reset(self.bookmark_at);
         }
         tokio::select! {
-            _ = self.latest_event.changed() => self.slot.wait_for_turn().await,
+            _ = self.latest_event.changed() => self.slot.wait_for_staggered_wakeup().await,
             () = self.timer.as_mut() => {}
             () = self.slot.feed().shutdown_token().cancelled() => {}
             () = self.auth.wait_for_expiry() => {}
@@ -140,7 +140,7 @@ impl Watcher {
     }
 
     /// Reads a page directly from the history, or the final `compacted` event if it is no longer retained.
-    fn read_history(&mut self) -> Bytes {
+    fn read_page_from_history(&mut self) -> Bytes {
         let (after, events) = (self.sent_up_to, self.page_events);
         self.page_events = EVENTS_PER_LOCK.min(events * 2);
         let (read, wall_ms) = self.replica.applied().read(|state| {

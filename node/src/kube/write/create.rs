@@ -71,13 +71,15 @@ pub(super) async fn create_object(
     )?;
     let (mut claim, mut is_of_class) = (None, false);
     if let Command::ClaimCreate(spec) = &mut command {
-        require_no_retained_conflict(request, subject, spec).await?;
+        require_retained_block_reuse(request, subject, spec).await?;
         claim = Some(spec.name.clone());
         is_of_class = spec.class().is_some();
     }
     let outcome = propose_and_log_outcome(request, command, request.query.is_dry_run()?).await;
     let outcome = outcome.map_err(|problem| match problem.known_code() {
-        Some(Code::BlockRetained) => retained_block_error(request, subject, &problem.detail),
+        Some(Code::BlockRetained) => {
+            retained_block_conflict_error(request, subject, &problem.detail)
+        }
         _ => subject.creation_refused(problem, &paths, request.tenant.as_str()),
     });
     let result = outcome.and_then(|outcome| {
@@ -102,7 +104,11 @@ pub(super) async fn create_object(
 }
 
 /// The refusal of a claim whose name retains a block on other terms.
-fn retained_block_error(request: &KubeRequest<'_>, subject: Subject<'_>, detail: &str) -> Status {
+fn retained_block_conflict_error(
+    request: &KubeRequest<'_>,
+    subject: Subject<'_>,
+    detail: &str,
+) -> Status {
     let namespace = request.target.namespace.as_deref().unwrap_or_default();
     let name = ip_allocation::name(namespace, subject.name);
     let message = format!("{detail} To reclaim it, delete the IPAllocation {name}.");
@@ -112,7 +118,7 @@ fn retained_block_error(request: &KubeRequest<'_>, subject: Subject<'_>, detail:
 }
 
 /// A retained `IPAllocation` has the name that a new claim's would have. So the claim must get that block back.
-async fn require_no_retained_conflict(
+async fn require_retained_block_reuse(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,
     spec: &mut ClaimSpec,

@@ -32,7 +32,7 @@ pub(in crate::kube) async fn handle_delete(
             .await?
             .ok_or_else(|| subject.not_found())?;
         if try_delete_object(request, &record, &object, &deletion).await? {
-            return Ok(request::document_response(
+            return Ok(request::json_value_response(
                 StatusCode::OK,
                 &subject.deleted(&object["metadata"]["uid"]),
             ));
@@ -74,7 +74,7 @@ pub(in crate::kube) async fn handle_delete_collection(
     let success =
         json!({ "apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Success" });
     refusal.map_or_else(
-        || Ok(request::document_response(StatusCode::OK, &success)),
+        || Ok(request::json_value_response(StatusCode::OK, &success)),
         Err,
     )
 }

@@ -8,7 +8,7 @@ use api::requests::query::Consistency;
 use serde_json::Value;
 
 use super::message::kube_object_name;
-use crate::http::observe::{count_refused_claim, record_claim_outcome, requested_pool};
+use crate::http::observe::{count_and_log_claim_outcome, count_refused_claim, requested_pool};
 use crate::kube::list;
 use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
@@ -91,7 +91,7 @@ pub(super) async fn propose_and_log_outcome(
             )),
             _,
         ) => {
-            record_claim_outcome(server, call, outcome, *revision);
+            count_and_log_claim_outcome(server, call, outcome, *revision);
         }
         (
             Ok((

@@ -188,7 +188,7 @@ async fn retried_member_removal_includes_the_instance_id() {
         id: 1,
         instance: Some(replica.status().instance),
     };
-    let again = |change| replica.inner.member_change_for_retry(&change);
+    let again = |change| replica.inner.pin_removal_to_instance(&change);
     assert_eq!(again(MemberChange::remove(1)), Some(named.clone()));
     assert_eq!(again(named.clone()), Some(named));
     assert_eq!(

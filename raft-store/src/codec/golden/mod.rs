@@ -44,7 +44,7 @@ pub(crate) fn check_golden_file<T: Record>() {
     }
     let lines: Vec<String> = cases
         .iter()
-        .map(|(case, bytes)| checked_golden_line::<T>(case, bytes))
+        .map(|(case, bytes)| round_trip_golden_line::<T>(case, bytes))
         .collect();
     if std::env::var_os(UPDATE_GOLDEN_ENV_VAR).is_some() {
         std::fs::write(&path, lines.join("\n") + "\n").expect("the golden file is writable");
@@ -73,7 +73,7 @@ fn parse_golden_line(line: &str) -> (String, Vec<u8>) {
 }
 
 /// Checks that the bytes decode and encode again unchanged, and returns their line.
-fn checked_golden_line<T: Record>(case: &str, bytes: &[u8]) -> String {
+fn round_trip_golden_line<T: Record>(case: &str, bytes: &[u8]) -> String {
     let value: T =
         decode(bytes).unwrap_or_else(|error| panic!("{case} no longer decodes: {error:?}"));
     let again = encode(&value).expect("it was just decoded");

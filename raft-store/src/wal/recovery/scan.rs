@@ -60,7 +60,7 @@ impl SegmentScan {
                         show(at, group, bytes);
                     }
                     known_synced = known_synced.max(group.synced_to);
-                    at.offset += group.size();
+                    at.offset += group.whole_group_size();
                 }
                 Err(problem) => break problem,
             }
@@ -203,7 +203,7 @@ pub(super) fn segment_bytes_from(segment: &[u8], at: Position) -> &[u8] {
 fn parse_group_at(segment: &[u8], at: Position) -> Result<(WalGroupHeader, &[u8]), &'static str> {
     let bytes = segment_bytes_from(segment, at);
     let header = WalGroupHeader::decode(bytes, at).ok_or("no valid group header is there")?;
-    let size = usize::try_from(header.size()).unwrap_or(usize::MAX);
+    let size = usize::try_from(header.whole_group_size()).unwrap_or(usize::MAX);
     let bytes = bytes
         .get(..size)
         .ok_or("the group is longer than its segment")?;

@@ -133,7 +133,7 @@ impl<'a> SimProcess<'a> {
     pub(super) async fn replay(&mut self) -> ScriptResult {
         let (store, model) = self.store_and_model();
         let applied = store.applied.last().map_or(0, |id| id.index);
-        let committed = model.committed_after(applied);
+        let committed = model.previously_applied_after(applied);
         if !committed.is_empty() {
             store.machine.apply(committed).await?;
         }
@@ -204,7 +204,7 @@ impl<'a> SimProcess<'a> {
         Ok(())
     }
 
-    pub(super) async fn commit(&mut self, entries: &[LogEntry]) -> ScriptResult {
+    pub(super) async fn append_and_apply(&mut self, entries: &[LogEntry]) -> ScriptResult {
         self.append(entries).await?;
         self.apply(entries).await
     }

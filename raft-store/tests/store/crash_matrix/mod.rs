@@ -338,7 +338,7 @@ async fn run_post_recovery_workload(process: &mut SimProcess<'_>, steps: u64) ->
             }
             _ => {
                 let entries = process.model.next_entries(term, 1);
-                process.commit(&entries).await?;
+                process.append_and_apply(&entries).await?;
             }
         }
     }

@@ -358,7 +358,7 @@ impl ExpectedStoreModel {
     }
 
     /// The entries after `index` that were ever applied.
-    pub(super) fn committed_after(&self, index: u64) -> Vec<LogEntry> {
+    pub(super) fn previously_applied_after(&self, index: u64) -> Vec<LogEntry> {
         let known = self.history.entries.iter();
         let applied =
             known.filter(|entry| (index + 1..=self.applied_max).contains(&entry.log_id.index));

@@ -155,7 +155,7 @@ impl ClassIndex {
         let Some(claim) = allocation.claim() else {
             return;
         };
-        let Some(class) = claim.class().and_then(|choice| choice.name.as_ref()) else {
+        let Some(class) = claim.class_choice().and_then(|choice| choice.name.as_ref()) else {
             return;
         };
         let key = (claim.tenant, class.clone());

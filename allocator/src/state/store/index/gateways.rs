@@ -99,7 +99,7 @@ pub(crate) fn pool_and_ancestors<'t>(
 }
 
 /// The tenant of a pool's root, whose address space the pool is part of.
-pub(crate) fn root_tenant(tables: &Tables, pool: &Pool) -> TenantId {
+pub(crate) fn root_pool_tenant(tables: &Tables, pool: &Pool) -> TenantId {
     pool_and_ancestors(tables, pool)
         .last()
         .map_or(pool.tenant, |root| root.tenant)

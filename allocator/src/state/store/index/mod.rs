@@ -38,7 +38,7 @@ use classes::ClassIndex;
 use credentials::CredentialIndex;
 use cross_tenant::CrossTenantIndex;
 use ended::EndedAllocationIndex;
-use gateways::{GatewayIndex, root_tenant};
+use gateways::{GatewayIndex, root_pool_tenant};
 use lifecycle::LifecycleIndex;
 use owners::OwnerIndex;
 use pool::PoolIndex;
@@ -187,7 +187,7 @@ impl StateIndexes {
     ) {
         let index = self.pool_mut(id).expect("each pool is indexed");
         if matches!(step, AddOrRemove::Add) {
-            index.root_tenant = root_tenant(tables, pool);
+            index.root_tenant = root_pool_tenant(tables, pool);
         }
         let root = index.root_tenant;
         self.gateways
@@ -290,7 +290,7 @@ impl StateIndexes {
 
     /// Updates a pool's tries and policy. The CIDRs that it lost hold nothing.
     fn update_pool_tries_and_policy(&mut self, tables: &Tables, id: PoolId, after: &Pool) {
-        let excluded_blocks = layout::pool_excluded_blocks(after);
+        let excluded_blocks = layout::pool_reserved_blocks(after);
         let Some(index) = self
             .pools
             .get_mut(id_to_index(id))

@@ -43,7 +43,7 @@ impl PolicyViolationIndex {
     }
 
     /// Whether the block overlaps an excluded block.
-    pub(crate) fn is_excluded(&self, block: Prefix) -> bool {
+    pub(crate) fn overlaps_excluded(&self, block: Prefix) -> bool {
         !self.blocks.is_empty() && self.excluded_parts_of(block).next().is_some()
     }
 
@@ -76,7 +76,7 @@ impl PolicyViolationIndex {
     /// Adds or removes a holder.
     pub(crate) fn add_or_remove_holder(&mut self, block: Prefix, step: AddOrRemove) {
         update_length_count(&mut self.holders_by_length, block, step);
-        if self.is_excluded(block) {
+        if self.overlaps_excluded(block) {
             update_length_count(&mut self.excluded_blocks, block, step);
         }
     }

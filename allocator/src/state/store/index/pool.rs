@@ -46,7 +46,7 @@ impl PoolIndex {
             .fold(Count::ZERO, |sum, block| add_counts(sum, block.cidr.size()));
         let least_utilized = pool.spec.strategy == Strategy::LeastUtilized;
         Self {
-            policy: PolicyViolationIndex::new(layout::pool_excluded_blocks(pool)),
+            policy: PolicyViolationIndex::new(layout::pool_reserved_blocks(pool)),
             excluded_blocks: BTreeMap::new(),
             by_utilization: least_utilized.then(|| CidrsByUtilization::new(&tries)),
             tries,

@@ -37,7 +37,7 @@ impl StateIndexes {
         }
         lifted.sort_unstable();
         lifted.dedup();
-        self.update_free_space_for_all(tables, &lifted, AddOrRemove::Remove);
+        self.update_free_space_for_ids(tables, &lifted, AddOrRemove::Remove);
         for (id, _) in &swap.allocations {
             if let Some(allocation) = tables.allocations.get(*id) {
                 self.lifecycle.remove_from_pool_indexes(*id, allocation);
@@ -93,7 +93,7 @@ impl StateIndexes {
             let held = self.subtree_used_addresses(id);
             self.update_subtree_usage(tables, pool.parent_id(), held, AddOrRemove::Add);
         }
-        self.update_free_space_for_all(tables, lifted, AddOrRemove::Add);
+        self.update_free_space_for_ids(tables, lifted, AddOrRemove::Add);
         for (id, _) in &before.allocations {
             if let Some(allocation) = tables.allocations.get(*id) {
                 self.lifecycle.add_to_pool_indexes(tables, *id, allocation);
@@ -125,7 +125,7 @@ impl StateIndexes {
         }
     }
 
-    fn update_free_space_for_all(
+    fn update_free_space_for_ids(
         &mut self,
         tables: &Tables,
         ids: &[AllocationId],

@@ -21,7 +21,7 @@ use crate::rounds::median_duration;
 const LEADER_KILL_COUNT: u32 = 20;
 const CLIENT_COUNT: usize = 8;
 /// The number of successful claims that ends a measurement.
-const CLAIMS_PER_PHASE: usize = 200;
+const CLAIMS_PER_MEASUREMENT: usize = 200;
 const CLAIM_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The longest acceptable outage.
@@ -60,11 +60,13 @@ async fn measure_leader_kill_outage(
 ) -> Result<Duration> {
     let (leader, _) = cluster.leader().await?;
     let clients = FollowerClients::start(cluster, leader, tenant, prefix);
-    clients.wait_for_claims(CLAIMS_PER_PHASE).await?;
+    clients.wait_for_claims(CLAIMS_PER_MEASUREMENT).await?;
     let killed = Instant::now();
     cluster.kill(leader)?;
     let before = lock_timestamps(&clients.answers).len();
-    clients.wait_for_claims(before + CLAIMS_PER_PHASE).await?;
+    clients
+        .wait_for_claims(before + CLAIMS_PER_MEASUREMENT)
+        .await?;
     let answers = clients.stop().await?;
     cluster.start(leader)?;
     cluster.wait_ready(leader).await?;

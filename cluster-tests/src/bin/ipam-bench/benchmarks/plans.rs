@@ -18,7 +18,7 @@ const MOVED_CLAIM_COUNT: u32 = 65_536;
 const ROUND_COUNT: usize = 3;
 const ROUND_DURATION: Duration = Duration::from_secs(2);
 /// The delay between the start of the claims and the change.
-const PLAN_CHANGE_DELAY: Duration = Duration::from_millis(500);
+const DELAY_BEFORE_PLAN_CHANGE: Duration = Duration::from_millis(500);
 const CLAIMS_PER_SECOND: u32 = 500;
 const CLAIM_LATENCY_BUDGET: Duration = Duration::from_millis(250);
 
@@ -38,7 +38,7 @@ pub(crate) async fn benchmark_plan_changes() -> Result<Table> {
         for ((_, path, body), (_, waits)) in plan_change_requests(round).into_iter().zip(&mut waits)
         {
             let change = async {
-                sleep(PLAN_CHANGE_DELAY).await;
+                sleep(DELAY_BEFORE_PLAN_CHANGE).await;
                 connection
                     .post(&tenant.path(&path), &body)
                     .await?

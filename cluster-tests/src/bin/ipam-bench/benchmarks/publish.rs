@@ -24,7 +24,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_mins(3);
 const SETTLE_TIME: Duration = Duration::from_secs(12);
 const IDLE_TIME: Duration = Duration::from_secs(20);
 /// Half a percent of a core.
-const IDLE_CPU_BUDGET: Duration = Duration::from_millis(100);
+const PUBLISHER_IDLE_CPU_BUDGET: Duration = Duration::from_millis(100);
 
 /// No commands, so that the servers' own times are not included. The follower writes dnsmasq's hosts last.
 const PUBLISH_CONFIG_TOML: &str = r#"
@@ -92,7 +92,7 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     sleep(IDLE_TIME).await;
     let used = cpu_time(follower.id())?.saturating_sub(before);
     let what = format!("CPU time of an idle follower in {IDLE_TIME:?}");
-    verdicts.add_with_time_budget(&what, used, IDLE_CPU_BUDGET);
+    verdicts.add_with_time_budget(&what, used, PUBLISHER_IDLE_CPU_BUDGET);
     let peak_mib = peak_resident_mib(follower.id()).context("the follower has ended")?;
     verdicts.add_without_budget("peak resident memory", format!("{peak_mib} MiB"));
     Ok(verdicts.into_table())

@@ -77,7 +77,7 @@ impl SeedCounts {
         )
         .await?;
         if self.pool_edits > 0 {
-            self.edit_large_pool(connection).await?;
+            self.create_and_edit_large_pool(connection).await?;
         }
         Ok(SeededNodeState {
             pool: if self.pool_edits > 0 { "large" } else { "p" },
@@ -91,7 +91,7 @@ impl SeedCounts {
         })
     }
 
-    async fn edit_large_pool(self, connection: &mut Connection) -> Result<()> {
+    async fn create_and_edit_large_pool(self, connection: &mut Connection) -> Result<()> {
         let exclusion = |n| json!({"addresses": format!("10.66.{}.{}", n / 100, n % 100 * 2), "reason": "r".repeat(200)});
         let pool = json!({
             "name": "large",

@@ -46,7 +46,7 @@ pub(super) struct ReaderStats {
 
 /// How a reader connects.
 #[derive(Debug, Clone, Copy)]
-enum Protocol {
+enum ReaderHttpMode {
     Plain,
     Gzip,
     Http2,
@@ -67,10 +67,10 @@ impl<'a> ReaderLoad<'a> {
         let mut clients = JoinSet::new();
         for number in 0..self.slow + self.fast {
             let protocol = [
-                Protocol::Plain,
-                Protocol::Gzip,
-                Protocol::Plain,
-                Protocol::Http2,
+                ReaderHttpMode::Plain,
+                ReaderHttpMode::Gzip,
+                ReaderHttpMode::Plain,
+                ReaderHttpMode::Http2,
             ][number % 4];
             for route in self.routes {
                 let reader = RouteReader {
@@ -113,14 +113,20 @@ impl<'a> ReaderLoad<'a> {
 }
 
 /// Checks that each route is served while nothing else runs. The readers of an earlier load may take a moment to go.
-pub(super) async fn check_each_route_alone(
+pub(super) async fn check_each_route_served_alone(
     address: SocketAddr,
     routes: &[RouteRequest],
 ) -> Result<()> {
     for route in routes {
         let mut connection = JoinSet::new();
-        let response =
-            send_on_new_connection(address, route, Protocol::Plain, false, &mut connection).await?;
+        let response = send_on_new_connection(
+            address,
+            route,
+            ReaderHttpMode::Plain,
+            false,
+            &mut connection,
+        )
+        .await?;
         let (status, mut body) = (response.status().as_u16(), response.into_body());
         let mut first = None;
         while !route.is_watch
@@ -174,7 +180,7 @@ async fn check_other_clients_served(
 struct RouteReader {
     address: SocketAddr,
     route: RouteRequest,
-    protocol: Protocol,
+    protocol: ReaderHttpMode,
     is_slow: bool,
 }
 
@@ -232,7 +238,7 @@ impl RouteReader {
 async fn send_on_new_connection(
     address: SocketAddr,
     route: &RouteRequest,
-    protocol: Protocol,
+    protocol: ReaderHttpMode,
     is_slow: bool,
     driver: &mut JoinSet<hyper::Result<()>>,
 ) -> Result<Response<Incoming>> {
@@ -252,16 +258,16 @@ async fn send_on_new_connection(
         .method(&route.method)
         .header("content-type", media_type);
     let request = match protocol {
-        Protocol::Plain => request.uri(&route.path).header("host", "node"),
-        Protocol::Gzip => request
+        ReaderHttpMode::Plain => request.uri(&route.path).header("host", "node"),
+        ReaderHttpMode::Gzip => request
             .uri(&route.path)
             .header("host", "node")
             .header("accept-encoding", "gzip"),
-        Protocol::Http2 => request.uri(format!("http://node{}", route.path)),
+        ReaderHttpMode::Http2 => request.uri(format!("http://node{}", route.path)),
     };
     let request = request.body(Full::new(route.body.clone()))?;
     let sending = async {
-        if let Protocol::Http2 = protocol {
+        if let ReaderHttpMode::Http2 = protocol {
             let mut builder = http2::Builder::new(TokioExecutor::new());
             builder.initial_stream_window_size(is_slow.then_some(65_535));
             let (mut sender, connection) = builder.handshake(stream).await?;

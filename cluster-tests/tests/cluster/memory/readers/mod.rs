@@ -103,7 +103,7 @@ async fn run_readers_on_each_route(fill: SeedCounts) -> Result<()> {
             node.take_peak_mib()
         ));
         // Nothing stays charged.
-        load::check_each_route_alone(node.address, &routes).await
+        load::check_each_route_served_alone(node.address, &routes).await
     };
     node.run_watching_memory(testing).await
 }
@@ -117,7 +117,7 @@ async fn seed_and_check_routes(
     let info = fill.seed_node(node.address).await.context("filling")?;
     let routes = routes::all_routes(node.address, &info).await?;
     ensure!(routes.len() > api::routes::operations().count());
-    load::check_each_route_alone(node.address, &routes).await?;
+    load::check_each_route_served_alone(node.address, &routes).await?;
     let (took, peak) = (began.elapsed(), node.take_peak_mib());
     print_uncaptured(&format!(
         "{fill:?}: {} routes alone, {peak} MiB, {took:.1?}",

@@ -16,7 +16,7 @@ use super::fill::{SeededNodeState, large_claim};
 
 const KUBE_API_PREFIX: &str = "/kube/t";
 /// A placeholder in paths.
-const RETAINED_REVISION: &str = "RETAINED";
+const RETAINED_REVISION_PLACEHOLDER: &str = "RETAINED";
 
 /// A request for the largest response of a route, which does not change the state.
 #[derive(Debug, Clone)]
@@ -66,18 +66,20 @@ pub(super) async fn all_routes(
         let base = format!("{KUBE_API_PREFIX}/apis/{version}");
         let kinds = connection.get(&base).await?.expect(200)?;
         for kind in kinds["resources"].as_array().context("resources")? {
-            routes.extend(routes_for_kind(&mut connection, &base, kind, info).await?);
+            routes.extend(kube_routes_for_kind(&mut connection, &base, kind, info).await?);
         }
     }
-    let revision = retained_revision(address).await?;
+    let revision = early_retained_revision(address).await?;
     for route in &mut routes {
-        route.path = route.path.replace(RETAINED_REVISION, &revision.to_string());
+        route.path = route
+            .path
+            .replace(RETAINED_REVISION_PLACEHOLDER, &revision.to_string());
     }
     Ok(routes)
 }
 
 /// An early revision that the history keeps while the test adds claims.
-async fn retained_revision(address: SocketAddr) -> Result<u64> {
+async fn early_retained_revision(address: SocketAddr) -> Result<u64> {
     let mut connection = Connection::new(address);
     let watch = connection.get("/v1/tenants/t/watch?fromRevision=1");
     // A watch that is accepted does not end.
@@ -115,7 +117,7 @@ fn route_for_operation(operation: &Operation, info: &SeededNodeState) -> Result<
                 format!("limit={max}")
             }
             ("dryRun", _) => "dryRun=true".to_owned(),
-            ("fromRevision", _) => format!("fromRevision={RETAINED_REVISION}"),
+            ("fromRevision", _) => format!("fromRevision={RETAINED_REVISION_PLACEHOLDER}"),
             // The names of nearly all objects contain it.
             (name, Values::Needed) => format!("{name}=la"),
             _ => return None,
@@ -190,7 +192,7 @@ fn request_body_for_operation(id: &str, info: &SeededNodeState) -> Result<Value>
     })
 }
 
-async fn routes_for_kind(
+async fn kube_routes_for_kind(
     connection: &mut Connection,
     base: &str,
     kind: &Value,
@@ -237,7 +239,10 @@ async fn routes_for_kind(
             // A watch with a selector remembers which objects its client has.
             "watch" => vec![
                 watch("", "labelSelector=%21absent"),
-                watch(" resumed", &format!("resourceVersion={RETAINED_REVISION}")),
+                watch(
+                    " resumed",
+                    &format!("resourceVersion={RETAINED_REVISION_PLACEHOLDER}"),
+                ),
             ],
             "create" => vec![write(Method::POST, &collection, object.to_string())],
             "update" => vec![write(Method::PUT, &one, object.to_string())],

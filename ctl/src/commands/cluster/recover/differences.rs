@@ -12,7 +12,7 @@ use ctl_core::output::{joined, shown};
 use ctl_import::{RowRef, is_name_of_row};
 use serde_json::{Map, Value, json};
 
-use super::outdated::{layout_conflict_advice, layout_difference, settings_patch};
+use super::outdated::{layout_conflict_advice, layout_difference, pool_settings_patch};
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims, pool_report_row,
 };
@@ -198,7 +198,7 @@ impl<'a> RecoveryDiff<'a> {
         let mut patch = if row.resolved_cidrs.is_empty() {
             Map::new()
         } else {
-            settings_patch(known, row)
+            pool_settings_patch(known, row)
         };
         if known.annotations.0.contains_key(GATEWAY_UNKNOWN_ANNOTATION) && row.gateway.is_some() {
             patch.insert("gateway".to_owned(), json!(row.gateway));

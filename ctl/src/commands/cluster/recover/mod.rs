@@ -63,7 +63,7 @@ pub(super) async fn run_recover_command(
         steps.push(step);
     }
     if recover.release_unlisted {
-        delete_outdated_pools(context, recover, &mut inventory, &steps).await?;
+        delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }
     let mut differences = RecoveryDiff::new(&inventory, recover.release_unlisted);
     let unreadable = compare_rows_with_state(steps, &mut differences);
@@ -103,7 +103,7 @@ pub(super) async fn run_recover_command(
 }
 
 /// Deletes the backup's pools that an export contradicts, so that they are created from it.
-async fn delete_outdated_pools(
+async fn delete_contradicted_pools(
     context: &Context,
     recover: &RecoverArguments,
     inventory: &mut Inventory,
@@ -123,7 +123,7 @@ async fn delete_outdated_pools(
         return Ok(());
     }
     let (client, tenant) = (&context.client, context.tenant()?);
-    for pool in outdated::outdated_pools(inventory, &pools, &claims) {
+    for pool in outdated::pools_contradicting_export(inventory, &pools, &claims) {
         let revision = client
             .tenant_recovery_show(tenant)
             .await?

@@ -94,7 +94,7 @@ pub(super) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
 }
 
 /// The merge patch that gives a pool the other settings of its export.
-pub(super) fn settings_patch(known: &Pool, row: &PoolCreate) -> Map<String, Value> {
+pub(super) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String, Value> {
     let [before, after] =
         [serde_json::to_value(known), serde_json::to_value(row)].map(|document| {
             let mut fields = document
@@ -115,7 +115,7 @@ pub(super) fn settings_patch(known: &Pool, row: &PoolCreate) -> Map<String, Valu
 
 /// The pools of the backup that contradict the export, without their descendants. A pool in which a claim was recovered, or which
 /// has pods, is not among them.
-pub(super) fn outdated_pools(
+pub(super) fn pools_contradicting_export(
     inventory: &Inventory,
     rows: &[&PoolCreate],
     claims: &[&ClaimCreate],

@@ -118,7 +118,7 @@ fn unreported_hosts_by_pool(
             && !is_open
             && !reported.contains(host.as_str())
         {
-            let pool = inventory.pool_to_open(&held.pool);
+            let pool = inventory.parent_if_node_block(&held.pool);
             waiting.entry(pool).or_default().insert(host.clone());
         }
     }
@@ -156,7 +156,7 @@ fn tenant_recovery_status(
     };
     let pods = inventory.claims.values().filter(|held| held.host.is_some());
     let with_pods: BTreeSet<String> = pods
-        .map(|held| inventory.pool_to_open(&held.pool))
+        .map(|held| inventory.parent_if_node_block(&held.pool))
         .collect();
     let without_agents = closed().filter(|(name, pool)| {
         !with_pods.contains(*name) && !pool.labels.0.contains_key(CNI_NETWORK_LABEL)

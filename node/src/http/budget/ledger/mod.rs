@@ -20,7 +20,7 @@ use crate::replica::active_tenants::Requester;
 /// A reservation leaves this many times its size free, but at most a sixteenth of the budget.
 const RESERVATION_HEADROOM_FACTOR: usize = 8;
 /// A page may grow to this fraction of what its holder can still take.
-const PAGE_BUDGET_DIVISOR: usize = 12;
+const PAGE_GROWTH_DIVISOR: usize = 12;
 
 /// The memory for responses. Clones share it.
 #[derive(Debug, Clone)]
@@ -115,7 +115,7 @@ impl MemoryCharge {
     /// Adds what a page may take beyond its first step, and returns the total.
     pub(super) fn grow_for_page(&mut self) -> usize {
         let ledger = &mut *self.budget.0.lock();
-        let total = self.bytes + ledger.available_bytes_for(self.holder) / PAGE_BUDGET_DIVISOR;
+        let total = self.bytes + ledger.available_bytes_for(self.holder) / PAGE_GROWTH_DIVISOR;
         ledger.resize_and_wake_waiters(self.holder, &mut self.bytes, total);
         self.bytes
     }

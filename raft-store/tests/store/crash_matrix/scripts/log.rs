@@ -18,7 +18,7 @@ fn directory_creation_is_crash_safe() {
         process.set_cluster_id(0xfeed)?;
         process.label_step("first entry");
         process.model.extend_history(sample_entries(1..=1));
-        process.commit(&sample_entries(1..=1)).await?;
+        process.append_and_apply(&sample_entries(1..=1)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };

@@ -32,7 +32,7 @@ async fn no_setup(_live: &mut SimProcess<'_>) -> ScriptResult {
 async fn setup_three_entries(process: &mut SimProcess<'_>) -> ScriptResult {
     process.open()?;
     process.model.extend_history(sample_entries(1..=3));
-    process.commit(&sample_entries(1..=3)).await?;
+    process.append_and_apply(&sample_entries(1..=3)).await?;
     process.close().await;
     Ok(())
 }
@@ -43,7 +43,9 @@ async fn setup_several_segments(process: &mut SimProcess<'_>) -> ScriptResult {
     let all: Vec<_> = (1..=12).map(|index| large_entry(1, index)).collect();
     process.model.extend_history(all.clone());
     for entry in &all {
-        process.commit(std::slice::from_ref(entry)).await?;
+        process
+            .append_and_apply(std::slice::from_ref(entry))
+            .await?;
     }
     process.checkpoint().await?;
     process.build_snapshot().await?;

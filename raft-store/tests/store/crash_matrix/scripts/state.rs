@@ -39,17 +39,17 @@ fn checkpoint_is_crash_safe() {
         ];
         process.model.extend_history(next.clone());
         process.label_step("first entries");
-        process.commit(&next[..3]).await?;
+        process.append_and_apply(&next[..3]).await?;
         process.label_step("first checkpoint");
         process.checkpoint().await?;
         advance_time(Duration::from_millis(50)).await;
         process.label_step("further entry");
-        process.commit(&next[3..4]).await?;
+        process.append_and_apply(&next[3..4]).await?;
         process.label_step("second checkpoint");
         process.checkpoint().await?;
         advance_time(Duration::from_millis(50)).await;
         process.label_step("another entry");
-        process.commit(&next[4..]).await?;
+        process.append_and_apply(&next[4..]).await?;
         process.label_step("third checkpoint");
         process.checkpoint().await?;
         advance_time(Duration::from_millis(50)).await;
@@ -86,11 +86,11 @@ fn snapshot_build_is_crash_safe() {
         let next = [membership_entry(4), sample_entry(1, 5), large_entry(1, 6)];
         process.model.extend_history(next.clone());
         process.label_step("first entries");
-        process.commit(&next[..2]).await?;
+        process.append_and_apply(&next[..2]).await?;
         process.label_step("first snapshot");
         process.build_snapshot().await?;
         process.label_step("further entry");
-        process.commit(&next[2..]).await?;
+        process.append_and_apply(&next[2..]).await?;
         process.label_step("second snapshot");
         process.build_snapshot().await
     };
@@ -122,7 +122,7 @@ fn snapshot_build_is_crash_safe() {
 async fn setup_checkpointed_entries(process: &mut SimProcess<'_>) -> ScriptResult {
     process.open()?;
     process.model.extend_history(sample_entries(1..=3));
-    process.commit(&sample_entries(1..=3)).await?;
+    process.append_and_apply(&sample_entries(1..=3)).await?;
     process.checkpoint().await?;
     process.close().await;
     Ok(())
@@ -149,7 +149,7 @@ fn snapshot_receive_is_crash_safe() {
         process.label_step("install and purge again");
         process.install_snapshot(&second, file).await?;
         process.label_step("append");
-        process.commit(&sample_entries(21..=21)).await?;
+        process.append_and_apply(&sample_entries(21..=21)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
@@ -198,7 +198,7 @@ fn snapshot_install_without_prior_receive_is_crash_safe() {
         process.label_step("install and purge");
         process.install_snapshot(&foreign, file).await?;
         process.label_step("append");
-        process.commit(&sample_entries(11..=11)).await?;
+        process.append_and_apply(&sample_entries(11..=11)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
@@ -236,7 +236,7 @@ fn replacing_a_corrupt_snapshot_is_crash_safe() {
     let base = async |process: &mut SimProcess<'_>| {
         process.open()?;
         process.model.extend_history(sample_entries(1..=3));
-        process.commit(&sample_entries(1..=3)).await?;
+        process.append_and_apply(&sample_entries(1..=3)).await?;
         process.build_snapshot().await?;
         damage_snapshot(process)?;
         process.close().await;

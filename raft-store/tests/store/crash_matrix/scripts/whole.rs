@@ -19,7 +19,7 @@ async fn setup_crash_leftovers(process: &mut SimProcess<'_>) -> ScriptResult {
     process.start().await?;
     process.purge(log_id(1, 8)).await?;
     process.model.extend_history(sample_entries(13..=14));
-    process.commit(&sample_entries(13..=14)).await?;
+    process.append_and_apply(&sample_entries(13..=14)).await?;
     advance_time(SETTLE_TIME).await;
     process.truncate(&sample_entry(1, 15)).await?;
     advance_time(Duration::from_millis(10)).await;
@@ -112,7 +112,9 @@ fn concurrent_operations_are_crash_safe() {
         process.model.extend_history(all.clone());
         process.label_step("work");
         for entry in &all {
-            process.commit(std::slice::from_ref(entry)).await?;
+            process
+                .append_and_apply(std::slice::from_ref(entry))
+                .await?;
             if entry.log_id.index % 5 == 0 {
                 process.spawn_snapshot_build().await;
             }

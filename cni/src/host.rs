@@ -204,7 +204,7 @@ impl HostNetworkContext {
         }
     }
 
-    /// Releases the attachment's claims whose generations the record lacks. A restore and a migration change generations,
+    /// Looks up the attachment's claims, and releases their current generations. A restore and a migration change generations,
     /// and a release with the old one succeeds without effect.
     pub(crate) async fn release_claims_found_by_lookup(
         &self,

@@ -2,7 +2,7 @@
 
 use crate::prelude::*;
 
-/// The claims' allocations, as text.
+/// The names of the tenant's claims, separated by spaces.
 pub(crate) fn all_claim_names(harness: &StateHarness) -> String {
     harness.claim_names(&ClaimFilter::default())
 }

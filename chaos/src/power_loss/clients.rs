@@ -98,7 +98,7 @@ impl RunningClients {
         .await
     }
 
-    /// Ends the clients, whose nodes are gone; how many operations were acknowledged.
+    /// Waits for the clients, whose nodes are gone, and returns the number of acknowledged operations.
     pub(super) async fn join_and_count_acknowledged(mut self) -> Result<u64> {
         while let Some(ended) = self.tasks.join_next().await {
             ended??;

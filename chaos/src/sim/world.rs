@@ -226,7 +226,7 @@ impl SimulationState {
             .collect()
     }
 
-    /// The newest leadership that any node knows.
+    /// The newest leader that any node knows.
     pub(super) fn newest_known_leader(&self) -> Option<u64> {
         let led = self
             .observations()

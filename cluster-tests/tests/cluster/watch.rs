@@ -29,7 +29,7 @@ const API_WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause before a retry.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The number of revisions, after each of which the watcher reconnects.
+/// The minimum number of revisions, after each of which the watcher reconnects.
 fn revisions_to_generate_min() -> usize {
     cluster_tests::quick_or_full(500, 10_000)
 }

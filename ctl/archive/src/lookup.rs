@@ -115,7 +115,7 @@ struct AllocationEvidence {
     allocation: LoggedAllocation,
 }
 
-/// The records that were found for one block.
+/// Who held one block at the queried moment, or why that is unknown.
 #[derive(Debug)]
 enum BlockHolderVerdict {
     Held(Box<AllocationEvidence>),

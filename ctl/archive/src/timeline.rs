@@ -36,7 +36,7 @@ pub(crate) trait ArchiveScanCollector {
     fn end_record_run(&mut self) {}
 }
 
-/// *Points* are times, or revisions if the moment is one.
+/// Records with consecutive sequence numbers. *Points* are times, or revisions if the moment is one.
 #[derive(Debug, Default)]
 struct ContiguousRecordRun {
     first_seq: u64,

@@ -22,9 +22,9 @@ fn batch_delay_max(answered: usize) -> Duration {
 /// from other clients.
 const FULLY_AWAITED_GROUP_SIZES: RangeInclusive<usize> = 3..=16;
 
-/// The value of [`ReturningClients::on_time_rate`] if small groups always return in time, and the threshold above which the whole group
-/// is awaited.
+/// The value of [`ReturningClients::on_time_rate`] if small groups always return in time.
 const CLIENT_ON_TIME_RATE_SCALE: u32 = 1_024;
+/// From this rate on, the whole group is awaited.
 const CLIENT_ON_TIME_RATE_THRESHOLD: u32 = CLIENT_ON_TIME_RATE_SCALE * 3 / 5;
 
 /// How many of the returning clients to wait for. Not all: one that stays away would delay the others every time.

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::Timers;
 
-/// The reasons for which a leader suppresses its heartbeats. Clones share the data.
+/// Suppresses a leader's heartbeats while it should step down. Clones share the state.
 #[derive(Clone)]
 pub(super) struct StepDownControl {
     raft: Raft<TypeConfig>,

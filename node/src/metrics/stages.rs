@@ -13,12 +13,12 @@ const FORWARD_APPLY_WAIT_METRIC: &str = "ipam_raft_catch_up_seconds";
 const REPLICATION_DURATION_METRIC: &str = "ipam_raft_replicate_seconds";
 const APPEND_DURATION_METRIC: &str = "ipam_raft_append_seconds";
 
-/// Records how long commands waited in the leader's queue for an entry.
+/// The histogram of how long commands waited in the leader's queue for an entry.
 pub(crate) fn leader_queue_wait_histogram() -> Histogram {
     histogram!(QUEUE_WAIT_METRIC, "for" => "entry")
 }
 
-/// Records how long commands waited in a follower's queue to be forwarded.
+/// The histogram of how long commands waited in a follower's queue to be forwarded.
 pub(crate) fn follower_queue_wait_histogram() -> Histogram {
     histogram!(QUEUE_WAIT_METRIC, "for" => "leader")
 }

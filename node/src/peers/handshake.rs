@@ -94,7 +94,7 @@ pub(crate) struct Welcome {
 pub(crate) enum Refusal {
     /// No peer protocol version that both speak.
     Protocol {
-        /// The highest version that the refusing node supports.
+        /// The lowest version that the refusing node supports.
         min: u16,
         /// The highest version that the refusing node supports.
         max: u16,

@@ -18,7 +18,7 @@ use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
-/// The peer protocol version that has introductions.
+/// The first peer protocol version in which nodes exchange their binary version and address.
 pub(super) const BINARY_VERSION_PROTOCOL_MIN: u16 = 3;
 /// Interval of the rounds.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);

@@ -17,7 +17,7 @@ use crate::harness::{TestNode, TestResponse, WAIT_TIMEOUT, read_response};
 /// Answered only when that revision is reached, which it is not.
 const BLOCKING_REQUEST_PATH: &str = "/v1/cluster/digest?revision=999999";
 
-/// Sends the waiting request, and returns its final status. The test's own probe may hold the only slot at first.
+/// Sends the waiting request, and returns its final response. The test's own probe may hold the only slot at first.
 async fn send_blocking_request(node: &TestNode) -> TestResponse {
     loop {
         let waited = node.get(BLOCKING_REQUEST_PATH).await;
@@ -27,7 +27,7 @@ async fn send_blocking_request(node: &TestNode) -> TestResponse {
     }
 }
 
-/// Waits until the only slot is taken, and checks the problem response.
+/// Whether the only slot is taken. If so, checks the problem response.
 async fn is_server_busy(node: &TestNode) -> bool {
     let answer = node.get("/v1/tenants").await;
     if answer.status == StatusCode::OK {

@@ -9,7 +9,7 @@ use raft_store::{OpenError, StoreOptions, open};
 
 use crate::world::{DATA_DIR, SimHost, run_simulated_process};
 
-/// The error message.
+/// Asserts that opening fails with the expected message.
 fn assert_open_refused(host: &SimHost, options: StoreOptions, expected: &Expect) {
     let text = run_simulated_process(async { host.open_with(options).map(|_| ()) });
     expected.assert_eq(&text.expect_err("the directory is refused").to_string());

@@ -28,7 +28,7 @@ use super::create::validate_claim_fields;
 use super::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
 
 impl State {
-    /// The caller rolls back a rejection.
+    /// Imports an exported claim. The caller rolls back a rejection.
     pub(super) fn claim_import(
         &mut self,
         actor: RequestActor<'_>,

@@ -52,7 +52,7 @@ impl State {
         }
     }
 
-    /// Removes the content record of a pool that is about to go.
+    /// Removes the status record of a pool that is about to go.
     pub(crate) fn remove_pool_status(&mut self, pool: PoolId) {
         self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), None);
     }

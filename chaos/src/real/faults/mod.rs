@@ -289,7 +289,7 @@ impl Testbed {
         ids
     }
 
-    /// Waits for a node to exit with the failure status, and returns whether it did.
+    /// Waits for a node to exit, and returns whether it did. Any status but the failure status is a violation.
     async fn wait_for_failure_exit(&mut self, id: u64, within: Duration) -> Result<bool> {
         ensure!(self.cluster.node(id).is_started(), "node {id} is started");
         let node = self.cluster.node_mut(id);

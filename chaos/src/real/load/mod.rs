@@ -88,7 +88,7 @@ impl RunningWorkload {
     }
 }
 
-/// Opens an HTTP connection to a node.
+/// An HTTP connection to a node, not yet opened.
 fn node_connection(node: u64) -> Connection {
     Connection::new(world::node_http_address(node))
 }

@@ -47,7 +47,7 @@ impl ClaimNameGroup {
         }
     }
 
-    /// One of its names.
+    /// The claim template of one of the group's names.
     pub(super) fn nth_claim(self, number: u64) -> ClaimTemplate {
         let (word, pool) = match self {
             Self::Hot if number.is_multiple_of(2) => ("hot", SMALL_POOL),

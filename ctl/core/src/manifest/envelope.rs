@@ -21,7 +21,7 @@ const METADATA_IGNORED: &[&str] = &[
     "finalizers",
 ];
 
-/// kubectl's own annotations, which exceed the size limit of annotations.
+/// kubectl's own annotation, which may exceed the size limit of annotations.
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Takes a document out of its envelope.

@@ -55,7 +55,7 @@ pub(crate) struct AddressOutcomeReport {
 /// The addresses that the rows have received, in any space.
 #[derive(Debug, Default)]
 struct ImportedAddresses {
-    /// The holder is an index into `fates`.
+    /// The holder is an index into `outcomes`.
     assigned: AddressIntervalMap,
     outcomes: Vec<AddressOutcome>,
     pools: BTreeSet<Prefix>,
@@ -241,7 +241,7 @@ impl ImportTables {
         explained
     }
 
-    /// The fate of all items of a cell, if its row or column decides it.
+    /// The outcome of all items of a cell, if its row or column decides it.
     fn outcome_by_column(
         &self,
         table: &ClassifiedTable,
@@ -402,11 +402,11 @@ impl ImportedAddresses {
             return Some(AddressOutcome::Pool);
         }
         if self.assigned.gaps(0, span).is_empty() {
-            let fates = self
+            let outcomes = self
                 .assigned
                 .overlapping(0, span)
                 .map(|(_, holder)| self.outcomes[holder as usize]);
-            return fates.max();
+            return outcomes.max();
         }
         if address::is_special_use_address(span.first) {
             return Some(AddressOutcome::Skipped(SKIP_REASON_MASK_OR_SPECIAL));

@@ -12,7 +12,7 @@ use crate::replica::Replica;
 
 /// A use is recorded if the previous one is older than this.
 const LAST_USED_RESOLUTION_MS: u64 = 3_600_000;
-/// How often uses are written to the log, and how many at most.
+/// How often uses are written to the log.
 const CREDENTIAL_USE_FLUSH_INTERVAL: Duration = Duration::from_mins(1);
 const CREDENTIAL_USES_PER_FLUSH_MAX: usize = 1_000;
 

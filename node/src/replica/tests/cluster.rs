@@ -334,7 +334,7 @@ impl TestCluster {
             .expect("there is a follower")
     }
 
-    /// Why a node is not ready, once a reason contains the text.
+    /// Waits until a reason why the node is not ready contains the text.
     pub(super) async fn wait_for_unready_reason(&self, id: u64, text: &str) {
         self.wait_until(&format!("node {id} says: {text}"), |cluster| {
             let reasons = cluster.replica(id).health().not_ready;

@@ -215,7 +215,7 @@ async fn assert_store_stays_failed(process: &mut SimProcess<'_>) {
     voted.expect_err("the store has failed");
 }
 
-/// The error that the script got when the disk failed.
+/// The fault's effect on the store and the script, as text for the table.
 fn describe_fault_effect(ran: &ScriptRun, context: &str) -> &'static str {
     match (&ran.failure, &ran.result) {
         (Some(StoreFailure::Log { .. }), _) => "the log stops",

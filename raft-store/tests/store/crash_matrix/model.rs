@@ -384,7 +384,7 @@ impl ExpectedStoreModel {
     }
 }
 
-/// The expected state at a store's position.
+/// The store's actual state, for comparison with the model.
 fn current_store_state(store: &Store) -> StateAfterEntry {
     StateAfterEntry {
         last: store.applied.last(),

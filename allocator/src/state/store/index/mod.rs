@@ -422,7 +422,7 @@ impl StateIndexes {
             .expect("an allocation is in the trie of its pool");
     }
 
-    /// Removes an allocation from the lifecycle indexes before it changes. Its block, pool and tenant must not change.
+    /// Removes an allocation from the claim indexes before it changes. Its block, pool and tenant must not change.
     pub(crate) fn allocation_change_begin(&mut self, id: AllocationId, allocation: &Allocation) {
         let claim = allocation
             .claim()
@@ -435,7 +435,7 @@ impl StateIndexes {
         }
     }
 
-    /// Adds an allocation to the lifecycle indexes after it has changed.
+    /// Adds an allocation to the claim indexes after it has changed.
     pub(crate) fn allocation_change_end(
         &mut self,
         tables: &Tables,
@@ -451,7 +451,7 @@ impl StateIndexes {
         }
     }
 
-    /// Indexes a claim by name, owner and lifecycle. No other index is read or changed.
+    /// Indexes a claim by name, class, owner and lifecycle.
     fn claim_add(
         &mut self,
         tables: &Tables,

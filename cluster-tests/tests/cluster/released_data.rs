@@ -77,7 +77,9 @@ async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> 
 }
 
 async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
-    for (name, size) in [("one", 1), ("three", 3)] {
+    // Unpacking and reading the mostly empty log segments takes seconds for each node.
+    let clusters = [("one", 1), ("three", 3)].into_iter();
+    for (name, size) in clusters.take(cluster_tests::quick_or_full(1, 2)) {
         let recorded: RecordedReleaseResponses = data.json(&format!("{name}.json"))?;
         let home = TempDir::with_prefix("ipam-released-")?;
         data.unpack(name, home.path())?;

@@ -21,7 +21,7 @@ use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
 
 /// The hint for a pool that has free addresses, but none that the pod may get.
-const UNUSABLE_ADDRESSES_HINT: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks.";
+const NO_ELIGIBLE_ADDRESS_HINT: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks.";
 
 /// One address of the attachment.
 #[derive(Debug)]
@@ -239,7 +239,7 @@ async fn release_and_skip_excluded(
                         range::describe_range_set(&set)
                     );
                     return Err(CniError::new(CniErrorCode::TryAgain, message)
-                        .with_details(UNUSABLE_ADDRESSES_HINT));
+                        .with_details(NO_ELIGIBLE_ADDRESS_HINT));
                 }
                 within => within?,
             };
@@ -426,7 +426,7 @@ async fn problem_to_cni_error(host: &HostNetworkContext, problem: &Problem) -> C
     let hint = if capacity.available.to_string() == "0" {
         POOL_FULL_HINT
     } else {
-        UNUSABLE_ADDRESSES_HINT
+        NO_ELIGIBLE_ADDRESS_HINT
     };
     failure.with_details(format!(
         "{pool} has {} addresses: {} allocated, {} in their grace period, {} reserved, {} free. {hint}",

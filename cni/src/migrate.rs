@@ -97,7 +97,7 @@ async fn migrate_network(
         conflicts += move_to_shared_space(pools, addresses, &own, shared).await?;
     }
     for pool in list_pools_in_space(pools, shared.unwrap_or(&own)).await? {
-        enable_node_slices(pools, addresses, &pool).await?;
+        convert_to_node_slices(pools, addresses, &pool).await?;
     }
     if let Some(name) = shared {
         protect_gateways(&SharedSpace { pools, name }, addresses).await?;
@@ -454,7 +454,7 @@ async fn claim_in_target_pool(
 }
 
 /// Lets hosts take slices of an existing pool. A slice is available once no pod has an address in it.
-async fn enable_node_slices(
+async fn convert_to_node_slices(
     pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
     pool: &Pool,

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_round_restarts_all_grace_periods() {
+    fn failed_round_restarts_grace_periods_of_missing_nodes() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b");
         rounds.run_round(0, "a");
         rounds.deleted.restart_grace_periods();

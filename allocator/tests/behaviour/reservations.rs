@@ -130,7 +130,7 @@ fn draining_pool_accepts_reservations_that_then_block_deletion() {
 }
 
 #[test]
-fn renewal_does_not_apply_pools_max_ttl_to_reservation() {
+fn reservation_renewal_without_ttl_is_rejected_despite_pool_max_ttl() {
     let mut harness = reservation_pool_harness();
     harness.claim(reservation_claim_spec("r", "28"));
     harness.assert_rejected(

@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn linearization_may_omit_in_flight_operation() {
+    fn impossible_read_is_blamed_instead_of_read_of_in_flight_write() {
         // The culprit is the read of 9; the write of 2 is under way then, and was read.
         let mut tasks = vec![
             timed_register_op(1, 20, RegisterOp::Write(2)),

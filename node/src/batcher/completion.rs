@@ -143,26 +143,21 @@ mod tests {
     use crate::peers::wire::NotProposed;
 
     const TOO_BUSY_RESULT: CommandResult = Err(ProposalError::NotProposed(NotProposed::TooBusy));
-    const DEADLINE_EXCEEDED_RESULT: CommandResult =
-        Err(ProposalError::NotProposed(NotProposed::Late));
+    const TOO_LATE_TO_PROPOSE: CommandResult = Err(ProposalError::NotProposed(NotProposed::Late));
     const OUTCOME_UNKNOWN_RESULT: CommandResult = Err(ProposalError::OutcomeUnknown);
 
     #[tokio::test(start_paused = true)]
     async fn results_keep_the_order_of_their_commands() {
         let (mut parts, gathered) = ResultSender::group_channel(3);
         let (last, first) = (parts.pop().unwrap(), parts.remove(0));
-        last.complete(DEADLINE_EXCEEDED_RESULT);
+        last.complete(TOO_LATE_TO_PROPOSE);
         first.complete(TOO_BUSY_RESULT);
         drop(parts);
         let started = Instant::now();
         let ended = gathered.wait_until(started + Duration::from_secs(1)).await;
         assert_eq!(
             ended,
-            [
-                TOO_BUSY_RESULT,
-                OUTCOME_UNKNOWN_RESULT,
-                DEADLINE_EXCEEDED_RESULT
-            ],
+            [TOO_BUSY_RESULT, OUTCOME_UNKNOWN_RESULT, TOO_LATE_TO_PROPOSE],
             "the one in the middle was lost"
         );
         assert_eq!(started.elapsed(), Duration::ZERO, "all have ended");
@@ -179,7 +174,7 @@ mod tests {
             [TOO_BUSY_RESULT, OUTCOME_UNKNOWN_RESULT]
         );
         assert_eq!(started.elapsed(), wait);
-        parts.remove(0).complete(DEADLINE_EXCEEDED_RESULT);
+        parts.remove(0).complete(TOO_LATE_TO_PROPOSE);
     }
 
     #[tokio::test]
@@ -188,7 +183,7 @@ mod tests {
         drop(done);
         assert_eq!(ended.await, Ok(OUTCOME_UNKNOWN_RESULT));
         let (done, ended) = ResultSender::channel();
-        done.complete(DEADLINE_EXCEEDED_RESULT);
-        assert_eq!(ended.await, Ok(DEADLINE_EXCEEDED_RESULT));
+        done.complete(TOO_LATE_TO_PROPOSE);
+        assert_eq!(ended.await, Ok(TOO_LATE_TO_PROPOSE));
     }
 }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DecodeError, EncodeError, FORMAT, RECORD_PREFIX_BYTES, Record, append_encoded_without_prefix,
-    append_in_oldest_version, check_record_size, decode_payload,
+    DecodeError, EncodeError, FORMAT, RECORD_PREFIX_BYTES, Record, append_in_oldest_version,
+    append_without_version_header, check_record_size, decode_payload,
 };
 
 /// A command in the encoding that it has in a log entry. It stays encoded from the receiving node through the leader
@@ -98,7 +98,7 @@ impl EncodedCommand {
             version,
             needed: &needed,
         };
-        append_encoded_without_prefix(&written, &mut bytes)?;
+        append_without_version_header(&written, &mut bytes)?;
         Ok(Cow::Owned(bytes))
     }
 }
@@ -115,9 +115,9 @@ pub(crate) fn encode_entry_from_commands(
     let mut bytes =
         Vec::with_capacity(RECORD_PREFIX_BYTES + size_of::<Stamp>() + size_of::<u64>() + size);
     bytes.extend_from_slice(&[FORMAT, version]);
-    append_encoded_without_prefix(stamp, &mut bytes)?;
+    append_without_version_header(stamp, &mut bytes)?;
     // bincode writes a sequence as its length and its items.
-    append_encoded_without_prefix(&commands.len(), &mut bytes)?;
+    append_without_version_header(&commands.len(), &mut bytes)?;
     for command in commands {
         bytes.extend_from_slice(&command.bytes_for_version(version)?);
     }

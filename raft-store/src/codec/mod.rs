@@ -129,7 +129,7 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
     let start = bytes.len();
     bytes.extend_from_slice(&[FORMAT, T::VERSION]);
     let written = if T::VERSION == 1 {
-        append_encoded_without_prefix(record, bytes).map(|()| 1)
+        append_without_version_header(record, bytes).map(|()| 1)
     } else {
         append_in_oldest_version(record, record.oldest_version(), bytes)
     };
@@ -144,7 +144,7 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
 }
 
 /// Appends an encoded value without a prefix.
-fn append_encoded_without_prefix(
+fn append_without_version_header(
     value: &impl Serialize,
     bytes: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
@@ -167,7 +167,7 @@ fn append_in_oldest_version(
             version,
             needed: &needed,
         };
-        let result = append_encoded_without_prefix(&written, bytes);
+        let result = append_without_version_header(&written, bytes);
         if needed.get() == version {
             return result.map(|()| version);
         }

@@ -3,6 +3,7 @@
 mod applied;
 mod checkpoints;
 mod codec;
+mod conformance;
 mod crash_matrix;
 mod crashes;
 mod damage;
@@ -14,5 +15,4 @@ mod receiving;
 mod recovery;
 mod refusals;
 mod snapshots;
-mod suite;
 mod world;

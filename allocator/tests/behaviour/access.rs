@@ -30,7 +30,7 @@ fn presented_credential(id: u64) -> PresentedCredential {
 
 /// A state with access control, and the id of the first token.
 fn secured_harness() -> (StateHarness, u64) {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.create_pool(root_pool_spec("q", "10.0.1.0/24"));
     let hash = TokenHash([0; 32]);
@@ -253,7 +253,7 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
 
 #[test]
 fn every_change_records_its_actor() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.claim(claim_request("c", "p", ""));
     harness.release("c");
@@ -299,7 +299,7 @@ fn every_change_records_its_actor() {
 
 #[test]
 fn name_of_expired_token_can_be_reused() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     let ends = |hash: u8, at: u64| CredentialSpec {
         ends_at_ms: Some(at),
         ..token_credential_spec("t", hash, Vec::new())
@@ -307,7 +307,7 @@ fn name_of_expired_token_can_be_reused() {
     let create = |spec| Command::CredentialCreate(Box::new(spec));
     harness.ok(create(ends(1, 2_000_000)));
     harness.assert_rejected(create(ends(2, 2_000_000)), "already_exists");
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(create(ends(1, 1)));
     harness.ok(create(ends(2, 2_000_000)));
     assert!(
@@ -357,10 +357,7 @@ fn role_does_not_apply_to_recreated_tenant() {
 
 /// A state of that version with access control, and the id of the first token.
 fn secured_harness_at_version(version: u32) -> (StateHarness, u64) {
-    let mut harness = StateHarness::new();
-    for version in 2..=version {
-        harness.ok(Command::ActivateVersion { version });
-    }
+    let mut harness = StateHarness::at_version(version);
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.ok(Command::TenantCreate(Box::new(tenant_spec("other"))));
     for (text, cidr, shared_with) in [
@@ -391,7 +388,7 @@ fn node_token_spec(text: &str, hash: u8, pools: &[&str]) -> CredentialSpec {
 
 #[test]
 fn from_version_4_a_recovery_token_works_once() {
-    for (version, is_revived) in [(3, true), (4, false)] {
+    for (version, is_revived) in [(3, true), (4, false), (rules::NEWEST, false)] {
         let (mut harness, admin) = secured_harness_at_version(version);
         let hash = TokenHash([7; 32]);
         harness.ok(Command::AccessRecover { hash });
@@ -408,7 +405,7 @@ fn from_version_4_a_recovery_token_works_once() {
 
 #[test]
 fn from_version_4_node_role_may_set_only_allowed_fields() {
-    for version in [3, 4] {
+    for version in [3, 4, rules::NEWEST] {
         let (mut harness, admin) = secured_harness_at_version(version);
         let host = harness
             .create_credential(admin, node_token_spec("host", 1, &[]))

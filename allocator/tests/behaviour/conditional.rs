@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 #[test]
 fn conditional_change_applies_only_at_expected_revision() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let seen = harness.claim(claim_request("web", "p", "")).revision;
     let if_revision = |revision, change| Command::IfRevision { revision, change };

@@ -74,6 +74,20 @@ fn reservations_follow_added_and_removed_cidrs() {
         "p",
         vec![cidrs_change("10.0.1.0/30"), PoolChange::Gateway(None)],
     );
+    // Hosts may still use the former gateway.
+    assert_eq!(
+        reserved_blocks(&harness, "p"),
+        "10.0.1.0/32 10.0.1.1/32 10.0.1.3/32"
+    );
+}
+
+#[test]
+fn before_version_2_an_edit_frees_former_reservations() {
+    let mut harness = StateHarness::at_version(1);
+    let mut spec = root_pool_spec("p", "10.0.1.0/30");
+    (spec.usable_only, spec.gateway) = (true, Some(Gateway::First));
+    harness.create_pool(spec);
+    harness.edit_pool("p", vec![PoolChange::Gateway(None)]);
     assert_eq!(reserved_blocks(&harness, "p"), "10.0.1.0/32 10.0.1.3/32");
     harness.edit_pool(
         "p",
@@ -336,8 +350,7 @@ fn resized_cidr_keeps_its_reservations() {
         let view = harness.edit_pool("p", vec![cidrs_change(after)]);
         let count = 2 + u128::from(after.contains(' '));
         assert_eq!(view.capacity.reserved.as_u128(), Some(count), "{after}");
-        assert_eq!(harness.claim_block("c", "p", "32"), "10.0.0.0/32");
-        assert_eq!(harness.claim_block("d", "p", "32"), "10.0.0.2/32");
+        assert_eq!(harness.claim_block("c", "p", "32"), "10.0.0.2/32");
     }
 }
 

@@ -28,7 +28,7 @@ fn next_claim_gateway(harness: &mut StateHarness) -> String {
 
 #[test]
 fn grown_subnet_keeps_its_gateway_and_reserved_addresses() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(lan_pool_spec("172.26.1.0/24", Some(Gateway::First)));
     let wider = harness.edit_pool("lan", vec![cidrs_change("172.26.0.0/23")]);
     assert_eq!(next_claim_gateway(&mut harness), "172.26.1.1");
@@ -51,7 +51,7 @@ fn grown_subnet_keeps_its_gateway_and_reserved_addresses() {
 
 #[test]
 fn former_gateway_address_stays_reserved() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(lan_pool_spec("10.0.0.0/24", Some(Gateway::First)));
     let moved = harness.edit_pool("lan", vec![PoolChange::Gateway(Some(Gateway::Last))]);
     assert_eq!(format_exclusions(&moved), ["10.0.0.1 former gateway"]);
@@ -65,7 +65,7 @@ fn former_gateway_address_stays_reserved() {
 
 #[test]
 fn editing_other_exclusions_keeps_former_gateway_reserved() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(lan_pool_spec("10.0.0.0/24", Some(Gateway::First)));
     harness.edit_pool("lan", vec![PoolChange::Gateway(None)]);
     let stated = || vec![exclusions_change(&[("10.0.0.200", "10.0.0.200")])];
@@ -88,7 +88,7 @@ fn editing_other_exclusions_keeps_former_gateway_reserved() {
 
 #[test]
 fn gateway_rule_never_selects_allocated_address() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(lan_pool_spec("10.0.0.0/24", None));
     harness.claim(claim_request("host", "lan", "10.0.0.1/32"));
     harness.claim(ClaimSpec {
@@ -109,7 +109,7 @@ fn gateway_rule_never_selects_allocated_address() {
 
 #[test]
 fn child_of_flat_network_inherits_pinned_gateway() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     let mut flat = lan_pool_spec("172.26.1.0/24", Some(Gateway::First));
     flat.subnet = Some("172.26.1.0/24".parse().unwrap());
     harness.create_pool(flat);
@@ -125,7 +125,7 @@ fn child_of_flat_network_inherits_pinned_gateway() {
 
 #[test]
 fn before_version_2_gateway_is_recomputed_on_edit() {
-    let mut harness = StateHarness::new();
+    let mut harness = StateHarness::at_version(1);
     harness.create_pool(lan_pool_spec("172.26.1.0/24", Some(Gateway::First)));
     let wider = harness.edit_pool("lan", vec![cidrs_change("172.26.0.0/23")]);
     assert_eq!(next_claim_gateway(&mut harness), "172.26.0.1");
@@ -134,7 +134,7 @@ fn before_version_2_gateway_is_recomputed_on_edit() {
 
 #[test]
 fn excluded_gateway_is_recorded_as_former_when_it_changes() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(lan_pool_spec("10.0.0.0/24", Some(Gateway::First)));
     harness.edit_pool("lan", vec![exclusions_change(&[("10.0.0.1", "router")])]);
     harness.claim(claim_request("host", "lan", ""));
@@ -144,7 +144,7 @@ fn excluded_gateway_is_recorded_as_former_when_it_changes() {
 
 #[test]
 fn block_around_the_pools_own_gateway_is_carved_last() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(PoolSpec {
         gateway: Some(Gateway::First),
         ..root_pool_spec("lan", "10.0.0.0/27")
@@ -154,4 +154,15 @@ fn block_around_the_pools_own_gateway_is_carved_last() {
         assert_eq!(harness.pool_view(name).cidrs[0].cidr.to_string(), expected);
     }
     harness.assert_rejected(claim_request("host", "b", "10.0.0.1/32"), "address_taken");
+}
+
+#[test]
+fn before_version_5_a_host_gets_the_network_address() {
+    let mut harness = StateHarness::at_version(4);
+    harness.create_pool(with_gateway(
+        root_pool_spec("p", "10.0.0.0/29"),
+        Gateway::First,
+    ));
+    assert_eq!(harness.claim_block("a", "p", ""), "10.0.0.0/32");
+    assert_eq!(harness.claim_block("b", "p", ""), "10.0.0.2/32");
 }

@@ -249,7 +249,7 @@ fn block_returns_only_for_same_holder_length_and_pool() {
 
 #[test]
 fn full_quota_does_not_prevent_block_from_returning() {
-    let mut harness = StateHarness::default();
+    let mut harness = StateHarness::without_tenant(rules::NEWEST);
     let mut spec = tenant_spec(TENANT);
     spec.quota = Quota {
         claims: Some(1),

@@ -3,8 +3,20 @@
 
 use crate::prelude::*;
 
+/// The revision of [`StateHarness::new`]: one for each activation, and one for the tenant.
+pub(crate) const TENANT_REVISION: u64 = (rules::NEWEST - rules::FIRST) as u64 + 1;
+
+/// An empty state at this version. Each activation has taken a revision, and no time has passed.
+pub(crate) fn empty_state(version: u32) -> State {
+    let mut state = State::new();
+    for version in rules::FIRST + 1..=version {
+        let answer = state.command_apply(&envelope(Command::ActivateVersion { version }));
+        answer.result.unwrap();
+    }
+    state
+}
+
 /// A state under test.
-#[derive(Default)]
 pub(crate) struct StateHarness {
     pub(crate) state: State,
     pub(crate) index: u64,
@@ -13,25 +25,25 @@ pub(crate) struct StateHarness {
 }
 
 impl StateHarness {
-    /// A state with the tenant.
+    /// A state with the tenant, at the newest version.
     pub(crate) fn new() -> Self {
-        let mut harness = Self::default();
+        Self::at_version(rules::NEWEST)
+    }
+
+    /// A state with the tenant, for a test of an older rule.
+    pub(crate) fn at_version(version: u32) -> Self {
+        let mut harness = Self::without_tenant(version);
         harness.ok(tenant_spec(TENANT));
         harness
     }
 
-    /// A state with the tenant, at the newest version.
-    pub(crate) fn at_newest_version() -> Self {
-        Self::at_version(rules::NEWEST)
-    }
-
-    /// A state with the tenant, at this version.
-    pub(crate) fn at_version(last: u32) -> Self {
-        let mut harness = Self::new();
-        for version in rules::FIRST + 1..=last {
-            harness.ok(Command::ActivateVersion { version });
+    /// An empty state at this version.
+    pub(crate) fn without_tenant(version: u32) -> Self {
+        Self {
+            state: empty_state(version),
+            index: 0,
+            skipped_ms: 0,
         }
-        harness
     }
 
     /// Applies a command in its own entry, and checks the properties of all commands: its dry run has the same result

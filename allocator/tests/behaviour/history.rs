@@ -102,7 +102,7 @@ proptest! {
     #[test]
     fn past_lookup_matches_live_lookup_at_every_revision(commands in arbitrary_command_sequence(70), strategy in arbitrary_pool_strategy()) {
         let (space, tenant) = (name("default"), name(TENANT));
-        let mut harness = StateHarness::default();
+        let mut harness = StateHarness::without_tenant(rules::NEWEST);
         let world = ModelFixture::new(strategy);
         for command in world.setup() {
             harness.ok(command);
@@ -145,7 +145,7 @@ proptest! {
     #[test]
     fn history_lists_each_allocation_once_and_filters_select_subset(commands in arbitrary_command_sequence(70), strategy in arbitrary_pool_strategy()) {
         use EventKind::{Allocated, PoolCreated, Returned};
-        let mut harness = StateHarness::default();
+        let mut harness = StateHarness::without_tenant(rules::NEWEST);
         let world = ModelFixture::new(strategy);
         for command in world.setup().into_iter().chain(commands.iter().filter_map(|one| world.command(one))) {
             harness.apply_and_verify(command).result.ok();

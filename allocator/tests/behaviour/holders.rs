@@ -126,7 +126,6 @@ fn a_gateway_of_a_flat_network_is_reserved_in_the_child_that_has_it() {
     harness.create_pool(child_pool_spec("two", "p", "24"));
     assert_eq!(harness.pool_view("one").capacity.reserved, Count::new(1));
     assert_eq!(harness.pool_view("two").capacity.reserved, Count::ZERO);
-    assert_eq!(harness.claim_block("a", "one", ""), "10.0.0.0/32");
     assert_eq!(harness.claim_block("b", "one", ""), "10.0.0.2/32");
     assert_eq!(harness.claim_block("c", "two", ""), "10.0.1.0/32");
 }

@@ -1,6 +1,7 @@
 //! Tests of retried claims: which repeated requests return the existing claim, under the rules of each state version.
 
 use crate::prelude::*;
+use crate::selectors::parse_pool_selector;
 
 type ClaimSpecMutation = fn(&mut ClaimSpec);
 
@@ -51,7 +52,7 @@ fn retry_claim(
 
 #[test]
 fn retry_does_not_compare_omitted_fields() {
-    let mut harness = with_imported_claims(StateHarness::at_newest_version());
+    let mut harness = with_imported_claims(StateHarness::new());
     let same: [(&str, ClaimSpecMutation); 13] = rows![
         "nothing" => |_| {},
         "length" => |spec| spec.prefix_length = Some(28),
@@ -75,7 +76,7 @@ fn retry_does_not_compare_omitted_fields() {
 
 #[test]
 fn retry_with_different_field_is_rejected() {
-    let mut harness = with_imported_claims(StateHarness::at_newest_version());
+    let mut harness = with_imported_claims(StateHarness::new());
     let others: [(&str, ClaimSpecMutation); 11] = [
         ("pool", |spec| spec.from = from_pool("h")),
         ("pool", |spec| spec.from = from_pool("nothing")),
@@ -105,7 +106,7 @@ fn retry_with_different_field_is_rejected() {
 
 #[test]
 fn retry_compares_omitted_owner_but_not_omitted_purpose() {
-    let mut harness = with_imported_claims(StateHarness::at_newest_version());
+    let mut harness = with_imported_claims(StateHarness::new());
     assert_eq!(
         retry_claim(&mut harness, "pod", |_| {}),
         Err("owner".to_owned())
@@ -128,7 +129,7 @@ fn retry_compares_omitted_owner_but_not_omitted_purpose() {
 
 #[test]
 fn before_version_2_omitted_field_is_a_mismatch() {
-    let mut harness = with_imported_claims(StateHarness::new());
+    let mut harness = with_imported_claims(StateHarness::at_version(1));
     assert_eq!(
         retry_claim(&mut harness, "app1", |_| {}),
         Err("cidr".to_owned())
@@ -138,6 +139,43 @@ fn before_version_2_omitted_field_is_a_mismatch() {
         retry_claim(&mut harness, "app1", exact),
         Ok("10.0.0.16/28".to_owned())
     );
+}
+
+#[test]
+fn before_version_2_a_retry_sets_the_same_fields_as_the_first_request() {
+    let fields: [(ClaimSpecMutation, &str); 7] = [
+        (
+            |spec| spec.from = ClaimFrom::Selector(Box::new(parse_pool_selector(""))),
+            "pool",
+        ),
+        (|spec| spec.reservation = true, "purpose"),
+        (|spec| spec.prefix_length = Some(32), "prefixLength"),
+        (
+            |spec| *spec = with_allowed_ranges(spec.clone(), "10.0.0.0/24"),
+            "within",
+        ),
+        (|spec| spec.family = Some(Family::IPv4), "family"),
+        (
+            |spec| spec.lifecycle.grace_seconds = Some(0),
+            "graceSeconds",
+        ),
+        (
+            |spec| spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Delete),
+            "reclaimPolicy",
+        ),
+    ];
+    for (set_field, field) in fields {
+        let mut harness = StateHarness::at_version(1);
+        harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+        let mut first = claim_request("c", "p", "");
+        set_field(&mut first);
+        harness.claim(first.clone());
+        harness.assert_treated_as_retry(first);
+        harness.assert_rejected(
+            claim_request("c", "p", ""),
+            &format!("claim_mismatch c {field}"),
+        );
+    }
 }
 
 /// The commands of a log in which the rule changes half way.

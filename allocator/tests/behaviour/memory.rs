@@ -37,7 +37,7 @@ fn set_memory_budget(harness: &mut StateHarness, node: u64, bytes: Option<u64>) 
 
 /// A cluster whose objects have just reached their limit.
 fn harness_at_memory_limit() -> StateHarness {
-    let mut harness = with_sample_claims(StateHarness::at_newest_version());
+    let mut harness = with_sample_claims(StateHarness::new());
     let used = harness.state.memory_use().objects_bytes;
     set_memory_budget(&mut harness, 1, Some((used - 100) * 16 / 15));
     harness
@@ -124,7 +124,7 @@ fn memory_alarm_checks_each_batch_operation() {
 
 #[test]
 fn under_memory_alarm_block_returns_only_if_its_record_does_not_grow() {
-    let mut harness = with_sample_claims(StateHarness::at_newest_version());
+    let mut harness = with_sample_claims(StateHarness::new());
     harness.claim(large_claim_spec("big", "kept"));
     harness.claim(claim_request("small", "kept", ""));
     let used = harness.state.memory_use().objects_bytes;
@@ -176,7 +176,7 @@ fn recovery_and_reconciliation_have_bounded_memory_reserve() {
 
 #[test]
 fn history_is_compacted_to_make_room_for_claims_without_memory_alarm() {
-    let mut harness = with_sample_claims(StateHarness::at_newest_version());
+    let mut harness = with_sample_claims(StateHarness::new());
     let bytes = harness.state.memory_use().objects_bytes * 2;
     set_memory_budget(&mut harness, 1, Some(bytes));
     for _ in 0..500 {
@@ -198,7 +198,7 @@ fn history_is_compacted_to_make_room_for_claims_without_memory_alarm() {
 
 #[test]
 fn before_version_4_memory_limit_can_be_checked_without_applying() {
-    let mut harness = with_sample_claims(StateHarness::new());
+    let mut harness = with_sample_claims(StateHarness::at_version(3));
     let digest = harness.state.digest();
     let mut is_refused = |as_command: TestCommand| {
         let refusal = harness.state.memory_refusal(&envelope(as_command), 10, 10);
@@ -216,7 +216,7 @@ fn before_version_4_memory_limit_can_be_checked_without_applying() {
 /// They decide what is refused, so every node of version 4 must count alike.
 #[test]
 fn record_sizes_are_fixed_by_state_version() {
-    let mut harness = with_sample_claims(StateHarness::at_newest_version());
+    let mut harness = with_sample_claims(StateHarness::new());
     let mut grown = |as_command: TestCommand| {
         let before = harness.state.memory_use();
         harness.ok(as_command);
@@ -247,7 +247,7 @@ fn record_sizes_are_fixed_by_state_version() {
 
 #[test]
 fn a_batch_result_has_only_as_much_metadata_as_the_budget_allows() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let pairs = (0..60).map(|key| (format!("{key:k<63}").into(), "v".repeat(255).into()));
     let mut spec = claim_request("large", "p", "");

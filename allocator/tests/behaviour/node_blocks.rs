@@ -18,7 +18,7 @@ fn node_block_claim_spec(node: &str, text: &str, length: u8) -> ClaimSpec {
 }
 
 fn net_pool_harness(cidr: &str) -> StateHarness {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("net", cidr));
     harness
 }
@@ -117,7 +117,7 @@ fn empty_node_block_is_deleted_after_timeout_unless_reused() {
 
 #[test]
 fn address_in_grace_period_keeps_its_node_block_and_returns() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_lifecycle(
         root_pool_spec("net", "10.0.0.0/24"),
         grace_lifecycle(300),
@@ -136,7 +136,7 @@ fn address_in_grace_period_keeps_its_node_block_and_returns() {
 
 #[test]
 fn node_blocks_on_flat_network_skip_unusable_addresses() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_gateway(
         root_pool_spec("net", "10.0.0.0/24"),
         Gateway::First,

@@ -65,7 +65,7 @@ proptest! {
     fn same_log_gives_same_state_with_or_without_snapshots(commands in arbitrary_command_sequence(60), strategy in arbitrary_pool_strategy(), every in 3_u64..9) {
         let world = ModelFixture::new(strategy);
         let log: Vec<Command> = world.setup().into_iter().chain(commands.iter().filter_map(|one| world.command(one))).collect();
-        let (mut one, mut other, mut third) = (State::new(), State::new(), State::new());
+        let (mut one, mut other, mut third) = (empty_state(rules::NEWEST), empty_state(rules::NEWEST), empty_state(rules::NEWEST));
         let (mut steps, mut since) = (InMemoryPageStore::default(), 0);
         let mut cuts: Vec<(Snapshot, u128)> = Vec::new();
         for (index, command) in (1..).zip(&log) {
@@ -262,7 +262,7 @@ fn rejected_batch_leaves_pages_unchanged() {
 #[test]
 fn different_states_have_different_digests() {
     let digest = |commands: Vec<Command>| {
-        let mut state = State::new();
+        let mut state = empty_state(rules::NEWEST);
         for (index, command) in (1..).zip(commands) {
             apply_at_log_index(&mut state, index, &command);
         }

@@ -8,7 +8,7 @@ pub(crate) use allocator::{
 
 use allocator::access::PresentedCredential;
 
-pub(crate) use crate::harness::StateHarness;
+pub(crate) use crate::harness::{StateHarness, TENANT_REVISION, empty_state};
 pub(crate) use crate::refusals::format_rejection;
 
 /// A table with one row per line: the input, an arrow, and the expected result.

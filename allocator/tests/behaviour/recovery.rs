@@ -11,7 +11,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// Pool `p` has a grace period, the claim `a` at .0, `gone` in its grace period at .1, and the lease `leased` at .2.
 fn populated_harness() -> StateHarness {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(Command::Form { cluster_id: 1 });
     harness.create_pool(with_lifecycle(
         root_pool_spec("p", "10.0.0.0/24"),
@@ -180,7 +180,7 @@ fn a_recovery_claim_replaces_nothing_in_an_open_pool() {
 
 #[test]
 fn hosts_recover_node_blocks_reassigned_after_the_backup() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("net", "10.0.0.0/24"));
     for (host, pod) in [("x", "x0"), ("y", "y0"), ("idle", "i0")] {
         harness.claim(node_block_claim_spec(host, pod, ""));

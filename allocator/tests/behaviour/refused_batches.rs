@@ -23,7 +23,7 @@ fn with_four_address_pool(mut harness: StateHarness) -> StateHarness {
 
 #[test]
 fn batch_rejection_does_not_mention_rolled_back_allocations() {
-    let mut harness = with_four_address_pool(StateHarness::at_newest_version());
+    let mut harness = with_four_address_pool(StateHarness::new());
     let table: Vec<(Vec<Operation>, &str)> = vec![
         (
             vec![
@@ -80,8 +80,7 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
             expected
         );
     }
-    // The same operations outside a batch.
-    let mut first = with_four_address_pool(StateHarness::new());
+    let mut first = with_four_address_pool(StateHarness::at_version(1));
     let twice = vec![
         claim_operation("a", "p", "10.0.0.1/32"),
         claim_operation("b", "p", "10.0.0.1/32"),
@@ -95,7 +94,7 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
 
 #[test]
 fn batch_rejection_shows_grace_block_as_before_the_batch() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_lifecycle(
         root_pool_spec("p", "10.0.0.0/30"),
         grace_lifecycle(300),
@@ -119,7 +118,7 @@ fn batch_rejection_shows_grace_block_as_before_the_batch() {
 
 #[test]
 fn quota_rejection_counts_whole_batch_plus_current_usage() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(TenantSpec {
         quota: Quota {
             claims: Some(2),

@@ -92,8 +92,12 @@ fn invalid_reservation_names_its_field() {
     harness.claim(reservation_claim_spec("r", "24"));
     // A repeat is one of the same purpose.
     harness.assert_treated_as_retry(reservation_claim_spec("r", "24"));
+    let ordinary = ClaimSpec {
+        ordinary: true,
+        ..claim_request("r", "p", "24")
+    };
     assert!(matches!(
-        harness.expect_rejection(claim_request("r", "p", "24")),
+        harness.expect_rejection(ordinary),
         Rejection::ClaimMismatch { field, .. } if field == "purpose"
     ));
 }

@@ -4,7 +4,7 @@
 use crate::prelude::*;
 
 /// `key=value`, `key=a|b`, `key!=a|b`, `key` and `!key`, divided by commas.
-fn parse_pool_selector(text: &str) -> PoolSelector {
+pub(crate) fn parse_pool_selector(text: &str) -> PoolSelector {
     let values = |text: &str| text.split('|').map(Box::from).collect();
     let requirement = |text: &str| {
         if let Some((key, list)) = text.split_once("!=") {
@@ -171,7 +171,7 @@ fn selector_prefers_pool_with_holders_grace_block() {
 }
 
 #[test]
-fn retry_must_have_same_selector() {
+fn retry_must_have_same_selector_or_match_the_pool() {
     let mut harness = labeled_pools_harness(&[("p", 1, 100, &[("zone", "a")])]);
     let first = harness.claim(selector_claim_spec("c", parse_pool_selector("zone=a")));
     // Its pool no longer matches: the claim is the same.
@@ -191,7 +191,7 @@ fn retry_must_have_same_selector() {
             selector_claim_spec("c", parse_pool_selector("zone=b")),
             "poolSelector",
         ),
-        (claim_request("c", "p", "32"), "pool"),
+        (claim_request("c", "q", "32"), "pool"),
     ] {
         match harness.expect_rejection(other) {
             Rejection::ClaimMismatch { field, .. } => assert_eq!(field, expected),
@@ -201,10 +201,8 @@ fn retry_must_have_same_selector() {
     let mut named = claim_request("d", "p", "32");
     harness.claim(named.clone());
     named.from = ClaimFrom::Selector(Box::new(parse_pool_selector("")));
-    assert!(matches!(
-        harness.expect_rejection(named),
-        Rejection::ClaimMismatch { field, .. } if field == "pool"
-    ));
+    harness.assert_treated_as_retry(named);
+    harness.assert_treated_as_retry(claim_request("c", "p", "32"));
 }
 
 #[test]

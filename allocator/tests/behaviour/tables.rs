@@ -222,14 +222,14 @@ fn excluded_addresses_are_reserved_and_never_allocated() {
     let single = (None, None, None);
     let table = rows![
         "10.0.0.0/29", single, None, &[("10.0.0.0-10.0.0.2", "edge")][..], "10.0.0.0/31 edge|10.0.0.2/32 edge" => "10.0.0.3/32",
-        "10.0.0.0/29", single, Some(Gateway::First), &[][..], "10.0.0.1/32 gateway" => "10.0.0.0/32",
+        "10.0.0.0/29", single, Some(Gateway::First), &[][..], "10.0.0.1/32 gateway" => "10.0.0.2/32",
         "10.0.0.0/29", single, Some(Gateway::Last), &[("10.0.0.0", "net")][..], "10.0.0.0/32 net|10.0.0.6/32 gateway" => "10.0.0.1/32",
         // A gateway that is excluded already is not reserved twice.
         "10.0.0.0/29", single, Some(Gateway::First), &[("10.0.0.0-10.0.0.1", "edge")][..], "10.0.0.0/31 edge" => "10.0.0.2/32",
         // Blocks only: the gateway is not in a pool of single addresses.
         "10.0.0.0/24", (None, Some(28), Some(28)), Some(Gateway::First), &[][..], "" => "10.0.0.0/28",
         // Link-local: not in the pool.
-        "10.0.0.0/29", single, Some(Gateway::Address(address("169.254.1.1"))), &[][..], "" => "10.0.0.0/32",
+        "10.0.0.0/29", single, Some(Gateway::Address(address("169.254.1.1"))), &[][..], "" => "10.0.0.1/32",
         "fd20:a1b:2c3d:1::/64", (None, Some(96), Some(96)), None, &[("fd20:a1b:2c3d:1::-fd20:a1b:2c3d:1::ffff:ffff", "first")][..], "fd20:a1b:2c3d:1::/96 first"
             => "fd20:a1b:2c3d:1:0:1::/96",
         "10.128.0.0/20", single, None, &[("10.128.0.0-10.128.0.1", "low"), ("10.128.15.254-10.128.15.255", "high")][..], "10.128.0.0/31 low|10.128.15.254/31 high"

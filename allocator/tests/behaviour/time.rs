@@ -51,7 +51,7 @@ struct SimulatedClusterClock {
 impl SimulatedClusterClock {
     fn new() -> Self {
         Self {
-            state: State::new(),
+            state: empty_state(rules::NEWEST),
             real_ms: 0,
             wall_ms: 1_700_000_000_000,
             index: 0,

@@ -25,16 +25,13 @@ struct SkewedClockCluster {
 impl SkewedClockCluster {
     fn new(version: u32) -> Self {
         let mut cluster = Self {
-            state: State::new(),
+            state: empty_state(version),
             true_ms: TEST_START_WALL_MS,
             error_ms: 0,
             term: 1,
             mono_ms: 0,
             holders: Vec::new(),
         };
-        for version in 2..=version {
-            cluster.ok(Command::ActivateVersion { version });
-        }
         cluster.ok(tenant_spec(TENANT));
         cluster.ok(root_pool_spec("p", "10.0.0.0/32"));
         cluster.reassign_address();
@@ -110,7 +107,7 @@ impl SkewedClockCluster {
 #[test]
 fn wall_time_is_corrected_when_clocks_jump_back() {
     for error_ms in [YEAR_MS, 7_200_000, 300_000] {
-        let mut cluster = SkewedClockCluster::new(4);
+        let mut cluster = SkewedClockCluster::new(rules::NEWEST);
         cluster.run_with_temporary_clock_error(error_ms);
         cluster.assert_timestamps_correct();
         cluster.run_with_temporary_clock_error(error_ms);
@@ -152,7 +149,7 @@ fn wall_time_ahead_in_backup_is_corrected_after_restore() {
 
 #[test]
 fn wall_clocks_that_are_behind_cause_no_timestamp_correction() {
-    let mut cluster = SkewedClockCluster::new(4);
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     cluster.run_with_temporary_clock_error(-YEAR_MS);
     cluster.assert_timestamps_correct();
     assert!(cluster.state.time_corrections().is_empty());
@@ -160,7 +157,7 @@ fn wall_clocks_that_are_behind_cause_no_timestamp_correction() {
 
 #[test]
 fn ambiguous_clock_error_is_corrected_only_by_operator_command() {
-    let mut cluster = SkewedClockCluster::new(4);
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     cluster.simulate_outage(100 * DAY_MS);
     cluster.run_with_temporary_clock_error(YEAR_MS);
     assert_eq!(cluster.state.clock().ahead_ms(), YEAR_MS.unsigned_abs());
@@ -176,7 +173,7 @@ fn ambiguous_clock_error_is_corrected_only_by_operator_command() {
 
 #[test]
 fn small_backward_clock_step_is_slewed_and_timestamps_stay_distinct() {
-    let mut cluster = SkewedClockCluster::new(4);
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     cluster.error_ms = -30_000;
     let before = cluster.state.clock().wall_ms();
     cluster.advance_time(10_000);
@@ -206,7 +203,7 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
             .credential_of(&Bearer::Token(TokenHash([1; 32])))
             .is_some()
     };
-    let mut cluster = SkewedClockCluster::new(4);
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     cluster.ok(token(1, Some(TEST_START_WALL_MS + DAY_MS)));
     cluster.ok(root_pool_spec("q", "10.1.0.0/24"));
     let mut leased = claim_request("leased", "q", "32");
@@ -228,7 +225,7 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
 
 #[test]
 fn history_reach_reports_shortfall_when_event_limit_cuts_retention() {
-    let mut cluster = SkewedClockCluster::new(4);
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     assert_eq!(cluster.state.history_reach().since_ms, TEST_START_WALL_MS);
     let limit = |count| {
         Command::SettingsEdit(allocator::settings::SettingsEdit {

@@ -49,7 +49,7 @@ fn claim_release_cycle_commands(number: u64) -> [Command; 3] {
 
 #[test]
 fn watch_resumes_at_any_of_10_000_revisions_on_any_node() {
-    let mut state = State::new();
+    let mut state = empty_state(rules::NEWEST);
     let mut index = 0;
     let mut apply = |state: &mut State, command: Command| {
         index += 1;
@@ -115,7 +115,7 @@ fn watch_resumes_at_any_of_10_000_revisions_on_any_node() {
 
 #[test]
 fn watch_page_scans_bounded_number_of_events() {
-    let mut state = State::new();
+    let mut state = empty_state(rules::NEWEST);
     let mut commands = vec![
         TestCommand::from(tenant_spec(TENANT)).0,
         TestCommand::from(root_pool_spec("p", "10.0.0.0/24")).0,
@@ -131,10 +131,12 @@ fn watch_page_scans_bounded_number_of_events() {
         kind: Some(WatchedKind::Tenant),
         ..match_all_filter()
     };
-    let page = state.watch(EventId::end_of(1), &filter, 10).unwrap();
+    let page = state
+        .watch(EventId::end_of(TENANT_REVISION), &filter, 10)
+        .unwrap();
     assert!(page.items.is_empty() && !page.is_end);
     assert!(page.reached < EventId::end_of(state.revision()));
-    assert!(read_all_events(&state, EventId::end_of(1), &filter, 10).is_empty());
+    assert!(read_all_events(&state, EventId::end_of(TENANT_REVISION), &filter, 10).is_empty());
 }
 
 /// Two tenants with a pool `p` each, and claims with owners and labels that produce every lifecycle event.
@@ -301,7 +303,12 @@ fn event_of_deleted_pool_does_not_show_recreated_pool() {
     harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
     harness.ok(pool_delete_command("p"));
     harness.create_pool(root_pool_spec("p", "10.9.0.0/30"));
-    let delivered = read_all_events(&harness.state, EventId::end_of(1), &match_all_filter(), 100);
+    let delivered = read_all_events(
+        &harness.state,
+        EventId::end_of(TENANT_REVISION),
+        &match_all_filter(),
+        100,
+    );
     let objects: Vec<Option<String>> = delivered
         .iter()
         .map(|event| match &event.object {

@@ -4,6 +4,7 @@ use allocator::State;
 use allocator::answer::Answer;
 use allocator::command::{Command, Entry, Envelope, Position, Stamp};
 use allocator::name::Name;
+use allocator::rules;
 use api::problem::{Problem, Viewer};
 use api::reply::Reply;
 use api::requests::{
@@ -57,6 +58,10 @@ pub(super) fn fuzz_request_body(input: &[u8]) -> bool {
 
 fn initial_state() -> State {
     let mut state = State::new();
+    for version in rules::FIRST + 1..=rules::NEWEST {
+        let answer = apply_command(&mut state, Command::ActivateVersion { version });
+        answer.result.expect("the version is the next one");
+    }
     for (kind, body) in SETUP_REQUEST_BODIES {
         let command = parse_request_body(kind, body.as_bytes()).expect("the request is valid");
         let answer = apply_command(&mut state, command);

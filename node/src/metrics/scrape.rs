@@ -359,9 +359,11 @@ mod tests {
             source: "".into(),
             command,
         };
+        let versions = allocator::rules::FIRST + 1..=allocator::rules::NEWEST;
+        let activations = versions.map(|version| Command::ActivateVersion { version });
         let entry = Entry {
             stamp: Stamp::default(),
-            commands: commands.into_iter().map(envelope).collect(),
+            commands: activations.chain(commands).map(envelope).collect(),
         };
         let mut state = State::new();
         for answer in state.apply(

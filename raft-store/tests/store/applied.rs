@@ -188,6 +188,9 @@ fn checkpoint_requested_mid_entry_contains_the_whole_entry() {
 #[test]
 fn digest_is_equal_on_every_node_and_after_a_restart() {
     let (one, other) = (SimHost::new(5), SimHost::new(6));
+    // The first entry also activates the versions.
+    let revision_at =
+        |index: u64| index + u64::from(allocator::rules::NEWEST - allocator::rules::FIRST);
     let ask = |host: &SimHost| {
         run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
@@ -196,8 +199,8 @@ fn digest_is_equal_on_every_node_and_after_a_restart() {
             }
             append_and_apply(&mut store, [blank_entry(6)]).await;
             assert!(store.control.checkpoint().await);
-            let answers =
-                [Some(2), Some(5), Some(6), None].map(|revision| store.applied.digest_at(revision));
+            let answers = [Some(2), Some(5), Some(6), None]
+                .map(|index| store.applied.digest_at(index.map(revision_at)));
             store.close().await;
             answers
         })
@@ -210,19 +213,25 @@ fn digest_is_equal_on_every_node_and_after_a_restart() {
     };
     assert_eq!(
         (index(second), index(fifth), index(latest)),
-        ((2, 2), (5, 5), (6, 5))
+        (
+            (2, revision_at(2)),
+            (5, revision_at(5)),
+            (6, revision_at(5))
+        )
     );
     assert_eq!(sixth, DigestAnswer::NotYet);
     run_simulated_process(async {
         let store = one.open().expect("the directory opens again");
         assert_eq!(
-            store.applied.digest_at(Some(5)),
+            store.applied.digest_at(Some(revision_at(5))),
             fifth,
             "the latest revision is still known"
         );
         assert_eq!(
-            store.applied.digest_at(Some(4)),
-            DigestAnswer::Gone { oldest: 5 }
+            store.applied.digest_at(Some(revision_at(4))),
+            DigestAnswer::Gone {
+                oldest: revision_at(5)
+            }
         );
     });
 }

@@ -398,18 +398,16 @@ fn sled_size_stays_bounded_under_repeated_rewrites() {
 #[test]
 fn large_page_is_split_and_reassembled() {
     let host = SimHost::new(5);
-    let payload = |index: u64| {
+    let large_entry = |index: u64| {
         let names: Vec<String> = (0..8)
             .map(|n| format!("{index}-{n}-{}", "x".repeat(240)))
             .collect();
-        crate::world::create_tenants_payload(&names)
+        crate::world::create_tenants_entry(1, index, &names)
     };
     let expected = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=40 {
-            let mut large = sample_entry(1, index);
-            large.payload = openraft::EntryPayload::Normal(payload(index));
-            append_and_apply(&mut store, [large]).await;
+            append_and_apply(&mut store, [large_entry(index)]).await;
         }
         assert!(store.control.checkpoint().await);
         let digest = state_digest(&store);

@@ -1,21 +1,17 @@
 //! Tests that the largest allowed network configuration of a pool survives the log, a checkpoint and a snapshot.
 
-use allocator::command::{
-    ClaimSpec, Command, Entry, Envelope, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota, Stamp,
-    TenantSpec,
-};
+use allocator::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
 use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, Name};
 use allocator::network_config::{
     DNS_ENTRIES_MAX, DNS_OPTION_BYTES_MAX, DOMAIN_BYTES_MAX, Dns, NetworkConfig, PARAMETERS_MAX,
     ROUTES_MAX, Route,
 };
-use openraft::EntryPayload;
 use raft_store::Store;
-use raft_store::types::{LogEntry, Payload};
+use raft_store::types::LogEntry;
 
 use crate::world::{
-    SimHost, append_and_apply, build_snapshot, install_unverified_snapshot, log_id,
-    run_simulated_process, state_digest,
+    SimHost, append_and_apply, build_snapshot, create_tenant, install_unverified_snapshot,
+    log_entry, log_id, run_simulated_process, state_digest,
 };
 
 /// More than one page of them.
@@ -58,13 +54,7 @@ fn largest_network_config() -> NetworkConfig {
 
 /// A tenant, pools with the largest network configuration, and a claim from the last one.
 fn largest_config_entry() -> LogEntry {
-    let mut commands = vec![Command::TenantCreate(Box::new(TenantSpec {
-        name: parse_name("t"),
-        labels: Labels::new(),
-        annotations: Labels::new(),
-        description: "".into(),
-        quota: Quota::default(),
-    }))];
+    let mut commands = vec![create_tenant("t")];
     for number in 0..POOL_COUNT {
         let source = PoolSource::Root {
             space: None,
@@ -88,20 +78,7 @@ fn largest_config_entry() -> LogEntry {
         parse_name("c"),
         pool,
     ))));
-    let envelope = |command| Envelope {
-        credential: None,
-        actor: "".into(),
-        source: "".into(),
-        command,
-    };
-    let entry = Entry {
-        stamp: Stamp::default(),
-        commands: commands.into_iter().map(envelope).collect(),
-    };
-    LogEntry {
-        log_id: log_id(1, 1),
-        payload: EntryPayload::Normal(Payload::encode(&entry).expect("it fits into an entry")),
-    }
+    log_entry(1, 1, commands)
 }
 
 fn assert_claim_inherits_config(store: &Store) {

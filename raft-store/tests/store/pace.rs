@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::EntryPayload;
 use parking_lot::Mutex;
 use raft_store::{Store, StoreObserver};
 
 use crate::world::{
-    SimHost, advance_time, append_and_apply, build_snapshot, create_tenants_payload,
-    run_simulated_process, sample_entry,
+    SimHost, advance_time, append_and_apply, build_snapshot, create_tenants_entry,
+    run_simulated_process,
 };
 
 /// The background write rate when there is no urgency. sled writes three bytes for each that it is given.
@@ -61,9 +60,7 @@ async fn commit_mebibytes(store: &mut Store, before: u64, mebibytes: u64) {
         let names: Vec<String> = (0..TENANTS_PER_ENTRY)
             .map(|tenant| format!("{index}-{tenant}-{}", "x".repeat(240)))
             .collect();
-        let mut large = sample_entry(1, index);
-        large.payload = EntryPayload::Normal(create_tenants_payload(&names));
-        large
+        create_tenants_entry(1, index, &names)
     });
     append_and_apply(store, entries).await;
 }

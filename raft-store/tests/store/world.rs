@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use allocator::command::{Command, Entry, Envelope, Quota, Stamp, TenantSpec};
 use allocator::name::Name;
+use allocator::rules;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{CommittedLeaderId, EntryPayload, RaftLogReader, RaftSnapshotBuilder};
 use raft_store::checkpoint::MemoryBackend;
@@ -121,32 +122,54 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 
 /// The commands of an entry that makes tenants of these names.
 pub(crate) fn create_tenants_payload(names: &[String]) -> Payload {
-    let command = |name: &String| Envelope {
-        credential: None,
-        actor: "".into(),
-        source: "".into(),
-        command: Command::TenantCreate(Box::new(TenantSpec {
-            name: Name::new(name).expect("the test's names are names"),
-            labels: BTreeMap::new(),
-            annotations: BTreeMap::new(),
-            description: "".into(),
-            quota: Quota::default(),
-        })),
-    };
-    let entry = Entry {
-        stamp: Stamp::default(),
-        commands: names.iter().map(command).collect(),
-    };
-    Payload::encode(&entry).expect("a few tenants fit into an entry")
+    encode_commands(names.iter().map(|name| create_tenant(name)))
 }
 
 /// An entry that makes one tenant, named by term and index.
 pub(crate) fn sample_entry(term: u64, index: u64) -> LogEntry {
-    let payload = EntryPayload::Normal(create_tenants_payload(&[format!("t{term}-{index}")]));
+    create_tenants_entry(term, index, &[format!("t{term}-{index}")])
+}
+
+pub(crate) fn create_tenants_entry(term: u64, index: u64, names: &[String]) -> LogEntry {
+    log_entry(term, index, names.iter().map(|name| create_tenant(name)))
+}
+
+/// An entry with these commands. The entry at index 1 first activates the newest state version, as a new cluster does.
+pub(crate) fn log_entry(
+    term: u64,
+    index: u64,
+    commands: impl IntoIterator<Item = Command>,
+) -> LogEntry {
+    let versions = (rules::FIRST + 1..=rules::NEWEST).filter(|_| index == 1);
+    let activations = versions.map(|version| Command::ActivateVersion { version });
     LogEntry {
         log_id: log_id(term, index),
-        payload,
+        payload: EntryPayload::Normal(encode_commands(activations.chain(commands))),
     }
+}
+
+pub(crate) fn create_tenant(name: &str) -> Command {
+    Command::TenantCreate(Box::new(TenantSpec {
+        name: Name::new(name).expect("the test's names are names"),
+        labels: BTreeMap::new(),
+        annotations: BTreeMap::new(),
+        description: "".into(),
+        quota: Quota::default(),
+    }))
+}
+
+fn encode_commands(commands: impl Iterator<Item = Command>) -> Payload {
+    let envelope = |command| Envelope {
+        credential: None,
+        actor: "".into(),
+        source: "".into(),
+        command,
+    };
+    let entry = Entry {
+        stamp: Stamp::default(),
+        commands: commands.map(envelope).collect(),
+    };
+    Payload::encode(&entry).expect("the commands fit into an entry")
 }
 
 pub(crate) async fn append_entries(

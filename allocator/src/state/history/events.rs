@@ -161,6 +161,7 @@ mod tests {
     /// A state with a tenant and a pool, which are two events, and bounds on age, number and bytes.
     fn state_with_event_limits(age_ms: u64, count: u64, bytes: u64) -> State {
         let mut state = State::new();
+        state.meta.version = crate::rules::NEWEST;
         let bounds = &mut state.meta.bounds;
         (bounds.age_ms, bounds.count, bounds.bytes) = (age_ms, count, bytes);
         let tenant = TenantSpec {

@@ -95,7 +95,7 @@ fn class_delete_command(text: &str) -> Command {
 
 /// `net` is a /22 per network, `subnet` a /24 per location in it with the first two addresses reserved, `nic` an address.
 fn class_chain_harness() -> StateHarness {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(Command::Form { cluster_id: 1 });
     harness.ok(ipv4_class_spec("net", 22, "", "network"));
     harness.ok(ClassSpec {
@@ -126,7 +126,7 @@ impl StateHarness {
 
 #[test]
 fn class_claim_uses_first_pool_in_scope_with_free_space() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(pool_offering_classes(
         "ams",
         "192.0.2.0/30",
@@ -168,7 +168,7 @@ fn class_claim_uses_first_pool_in_scope_with_free_space() {
 
 #[test]
 fn a_claim_with_only_a_family_gets_the_first_default_class() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(pool_offering_classes("p", "10.0.0.0/24", "large small", ""));
     harness.ok(ipv4_class_spec("large", 26, "", ""));
     harness.ok(ipv4_class_spec("small", 30, "", ""));
@@ -292,7 +292,7 @@ fn only_innermost_pool_of_class_chain_reserves_a_gateway() {
 
 #[test]
 fn pool_edit_sets_and_clears_leading_and_trailing_reservations() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/28"));
     harness.claim_block("early", "p", "");
     let parts = [

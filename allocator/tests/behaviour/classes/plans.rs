@@ -89,7 +89,7 @@ fn plan_change_that_breaks_a_class_is_rejected() {
 
 #[test]
 fn reserved_last_addresses_stay_reserved_when_pool_grows() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(PoolSpec {
         reservations: Some(EndReservations {
             leading: 1,
@@ -110,7 +110,7 @@ fn reserved_last_addresses_stay_reserved_when_pool_grows() {
 
 #[test]
 fn retained_block_returns_to_its_claim_after_growth_split_and_scope_edit() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(ClassSpec {
         min_prefix_length: Some(24),
         default_prefix_length: Some(26),

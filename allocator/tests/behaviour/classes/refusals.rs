@@ -115,7 +115,7 @@ fn claim_that_violates_its_class_is_rejected() {
 
 #[test]
 fn a_class_allows_retain_only_in_a_pool_that_serves_it() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(Command::ClassCreate(Box::new(ClassSpec {
         reclaim_policy: Some(ReclaimPolicy::Retain),
         ..ipv4_class_spec("keep", 32, "", "")

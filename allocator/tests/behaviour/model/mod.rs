@@ -68,13 +68,9 @@ struct ModelComparison {
 }
 
 impl ModelComparison {
-    fn new(strategy: Strategy, newest: bool) -> Self {
+    fn new(strategy: Strategy, version: u32) -> Self {
         let fixture = ModelFixture::new(strategy);
-        let mut harness = StateHarness::default();
-        let activated = rules::FIRST + 1..=rules::NEWEST;
-        for version in activated.filter(|_| newest) {
-            harness.ok(Command::ActivateVersion { version });
-        }
+        let mut harness = StateHarness::without_tenant(version);
         for command in fixture.setup() {
             harness.ok(command);
         }
@@ -111,7 +107,7 @@ impl ModelComparison {
             harness,
             model: AllocatorModel {
                 strategy,
-                retry_ignores_omitted: newest,
+                retry_ignores_omitted: version >= 2,
                 pools,
                 ..AllocatorModel::default()
             },
@@ -516,9 +512,10 @@ proptest! {
 
     #[test]
     fn random_commands_match_reference_model(
-        commands in arbitrary_command_sequence(80), strategy in arbitrary_pool_strategy(), newest in any::<bool>(),
+        commands in arbitrary_command_sequence(80), strategy in arbitrary_pool_strategy(),
+        version in prop_oneof![3 => Just(rules::NEWEST), 1 => rules::FIRST..rules::NEWEST],
     ) {
-        let mut run = ModelComparison::new(strategy, newest);
+        let mut run = ModelComparison::new(strategy, version);
         for one in &commands {
             run.step(one);
         }
@@ -531,7 +528,7 @@ proptest! {
 
     #[test]
     fn random_node_block_commands_match_reference_model(commands in world::arbitrary_node_block_commands(80), strategy in arbitrary_pool_strategy()) {
-        let mut run = ModelComparison::new(strategy, true);
+        let mut run = ModelComparison::new(strategy, rules::NEWEST);
         for one in &commands {
             run.step(one);
         }

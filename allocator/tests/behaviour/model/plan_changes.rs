@@ -57,7 +57,7 @@ impl PlanSimulation {
         let mut world = Self {
             seed,
             rng: TestRng::from_seed(RngAlgorithm::ChaCha, &bytes),
-            harness: StateHarness::at_newest_version(),
+            harness: StateHarness::new(),
             plan: PlanModel::default(),
             has_networks: seed % 2 == 1,
             requests: BTreeMap::new(),

@@ -528,7 +528,7 @@ fn always_rejected_command(which: u8) -> Command {
         },
         1 => Command::PoolCreate(Box::new(root_pool_spec("other", "10.0.0.0/8"))),
         2 => Command::ClaimCreate(Box::new(claim_request("claim99", "pool0", "99"))),
-        3 => Command::ActivateVersion { version: 9 },
+        3 => Command::ActivateVersion { version: u32::MAX },
         4 => Command::PoolCreate(Box::new(with_exclusions(
             root_pool_spec("other", "10.1.0.0/24"),
             &[("10.2.0.0", "")],

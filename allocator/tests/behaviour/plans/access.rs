@@ -19,7 +19,7 @@ fn guest_claim_spec(text: &str, pool: &str) -> ClaimSpec {
 
 #[test]
 fn pool_merge_does_not_widen_another_tenants_access() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(tenant_spec("guest"));
     harness.create_pool(root_pool_spec("private", "10.0.0.0/25"));
     harness.create_pool(with_sharing(
@@ -52,7 +52,7 @@ fn pool_merge_does_not_widen_another_tenants_access() {
 
 #[test]
 fn a_child_grows_in_another_tenants_pool_only_while_that_is_shared() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.ok(tenant_spec("host"));
     let of_host = |spec: PoolSpec| PoolSpec {
         tenant: name("host"),
@@ -93,7 +93,7 @@ fn a_child_grows_in_another_tenants_pool_only_while_that_is_shared() {
 
 #[test]
 fn plan_change_cannot_give_a_token_access_to_another_pool() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("pods", "10.0.0.0/25"));
     harness.create_pool(root_pool_spec("servers", "10.0.0.128/25"));
     let grant = NodeGrant {

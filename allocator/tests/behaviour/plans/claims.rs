@@ -30,7 +30,7 @@ pub(super) fn claim_history(harness: &StateHarness, claim: &str) -> Vec<HoldingV
 
 #[test]
 fn each_claim_in_a_sparse_pool_can_grow_fourfold() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(PoolSpec {
         sparse: true,
         ..with_lifecycle(root_pool_spec("p", "2001:db8::/52"), grace_lifecycle(60))
@@ -79,7 +79,7 @@ fn each_claim_in_a_sparse_pool_can_grow_fourfold() {
 
 #[test]
 fn claim_growth_counts_against_tenant_quota() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let generation = harness
         .claim(claim_request("a", "p", "10.0.0.16/28"))
@@ -94,7 +94,7 @@ fn claim_growth_counts_against_tenant_quota() {
 
 #[test]
 fn a_preferred_address_is_taken_if_free_and_otherwise_the_next() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_gateway_and_grace(root_pool_spec("p", "10.0.0.0/24")));
     let preferring = |text: &str, address: &str| ClaimSpec {
         preferred: Some(parse_cidr(address)),
@@ -124,7 +124,7 @@ fn a_preferred_address_is_taken_if_free_and_otherwise_the_next() {
 
 #[test]
 fn a_handover_never_frees_the_address() {
-    let (mut harness, mut hosts) = (StateHarness::at_newest_version(), LeasedHosts::default());
+    let (mut harness, mut hosts) = (StateHarness::new(), LeasedHosts::default());
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     hosts.add(&mut harness, claim_request("vm", "p", ""));
     let (before, revision) = (harness.claim_view("vm"), harness.state.revision());
@@ -167,7 +167,7 @@ fn a_handover_never_frees_the_address() {
 
 #[test]
 fn an_imported_claim_can_say_from_which_length_it_has_grown() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let grown = |wanted: &str, length: u8| ClaimSpec {
         grown_from: Some(length),

@@ -33,7 +33,7 @@ fn claim_move_command(text: &str, generation: u64, pool: &str, cidr: &str) -> Co
 
 /// The pool `old` has a grace period, and `new` has none.
 fn two_pools_harness() -> StateHarness {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_gateway_and_grace(root_pool_spec("old", "10.0.0.0/24")));
     harness.create_pool(with_gateway(
         root_pool_spec("new", "10.0.1.0/24"),

@@ -19,7 +19,7 @@ fn floor_pool_insert_change() -> PlanChange {
 
 #[test]
 fn inserted_pool_takes_over_parents_claims_network_and_exclusions() {
-    let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::at_newest_version());
+    let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::new());
     let changed = hosts.apply_change_and_renew(&mut harness, floor_pool_insert_change());
     let claims: Vec<u64> = changed.after.iter().map(|pool| pool.claims).collect();
     assert_eq!((claims, changed.holders_total), (vec![1, 2], 0));
@@ -46,7 +46,7 @@ fn inserted_pool_takes_over_parents_claims_network_and_exclusions() {
 
 #[test]
 fn merging_an_inserted_pool_returns_its_hosts_to_the_parent() {
-    let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::at_newest_version());
+    let (mut harness, mut hosts) = flat_network_with_hosts(StateHarness::new());
     harness.apply_plan_change(floor_pool_insert_change());
     hosts.add(&mut harness, claim_request("c", "floor", ""));
     let changed = hosts.apply_change_and_renew(&mut harness, merge_change("lan", "floor"));
@@ -64,7 +64,7 @@ fn merging_an_inserted_pool_returns_its_hosts_to_the_parent() {
 
 #[test]
 fn merge_into_parent_keeps_old_gateway_reserved_and_reparents_children() {
-    let (mut harness, mut hosts) = (StateHarness::at_newest_version(), LeasedHosts::default());
+    let (mut harness, mut hosts) = (StateHarness::new(), LeasedHosts::default());
     harness.create_pool(with_gateway_and_grace(root_pool_spec(
         "site",
         "10.0.0.0/22",
@@ -91,7 +91,7 @@ fn merge_into_parent_keeps_old_gateway_reserved_and_reparents_children() {
 
 #[test]
 fn plan_change_that_moves_claims_out_of_cni_pool_is_rejected() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("site", "10.0.0.0/16"));
     harness.create_pool(PoolSpec {
         labels: labels(&[("cni.network", "pods")]),

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn rejected_plan_change_names_the_obstacle() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("site", "10.0.0.0/16"));
     harness.create_pool(root_pool_spec("six", "2001:db8::/32"));
     harness.create_pool(with_gateway_and_grace(child_pool_spec(
@@ -97,7 +97,7 @@ fn rejected_plan_change_names_the_obstacle() {
 
 #[test]
 fn plan_change_is_rejected_if_claim_or_edit_made_its_preview_stale() {
-    let (mut harness, mut hosts) = (StateHarness::at_newest_version(), LeasedHosts::default());
+    let (mut harness, mut hosts) = (StateHarness::new(), LeasedHosts::default());
     harness.create_pool(root_pool_spec("site", "10.0.0.0/16"));
     harness.create_pool(child_pool_spec("lan", "site", "24"));
     hosts.add(&mut harness, claim_request("a", "lan", ""));
@@ -118,7 +118,7 @@ fn plan_change_is_rejected_if_claim_or_edit_made_its_preview_stale() {
 
 #[test]
 fn late_cascade_spares_claims_merged_into_its_pool() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("a", "10.0.0.0/24"));
     harness.create_pool(root_pool_spec("b", "10.0.1.0/24"));
     harness.claim_block("host", "b", "");
@@ -136,7 +136,7 @@ fn late_cascade_spares_claims_merged_into_its_pool() {
 
 #[test]
 fn restored_state_keeps_plan_changes_and_closed_pools_cannot_shrink() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("lan", "10.0.0.0/24"));
     harness.apply_plan_change(split_change("lan", 25, false));
     harness.state = State::from_pages(harness.state.snapshot().pages()).unwrap();
@@ -177,7 +177,7 @@ fn pool_open_command(pool: &str) -> Command {
 
 #[test]
 fn merge_keeps_lease_extension_of_later_opened_pool() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("early", "10.0.0.0/24"));
     harness.create_pool(root_pool_spec("late", "10.0.1.0/24"));
     let mut leased = claim_request("host", "late", "");
@@ -200,7 +200,7 @@ fn merge_keeps_lease_extension_of_later_opened_pool() {
 
 #[test]
 fn cidr_end_reservations_never_move_onto_an_allocation() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     let mut lan = root_pool_spec("lan", "10.0.0.0/24");
     lan.reservations = Some(EndReservations {
         leading: 10,
@@ -221,7 +221,7 @@ fn cidr_end_reservations_never_move_onto_an_allocation() {
 
 #[test]
 fn plan_change_moves_at_most_65536_claims() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("p", "10.0.0.0/15"));
     let claims = (0..=PLAN_CLAIMS_MAX)
         .map(|number| TestCommand::from(claim_request(&format!("c{number}"), "p", "")).0);
@@ -241,7 +241,7 @@ fn plan_change_moves_at_most_65536_claims() {
 
 #[test]
 fn plan_change_that_breaks_cni_network_or_next_hop_is_rejected() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     let mut pods = root_pool_spec("pods", "10.1.0.0/24");
     pods.labels = labels(&[("cni.network", "net")]);
     harness.create_pool(pods);
@@ -399,7 +399,7 @@ fn version_4_refuses_a_new_gateway_that_another_pool_could_allocate() {
 
 #[test]
 fn recovery_claim_resolves_alias_to_matching_part() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("lan", "10.0.0.0/24"));
     harness.ok(split_change("lan", 25, false));
     harness.ok(move_change("lan-1", place_at_space_root("red"), false));

@@ -4,7 +4,7 @@ use super::*;
 
 /// A site with the network `lan`, and three hosts in it.
 fn lan_with_hosts(cidr: &str) -> (StateHarness, LeasedHosts) {
-    let (mut harness, mut hosts) = (StateHarness::at_newest_version(), LeasedHosts::default());
+    let (mut harness, mut hosts) = (StateHarness::new(), LeasedHosts::default());
     harness.create_pool(root_pool_spec("site", "172.16.0.0/12"));
     harness.create_pool(with_gateway_and_grace(child_pool_spec("lan", "site", cidr)));
     for host in ["a", "b", "c"] {
@@ -307,7 +307,7 @@ fn renamed_pools_alias_serves_claims_and_reads_until_deleted() {
 
 #[test]
 fn hosts_keep_their_node_blocks_when_the_parent_is_split() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("pods", "10.0.0.0/26"));
     let pod = |text: &str, node: &str| ClaimSpec {
         node_block: Some(Box::new(NodeBlock {
@@ -335,7 +335,7 @@ fn hosts_keep_their_node_blocks_when_the_parent_is_split() {
 
 #[test]
 fn selector_claim_gets_its_grace_block_back_after_pool_merge() {
-    let (mut harness, mut hosts) = (StateHarness::at_newest_version(), LeasedHosts::default());
+    let (mut harness, mut hosts) = (StateHarness::new(), LeasedHosts::default());
     for (pool, cidr) in [("a", "10.0.0.0/25"), ("b", "10.0.0.128/25")] {
         let mut spec = with_gateway_and_grace(root_pool_spec(pool, cidr));
         spec.labels = labels(&[("zone", pool)]);
@@ -360,7 +360,7 @@ fn selector_claim_gets_its_grace_block_back_after_pool_merge() {
 
 #[test]
 fn past_lookup_finds_holder_in_its_former_address_space() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(root_pool_spec("lan", "10.0.0.0/24"));
     let mut revisions = vec![harness.state.revision()];
     let mut step = |harness: &mut StateHarness, request: TestCommand| {
@@ -424,7 +424,7 @@ fn past_lookup_finds_holder_in_its_former_address_space() {
 
 #[test]
 fn a_network_without_a_gateway_gets_none_from_a_merge_or_a_later_edit() {
-    let mut harness = StateHarness::at_newest_version();
+    let mut harness = StateHarness::new();
     harness.create_pool(with_gateway(
         root_pool_spec("routed", "10.0.0.0/24"),
         Gateway::First,

@@ -66,17 +66,16 @@ fn claim_mismatch_names_first_differing_field() {
         spec
     };
     harness.claim(spec());
-    let changes: [(ClaimSpecMutation, &str); 9] = [
+    let changes: [(ClaimSpecMutation, &str); 8] = [
         (|spec| spec.from = from_pool("q"), "pool"),
         (|spec| spec.from = from_pool("nothing"), "pool"),
         (|spec| spec.from = from_pool("other/p"), "pool"),
         (|spec| spec.prefix_length = Some(27), "prefixLength"),
-        (|spec| spec.prefix_length = None, "prefixLength"),
-        (|spec| spec.cidr = Some(parse_cidr("10.0.0.0/28")), "cidr"),
-        (|spec| spec.family = None, "family"),
+        (|spec| spec.cidr = Some(parse_cidr("10.0.0.16/28")), "cidr"),
+        (|spec| spec.family = Some(Family::IPv6), "family"),
         (|spec| spec.owner = None, "owner"),
         (
-            |spec| (spec.prefix_length, spec.owner) = (None, None),
+            |spec| (spec.prefix_length, spec.owner) = (Some(27), None),
             "prefixLength",
         ),
     ];
@@ -126,7 +125,7 @@ fn exceeded_quotas_are_rejected() {
         "ipv6", 3, "2001:db8::/64", "2001:db8:2::/62" => "quota ipv6Prefixes64 3 1 4",
     ];
     for (quota, limit, credential, refused, expected) in table {
-        let mut harness = StateHarness::default();
+        let mut harness = StateHarness::without_tenant(rules::NEWEST);
         let mut spec = tenant_spec(TENANT);
         match quota {
             "claims" => spec.quota.claims = Some(limit),
@@ -163,7 +162,7 @@ fn exceeded_quotas_are_rejected() {
             refused.replace("/62", "/63").as_str(),
         ));
     }
-    let mut harness = StateHarness::default();
+    let mut harness = StateHarness::without_tenant(rules::NEWEST);
     let mut spec = tenant_spec(TENANT);
     spec.quota.pools = Some(2);
     harness.ok(spec);
@@ -193,7 +192,7 @@ fn invalid_batches_are_rejected() {
     };
     harness.assert_rejected(
         batch_command(true, three()),
-        "batch 2 [not_applied; not_applied; pool_exhausted 32 0 None]",
+        "batch 2 [not_applied; not_applied; not_together room 32 3 2 Some(31)]",
     );
     let foreign = Command::Batch {
         tenant: name("nobody"),
@@ -231,7 +230,7 @@ fn invalid_batches_are_rejected() {
 
 #[test]
 fn cluster_forms_once_and_versions_activate_in_order() {
-    let mut harness = StateHarness::new();
+    let mut harness = StateHarness::at_version(1);
     assert_eq!(harness.state.cluster_id(), None);
     harness.ok(Command::Form { cluster_id: 7 });
     let revision = harness.state.revision();

@@ -57,7 +57,10 @@ fn invalid_pool_edits_are_rejected() {
                 into_test_command(pool_edit_command("nothing", vec![])),
                 "pool_not_found acme nothing",
             ),
-            (stale_one, "revision_mismatch 1 2"),
+            (
+                stale_one,
+                &format!("revision_mismatch 1 {}", TENANT_REVISION + 1),
+            ),
             // All immutable fields are reported at once.
             (
                 into_test_command(pool_edit_command(

@@ -52,8 +52,8 @@ fn invalid_claim_lifecycle_is_rejected() {
         setup,
         with(|_| {}),
         refusals![
-            with(|spec| spec.name = name("there")) => "claim_mismatch there graceSeconds",
-            with(|spec| { spec.name = name("there"); spec.lifecycle.grace_seconds = None; }) => "claim_mismatch there reclaimPolicy",
+            with(|spec| { spec.name = name("there"); spec.lifecycle.grace_seconds = Some(5); }) => "claim_mismatch there graceSeconds",
+            with(|spec| { spec.name = name("there"); spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain); }) => "claim_mismatch there reclaimPolicy",
             with(|spec| spec.prefix_length = Some(33)) => "length prefixLength Some(33) 24 32",
             with(|spec| spec.lifecycle.ttl_seconds = Some(0)) => "invalid_field ttlSeconds",
             with(|spec| spec.lifecycle.ttl_seconds = Some(61)) => "invalid_field ttlSeconds",

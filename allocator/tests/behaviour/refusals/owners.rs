@@ -7,6 +7,10 @@ use crate::reconcile::reconcile_request;
 
 use super::*;
 
+/// The revisions at which [`create_pools_and_owned_claim`] creates the pool `q`, and at which it ends.
+const POOL_Q_REVISION: u64 = TENANT_REVISION + 2;
+const LAST_REVISION: u64 = TENANT_REVISION + 4;
+
 fn create_pools_and_owned_claim(harness: &mut StateHarness) {
     harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
@@ -17,8 +21,11 @@ fn create_pools_and_owned_claim(harness: &mut StateHarness) {
 #[test]
 fn invalid_owner_releases_are_rejected() {
     let with = |change: fn(&mut OwnerRelease, &mut OwnedBefore)| {
-        let mut command =
-            release_by_owner_command(OwnerMatch::Prefix(parse_owner("node-1")), 4, Some(10_000));
+        let mut command = release_by_owner_command(
+            OwnerMatch::Prefix(parse_owner("node-1")),
+            LAST_REVISION,
+            Some(10_000),
+        );
         if let Command::OwnerRelease(release) = &mut command
             && let OwnerHoldings::Owned(mut owned) = release.what.clone()
         {
@@ -36,7 +43,7 @@ fn invalid_owner_releases_are_rejected() {
         with(|_, _| {}),
         refusals![
             with(|release, _| release.tenant = name("nobody")) => "tenant_not_found nobody",
-            with(|_, owned| owned.as_of_revision = 6) => "invalid_field asOfRevision",
+            with(|_, owned| owned.as_of_revision = LAST_REVISION + 1) => "invalid_field asOfRevision",
             with(|_, owned| owned.limit = Some(0)) => "invalid_field limit",
             with(|_, owned| owned.limit = Some(10_001)) => "invalid_field limit",
             with(|_, owned| owned.pools[0].name = name("nothing")) => "pool_not_found acme nothing",
@@ -69,9 +76,9 @@ fn invalid_releases_by_list_are_rejected() {
 #[test]
 fn invalid_cascades_are_rejected() {
     let with = |change: fn(&mut PoolCascade)| {
-        let mut command = cascade_command("q", 5, Some(10_000));
+        let mut command = cascade_command("q", LAST_REVISION, Some(10_000));
         if let Command::PoolCascade(cascade) = &mut command {
-            cascade.if_revision = Some(3);
+            cascade.if_revision = Some(POOL_Q_REVISION);
             change(cascade);
         }
         command
@@ -80,12 +87,12 @@ fn invalid_cascades_are_rejected() {
         create_pools_and_owned_claim,
         with(|_| {}),
         refusals![
-            with(|cascade| cascade.as_of_revision = 6) => "invalid_field asOfRevision",
+            with(|cascade| cascade.as_of_revision = LAST_REVISION + 1) => "invalid_field asOfRevision",
             with(|cascade| cascade.limit = Some(0)) => "invalid_field limit",
             with(|cascade| cascade.limit = Some(10_001)) => "invalid_field limit",
             with(|cascade| cascade.tenant = name("nobody")) => "tenant_not_found nobody",
             with(|cascade| cascade.pool = name("nothing")) => "pool_not_found acme nothing",
-            with(|cascade| cascade.if_revision = Some(4)) => "revision_mismatch 4 3",
+            with(|cascade| cascade.if_revision = Some(LAST_REVISION)) => &format!("revision_mismatch {LAST_REVISION} {POOL_Q_REVISION}"),
         ],
     );
 }
@@ -94,7 +101,7 @@ fn invalid_cascades_are_rejected() {
 fn invalid_reconcile_requests_are_rejected() {
     let with = |change: fn(&mut Reconcile)| {
         let mut asked = reconcile_request("", 1, 2, 0);
-        (asked.as_of_revision, asked.release_at_most) = (Some(5), Some(1));
+        (asked.as_of_revision, asked.release_at_most) = (Some(LAST_REVISION), Some(1));
         change(&mut asked);
         crate::reconcile::reconcile_command(asked)
     };
@@ -102,7 +109,7 @@ fn invalid_reconcile_requests_are_rejected() {
         create_pools_and_owned_claim,
         with(|_| {}),
         refusals![
-            with(|asked| asked.as_of_revision = Some(6)) => "invalid_field asOfRevision",
+            with(|asked| asked.as_of_revision = Some(LAST_REVISION + 1)) => "invalid_field asOfRevision",
             with(|asked| asked.sightings = 0) => "invalid_field sightings",
             with(|asked| asked.sightings = 3) => "invalid_field sightings",
             with(|asked| asked.scope = Scope::Labels(labels(&[]))) => "invalid_field scope.labels",

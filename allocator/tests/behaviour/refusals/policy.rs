@@ -123,8 +123,7 @@ fn invalid_claim_ranges_are_rejected() {
             with_allowed_ranges(claim_request("c", "p", ""), "10.0.1.0/24") => "invalid_field within",
             with_allowed_ranges(claim_request("c", "p", ""), "10.0.2.4/31") => "pool_exhausted 32 509 Some(25)",
             with_allowed_ranges(claim_request("c", "p", "30"), "10.0.0.1-10.0.0.6") => "pool_exhausted 30 509 Some(25)",
-            claim_request("there", "p", "") => "claim_mismatch there within",
-            with_allowed_ranges(claim_request("there", "p", ""), "10.0.0.8") => "claim_mismatch there within",
+            with_allowed_ranges(claim_request("there", "p", ""), "10.0.0.9") => "claim_mismatch there within",
         ],
     );
     // Another spelling of the same addresses is the same request.

@@ -1,8 +1,6 @@
 //! Tests `api::diff` with random documents, against the patch parser and the state machine.
 
-use allocator::command::Command;
 use allocator::name::Name;
-use allocator::rules;
 use api::diff::{Document, Fields, is_automatic_exclusion, keep_automatic_exclusions};
 use api::requests::{ClaimCreate, ClassCreate, ClassPatch, PoolCreate, TenantCreate};
 use rand::rngs::StdRng;
@@ -119,14 +117,6 @@ fn tenant_field_samples() -> ResourceFieldSamples {
     }
 }
 
-fn api_at_newest_version() -> ApiHarness {
-    let mut api = ApiHarness::new();
-    for version in rules::FIRST + 1..=rules::NEWEST {
-        api.apply(Ok(Command::ActivateVersion { version }));
-    }
-    api
-}
-
 fn to_json_object(value: &Value) -> Document {
     value.as_object().unwrap().clone()
 }
@@ -155,7 +145,7 @@ impl ResourceFieldSamples {
                     document.insert(field, value.clone());
                 }
             }
-            let mut api = api_at_newest_version();
+            let mut api = ApiHarness::new();
             let created = (self.create)(&mut api, &document.clone().into());
             if created.0 < 300 {
                 return (document, api, strip_server_fields(created));
@@ -251,7 +241,7 @@ fn patch_has_only_what_differs() {
 
 #[test]
 fn pool_patch_keeps_exclusions_that_the_server_added() {
-    let mut api = api_at_newest_version();
+    let mut api = ApiHarness::new();
     api.pool_create(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "gateway": "first" }));
     let (_, mut pool) = api.pool_edit(&json!({ "gateway": "last" }));
     let former = pool["exclude"].as_array().unwrap().clone();

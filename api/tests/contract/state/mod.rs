@@ -7,6 +7,7 @@ mod requests;
 use allocator::State;
 use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
 use allocator::name::Name;
+use allocator::rules;
 use api::problem::{Problem, Viewer};
 use api::reply::Reply;
 use api::requests::{
@@ -26,6 +27,9 @@ impl ApiHarness {
             state: State::new(),
             index: 0,
         };
+        for version in rules::FIRST + 1..=rules::NEWEST {
+            api.apply(Ok(Command::ActivateVersion { version }));
+        }
         assert_eq!(api.tenant_create(&json!({ "name": "acme" })).0, 201);
         api
     }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
-use openraft::{EntryPayload, RaftSnapshotBuilder};
 use raft_store::types::{LogEntry, LogId, Snapshot, StorageError, Vote};
 use raft_store::{OpenError, SnapshotError, SnapshotFile, Store, StoreFailure, StoreOptions, open};
 use thiserror::Error;
 
 use super::model::ExpectedStoreModel;
 use super::points::FaultInjector;
-use crate::world::{SimHost, advance_time, create_tenants_payload, log_id};
+use crate::world::{SimHost, advance_time, create_tenants_entry, log_id};
 
 /// The outcome of a script.
 pub(super) type ScriptResult = Result<(), ScriptError>;
@@ -314,8 +314,5 @@ fn entry_with_tenant_count(term: u64, index: u64, tenants_count: usize) -> LogEn
     let names: Vec<String> = (0..tenants_count)
         .map(|number| format!("t{term}-{index}-{number}-{}", "x".repeat(230)))
         .collect();
-    LogEntry {
-        log_id: log_id(term, index),
-        payload: EntryPayload::Normal(create_tenants_payload(&names)),
-    }
+    create_tenants_entry(term, index, &names)
 }

@@ -36,6 +36,8 @@ kinds! {
     PowerLossOfAll => "power loss of all",
     /// The leader is killed, and the next node to grant a vote loses power right afterwards.
     VoterPowerLoss => "power loss of a voter",
+    /// The leader loses power while its followers have entries that its own disk lacks, and restarts before an election.
+    LeaderPowerCycle => "power cycle of the leader",
     /// A node is down long enough that the others usually purge the entries that it needs.
     LongAbsence => "long absence",
     /// A node comes back with an empty disk, and is replaced after a while.

@@ -49,6 +49,8 @@ struct ActiveFault {
 enum FaultUndoAction {
     /// The nodes start.
     StartNodes(Vec<u64>),
+    /// The host loses power, and starts again at once.
+    PowerCycle(u64),
     /// The links are restored.
     Reconnect(DirectedLinks),
     /// The disk works again.
@@ -233,6 +235,16 @@ impl FaultInjector {
                     vec![leader],
                     FaultUndoAction::StartNodes(vec![leader]),
                 )
+            }
+            FaultKind::LeaderPowerCycle => {
+                let leader = leader?;
+                // No sync that begins now ends before the power loss.
+                let lasts = lasts(self, 30, 150);
+                run.world.host(leader).disk().set_latency(Latency {
+                    sync: (lasts, lasts * 2),
+                    ..run.world.scenario.disk
+                });
+                (lasts, vec![leader], FaultUndoAction::PowerCycle(leader))
             }
             FaultKind::LongAbsence => {
                 run.crash_hosts(&[one], super::HostCrashKind::Killed);
@@ -454,6 +466,14 @@ fn undo_fault(run: &mut SimulationRun<'_>, over: &ActiveFault) {
     match undo {
         FaultUndoAction::Nothing => return,
         FaultUndoAction::StartNodes(nodes) => run.start_nodes(nodes),
+        FaultUndoAction::PowerCycle(node) => {
+            run.world
+                .host(*node)
+                .disk()
+                .set_latency(run.world.scenario.disk);
+            run.crash_hosts(&[*node], super::HostCrashKind::PowerLost);
+            run.start_nodes(&[*node]);
+        }
         FaultUndoAction::Reconnect(cut) => run.links.reconnect(&run.sim, cut),
         FaultUndoAction::HealDisk(node) => heal_disk(run, *node),
         FaultUndoAction::ResetDiskAndNetwork(node) => {

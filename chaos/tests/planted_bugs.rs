@@ -1,4 +1,4 @@
-//! Tests that the simulation or the random histories detect each planted bug with known seeds, and that those succeed
+//! Tests that the simulation or the random histories detect each planted bug, and that the same seeds succeed
 //! without the bug.
 //!
 //! Planted bugs exist only in builds with debug assertions.
@@ -10,7 +10,7 @@ use std::thread;
 
 use allocator::planted_bugs::{Bug, choose};
 use allocator::rules;
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use chaos::exports;
 use chaos::fuzz::commands::{self, CommandHistoryOptions};
 use cluster_tests::TestCluster;
@@ -20,12 +20,12 @@ use cluster_tests::requirements::print_uncaptured;
 const GATEWAY_BUGS: [Bug; 2] = [Bug::GatewayFreeInChild, Bug::FormerGatewayForgotten];
 /// The bugs that copies of those histories detect.
 const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndless];
-/// The bugs that the simulation detects, each with its seed and the expected message.
+/// The bugs that the simulation detects, each with the first seed to try and the expected message.
 const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len()] = [
     (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
-    (Bug::VoteNotSynced, 3, "votes are kept"),
+    (Bug::VoteNotSynced, 1, "votes are kept"),
     (Bug::PurgedForgotten, 1, "the log cannot be used"),
-    (Bug::AppliedTwice, 3, "the same state at the same index"),
+    (Bug::AppliedTwice, 9, "the same state at the same index"),
     (Bug::LastCommandSkipped, 1, "what was acknowledged stays"),
     (
         Bug::EndedATickEarly,
@@ -34,25 +34,28 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
     ),
     (
         Bug::WallClockForExpiry,
-        10,
-        "the log's clock is not ahead of time",
-    ),
-    (Bug::LeaseForgotten, 3, "the applying thread has stopped"),
-    (Bug::CheckpointSplit, 1, "the same state at the same index"),
-    (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
-    (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
-    (Bug::TermResumed, 114, "reads reach what they must"),
-    (
-        Bug::TimeCountedTwice,
         1,
         "the log's clock is not ahead of time",
     ),
+    (Bug::LeaseForgotten, 1, "the applying thread has stopped"),
+    (Bug::CheckpointSplit, 3, "the same state at the same index"),
+    (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
+    (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
+    (Bug::TermResumed, 8, "the same state at the same index"),
+    (
+        Bug::TimeCountedTwice,
+        7,
+        "the log's clock is not ahead of time",
+    ),
     (Bug::ForwardedTwice, 2, "linearizable_names"),
-    (Bug::WipedMemberVotes, 3, "a node panicked"),
+    (Bug::WipedMemberVotes, 9, "a node panicked"),
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),
-    (Bug::RestoredPoolOpen, 1, "no address has two holders"),
+    (Bug::RestoredPoolOpen, 8, "no address has two holders"),
     (Bug::RevokedTokenAccepted, 1, "a revoked token is refused"),
 ];
+
+/// Any change of the workload changes what a seed does, so the test searches this many seeds for each bug.
+const SEEDS_PER_BUG_MAX: u64 = 60;
 
 /// Runs a simulation in its own process, since a node's panic ends it. Returns whether it succeeded, and its output.
 fn run_simulation_process(seed: u64, planted: Option<Bug>) -> Result<(bool, String)> {
@@ -80,13 +83,15 @@ fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
     // Each simulation is a process of its own.
     let pending = Mutex::new(SIMULATION_BUGS.iter().rev());
     let next = || pending.lock().expect("it does not panic").next();
-    thread::scope(|scope| {
-        let find = || std::iter::from_fn(next).try_for_each(expect_bug_detected);
-        let mut workers = [scope.spawn(find), scope.spawn(find)].into_iter();
-        workers.try_for_each(|worker| worker.join().expect("it does not panic"))
+    let mut seeds = BTreeSet::new();
+    thread::scope(|scope| -> Result<()> {
+        let find = || -> Result<Vec<u64>> { std::iter::from_fn(next).map(find_seed).collect() };
+        for worker in [scope.spawn(find), scope.spawn(find)] {
+            seeds.extend(worker.join().expect("it does not panic")?);
+        }
+        Ok(())
     })?;
     // Without IPAM_TESTS_FULL, only the test `random` runs simulations that have no bug.
-    let seeds: BTreeSet<u64> = SIMULATION_BUGS.iter().map(|(_, seed, _)| *seed).collect();
     for seed in seeds
         .into_iter()
         .take(cluster_tests::quick_or_full(0, usize::MAX))
@@ -97,14 +102,29 @@ fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
     Ok(())
 }
 
-fn expect_bug_detected(&(bug, seed, expected): &(Bug, u64, &str)) -> Result<()> {
-    let name = bug.name();
-    let (passed, printed) = run_simulation_process(seed, Some(bug))?;
-    ensure!(
-        !passed && printed.contains(expected),
-        "{name} with seed {seed} must fail with: {expected}; output: {printed}"
-    );
-    Ok(())
+/// The first seed whose simulation fails with the expected message.
+fn find_seed(&(bug, first, expected): &(Bug, u64, &str)) -> Result<u64> {
+    let (seeds, mut other_failure) = (first..first + SEEDS_PER_BUG_MAX, None);
+    for seed in seeds.clone() {
+        let (passed, printed) = run_simulation_process(seed, Some(bug))?;
+        if passed {
+            continue;
+        }
+        if printed.contains(expected) {
+            if seed != first {
+                print_uncaptured(&format!(
+                    "planted bugs: to save time, set the seed of {bug:?} to {seed} in {}",
+                    file!()
+                ));
+            }
+            return Ok(seed);
+        }
+        other_failure = Some(printed);
+    }
+    let other_failure = other_failure.as_deref().unwrap_or("none");
+    bail!(
+        "{bug:?} must fail with \"{expected}\" for a seed in {seeds:?}; other failure: {other_failure}"
+    )
 }
 
 /// The only test here that plants a bug in its own process.
@@ -129,8 +149,8 @@ async fn random_histories_find_planted_bugs() -> Result<()> {
             vec!["env".to_owned(), format!("IPAM_PLANTED_BUG={}", bug.name())],
         );
         let (cluster, mut failures) = (cluster.start_and_wait().await?, Vec::new());
-        // The test `random` copies the same histories without a bug.
-        for seed in 0..12 {
+        // The test `random` copies such histories without a bug.
+        for seed in 0..SEEDS_PER_BUG_MAX {
             if failures.is_empty() {
                 failures =
                     exports::check_export_round_trips(&cluster, seed..seed + 1, rules::NEWEST)

@@ -341,6 +341,7 @@ impl SimulationRun<'_> {
             acknowledged: oracle.acknowledged,
             claims: oracle.claims,
             plan_changes: oracle.plan_changes,
+            generated: oracle.generated,
             unanswered: (oracle.unknown, oracle.not_proposed),
             ..self.stats.clone()
         };

@@ -35,6 +35,7 @@ pub(super) struct OracleState {
     pub(super) acknowledged: u64,
     pub(super) claims: u64,
     pub(super) plan_changes: u64,
+    pub(super) generated: u64,
     pub(super) unknown: u64,
     pub(super) not_proposed: u64,
 }
@@ -62,6 +63,7 @@ impl Oracle {
             acknowledged: 0,
             claims: 0,
             plan_changes: 0,
+            generated: 0,
             unknown: 0,
             not_proposed: 0,
         })))

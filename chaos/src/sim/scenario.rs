@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
+use allocator::prefix::Family;
 use raft_store::env::sim::Latency;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use super::faults::kinds::FaultKind;
-
-/// Seeds up to this one keep their address plan, so that the seeds that are recorded for planted bugs stay valid.
-const FIXED_ADDRESS_PLAN_SEED_MAX: u64 = 15;
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]
@@ -37,6 +35,8 @@ pub struct Scenario {
     pub(super) secured: bool,
     /// The operator changes the address plan under the hosts.
     pub(super) changes_plan: bool,
+    /// The address family of the generated commands.
+    pub(super) generated_family: Family,
     /// When a backup is taken. In such a run the cluster is lost at the end, and restored.
     pub(super) backup_at: Option<Duration>,
 }
@@ -79,7 +79,12 @@ impl Scenario {
             think_time_ms: (10, random.random_range(60..300)),
             pause_ms: (50, random.random_range(500..4_000)),
             secured: random.random_bool(0.5),
-            changes_plan: seed > FIXED_ADDRESS_PLAN_SEED_MAX && seed.is_multiple_of(2),
+            changes_plan: seed.is_multiple_of(2),
+            generated_family: if random.random_ratio(1, 5) {
+                Family::IPv6
+            } else {
+                Family::IPv4
+            },
             backup_at: random
                 .random_bool(0.3)
                 .then(|| duration.mul_f64(random.random())),

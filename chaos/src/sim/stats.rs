@@ -28,6 +28,8 @@ pub struct SimulationStats {
     pub claims: u64,
     /// Changes of the address plan among them that were made.
     pub plan_changes: u64,
+    /// Generated commands among them that were accepted.
+    pub generated: u64,
     /// Operations with unknown outcome, and operations that were never proposed.
     pub unanswered: (u64, u64),
 }
@@ -56,6 +58,7 @@ impl SimulationStats {
         self.acknowledged += other.acknowledged;
         self.claims += other.claims;
         self.plan_changes += other.plan_changes;
+        self.generated += other.generated;
         self.unanswered.0 += other.unanswered.0;
         self.unanswered.1 += other.unanswered.1;
     }
@@ -76,8 +79,13 @@ impl fmt::Display for SimulationStats {
         )?;
         writeln!(
             f,
-            "{} operations acknowledged ({} claims got a block, {} changes of the plan), {} of unknown outcome, {} never proposed",
-            self.acknowledged, self.claims, self.plan_changes, self.unanswered.0, self.unanswered.1
+            "{} operations acknowledged ({} claims got a block, {} changes of the plan, {} generated commands accepted), {} of unknown outcome, {} never proposed",
+            self.acknowledged,
+            self.claims,
+            self.plan_changes,
+            self.generated,
+            self.unanswered.0,
+            self.unanswered.1
         )?;
         let faults: Vec<String> = self
             .faults

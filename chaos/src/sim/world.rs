@@ -328,6 +328,7 @@ async fn run_node(
             think_time_ms: scenario.think_time_ms,
             secured: scenario.secured,
             changes_plan: scenario.changes_plan,
+            generated_family: scenario.generated_family,
         };
         tasks.spawn(clients::run_client(config, replica.clone(), oracle.clone()));
     }

@@ -29,6 +29,10 @@ fn simulation_keeps_invariants_and_is_deterministic() -> Result<()> {
         first.stats.plan_changes > 0,
         "the address plan never changed"
     );
+    ensure!(
+        first.stats.generated > 0,
+        "no generated command was accepted"
+    );
     let other = run_scenario(&Scenario::from_seed(SIMULATION_SEED + 1, duration))?;
     ensure!(
         first.trace != other.trace,

@@ -13,14 +13,15 @@ pub(super) struct FuzzChoices<'a> {
 
 impl<'a> FuzzChoices<'a> {
     pub(super) fn new(input: &'a [u8]) -> Self {
-        let mut choices = Self {
-            input,
-            family: Family::IPv4,
-        };
+        let mut choices = Self::with_family(input, Family::IPv4);
         if choices.one_in(5) {
             choices.family = Family::IPv6;
         }
         choices
+    }
+
+    pub(super) fn with_family(input: &'a [u8], family: Family) -> Self {
+        Self { input, family }
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -2,6 +2,8 @@
 //!
 //! After each command the replicas must agree with each other and with a dry run, the state must pass `verify`, and no gateway
 //! that a client was told may be free.
+//!
+//! The simulation draws single commands from the same generator.
 
 mod choices;
 mod gateway_checker;
@@ -15,6 +17,7 @@ use allocator::State;
 use allocator::access::{Bearer, PresentedCredential};
 use allocator::answer::Answer;
 use allocator::command::{Command, Entry, Envelope, Position, Stamp};
+use allocator::prefix::Family;
 use allocator::rules;
 use allocator::state::RestoreOptions;
 use rand::rngs::StdRng;
@@ -28,6 +31,8 @@ pub use requests::{GUEST_TENANT, OWNER_TENANT};
 
 /// The number of commands in a history.
 const COMMANDS_PER_HISTORY: usize = 200;
+/// More input than any one command needs.
+const COMMAND_INPUT_BYTES: usize = 512;
 
 /// What a history may contain.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +69,33 @@ pub fn history_from_seed(seed: u64, options: CommandHistoryOptions) -> CommandHi
     let mut input = vec![0; COMMANDS_PER_HISTORY * 64];
     StdRng::seed_from_u64(seed).fill_bytes(&mut input);
     run_command_history(&input, options)
+}
+
+/// The commands that create the tenants, the pool and the classes for [`random_command`]. They can be repeated.
+pub(crate) fn setup_commands(family: Family) -> Vec<Command> {
+    let requests = requests::setup_requests(&mut FuzzChoices::with_family(&[], family));
+    requests
+        .iter()
+        .filter_map(TenantRequest::to_command)
+        .collect()
+}
+
+/// Draws a command of any kind for this state; `None` if a node would refuse the request without one.
+///
+/// It always takes the same amount of randomness, so a change of the generator does not shift the caller's other choices.
+pub(crate) fn random_command(
+    random: &mut StdRng,
+    family: Family,
+    state: &State,
+) -> Option<Command> {
+    let mut input = [0; COMMAND_INPUT_BYTES];
+    random.fill_bytes(&mut input);
+    let mut choices = FuzzChoices::with_family(&input, family);
+    if choices.one_in(5) {
+        Some(random_node_or_admin_command(&mut choices, state))
+    } else {
+        requests::next_random_request(&mut choices, state, false).to_command()
+    }
 }
 
 /// Applies the history that the input describes.

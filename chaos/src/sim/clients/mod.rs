@@ -1,8 +1,8 @@
 //! The simulation's clients. They run on each node, call its replica directly, and record their requests and responses.
 
 mod call;
+mod generated;
 pub(super) mod hosts;
-mod other_commands;
 mod plan_changes;
 pub(super) mod pools;
 mod work;
@@ -12,12 +12,14 @@ use std::time::Duration;
 use allocator::access::{Bearer, TokenHash};
 use allocator::answer::Answer;
 use allocator::command::{Command, Envelope};
+use allocator::prefix::Family;
 use anyhow::{Result, bail, ensure};
 use node::replica::{ProposeError, Replica};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::oracle::Oracle;
+use crate::fuzz::commands;
 
 /// The response timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,6 +38,8 @@ pub(super) struct ClientConfig {
     pub(super) secured: bool,
     /// It also changes the address plan.
     pub(super) changes_plan: bool,
+    /// The address family of the generated commands.
+    pub(super) generated_family: Family,
 }
 
 /// Runs one client until its node dies. The first client of node 1 creates the tenant and its pools.
@@ -80,9 +84,9 @@ pub(super) async fn run_client(
         }
         match client.random.random_range(0..100) {
             _ if !open => {}
-            0..7 => client.send_misc_command().await?,
-            7..17 if config.changes_plan => client.change_address_plan().await?,
-            7..75 if !is_restored => client.send_next_operation().await?,
+            0..10 => client.send_generated_command().await?,
+            10..20 if config.changes_plan => client.change_address_plan().await?,
+            10..76 if !is_restored => client.send_next_operation().await?,
             _ => client.run_pod_or_operator_step().await?,
         }
     }
@@ -118,7 +122,7 @@ impl SimClient {
         } else {
             [
                 pools::setup_commands()?,
-                other_commands::setup_commands()?,
+                commands::setup_commands(self.config.generated_family),
                 hosts::setup_commands()?,
             ]
             .concat()
@@ -171,10 +175,13 @@ impl SimClient {
     /// Wraps a command with a unique source, which identifies it in its events.
     fn next_envelope(&mut self, command: Command) -> Envelope {
         self.commands += 1;
+        // Each operation of such a batch has its own revision. `commands_once` ignores a source without a dot.
+        let is_in_parts = matches!(command, Command::Batch { atomic: false, .. });
+        let separator = if is_in_parts { '-' } else { '.' };
         Envelope {
             credential: self.oracle.lock().ledger.admin.map(hosts::token_credential),
             actor: "".into(),
-            source: format!("{}.{}", self.config.number, self.commands).into(),
+            source: format!("{}{separator}{}", self.config.number, self.commands).into(),
             command,
         }
     }

@@ -4,30 +4,24 @@
 //! renumbered or given another pod's address.
 
 use allocator::answer::Outcome;
-use allocator::command::{ClaimGrow, ClaimHandover, Command};
+use allocator::command::Command;
 use allocator::filter::PoolFilter;
-use allocator::name::Owner;
 use allocator::plan::{PlanAction, PlanChange, PoolPlace};
 use allocator::prefix::Prefix;
 use allocator::view::PoolView;
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
 use super::pools::{parse_name, parse_prefix};
-use super::{SimClient, hosts, other_commands};
+use super::{SimClient, hosts};
 
 /// The addresses of the pool that the hosts share, and of everything that it becomes.
 const SHARED_POOL_CIDR: &str = "10.3.0.0/29";
 
 impl SimClient {
     pub(super) async fn change_address_plan(&mut self) -> Result<()> {
-        let command = if self.random.random_ratio(1, 8) {
-            self.random_claim_grow_or_handover()?
-        } else {
-            self.random_shared_pool_change()?
-        };
-        let Some(command) = command else {
+        let Some(command) = self.random_shared_pool_change()? else {
             return Ok(());
         };
         let result = self
@@ -108,37 +102,6 @@ impl SimClient {
             at_revision: None,
             preview: false,
         }))))
-    }
-
-    /// Grows or hands over a claim that no ledger follows, since both start a new generation.
-    fn random_claim_grow_or_handover(&mut self) -> Result<Option<Command>> {
-        let tenant = parse_name(other_commands::MISC_COMMANDS_TENANT)?;
-        let name = parse_name(&format!("c{}", self.random.random_range(0..4)))?;
-        let applied = self.replica.applied();
-        let Ok(held) = applied.read(|state| state.claim(&tenant, &name)) else {
-            return Ok(None);
-        };
-        let generation = held.generation;
-        Ok(Some(if self.random.random_bool(0.5) {
-            Command::ClaimGrow(ClaimGrow {
-                tenant,
-                name,
-                generation,
-                prefix_length: held.block.length() - 1,
-            })
-        } else {
-            let owner = if generation.is_multiple_of(2) {
-                "team"
-            } else {
-                "other"
-            };
-            Command::ClaimHandover(ClaimHandover {
-                tenant,
-                name,
-                generation,
-                owner: Owner::new(owner).map_err(|error| anyhow!("{error}"))?,
-            })
-        }))
     }
 }
 

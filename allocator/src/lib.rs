@@ -19,6 +19,7 @@ pub mod clock;
 mod cow_pages;
 mod digest;
 pub mod free;
+pub mod legacy;
 mod ordered_index;
 pub mod planted_bugs;
 mod record;

@@ -7,6 +7,7 @@
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `VersionedRule::NodeRoleFieldAllowlist`, `VersionedRule::RecoveryTokenOnce`. `VersionedRule::WallTimeIsCorrected`. The memory alarm, and `VersionedRule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `VersionedRule::RetryAcceptsResolvedFields`. `Gateway::Off`. |
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
+//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -23,7 +24,7 @@ use crate::types::{
 pub use crate::versioned::FIRST;
 
 /// The newest version that this binary knows.
-pub const NEWEST: u32 = 5;
+pub const NEWEST: u32 = 6;
 
 /// A rule that was introduced after the first version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +68,18 @@ pub(crate) enum VersionedRule {
     /// An inserted pool takes in its parent's claims, a child pool can be merged into its parent, and a block that a claim has
     /// moved from returns to nobody. Before, claims blocked an insertion, and only siblings were merged.
     ClaimsMoveBetweenPools,
+    /// Managers, moved blocks, taken-in hosts and former addresses are typed fields. Before, they were read from labels,
+    /// annotations, names and reasons, which any edit could change.
+    MarksAreTyped,
+    /// The next hops of a pool's routes are reserved like its gateways. Before, a host could get one.
+    NextHopsAreGateways,
+    /// A derived or moved gateway lands on no ordinary holder of the space, and no import takes another tenant's gateway. Before,
+    /// only the holders of the gateway's own pool were checked.
+    GatewaysAvoidHolders,
+    /// A claim gets back the block of its own name before the other blocks of its owner. Before, it got the owner's latest.
+    OwnBlockReturnsFirst,
+    /// A tenant can reclaim a block that only the move of its claim keeps in a shared pool. Before, only the pool's tenant could.
+    GuestsReclaimMovedBlocks,
 }
 
 impl VersionedRule {
@@ -88,6 +101,11 @@ impl VersionedRule {
             | Self::OriginsKeepUidsStable
             | Self::PodsRecoverWithoutRestore
             | Self::ClaimsMoveBetweenPools => 5,
+            Self::MarksAreTyped
+            | Self::NextHopsAreGateways
+            | Self::GatewaysAvoidHolders
+            | Self::OwnBlockReturnsFirst
+            | Self::GuestsReclaimMovedBlocks => 6,
         }
     }
 }
@@ -160,15 +178,16 @@ impl Command {
 
     /// Removes the optional refinements of a command that a state version cannot represent. Essential fields stay.
     pub fn fit(&mut self, version: u32) {
-        if version >= 2 {
-            return;
-        }
+        let fit_claim = |spec: &mut ClaimSpec| {
+            spec.ordinary &= version >= 2;
+            spec.exported_marks.selector.take_if(|_| version < 6);
+        };
         if let Self::ClaimCreate(spec) = self {
-            spec.ordinary = false;
+            fit_claim(spec);
         } else if let Self::Batch { operations, .. } = self {
             for operation in operations {
                 if let Operation::CreateClaim(spec) = operation {
-                    spec.ordinary = false;
+                    fit_claim(spec);
                 }
             }
         }
@@ -201,16 +220,11 @@ impl ClaimSpec {
 impl ClaimEdit {
     /// The first state version that has all of its changes.
     fn required_state_version(&self) -> u32 {
-        let is_of_class = |change: &ClaimChange| {
-            matches!(
-                change,
-                ClaimChange::Class(_) | ClaimChange::Scope(_) | ClaimChange::Range(_)
-            )
-        };
-        if self.changes.iter().any(is_of_class) {
-            4
-        } else {
-            FIRST
-        }
+        let versions = self.changes.iter().map(|change| match change {
+            ClaimChange::Manager(_) | ClaimChange::Router(_) | ClaimChange::InDhcpRange(_) => 6,
+            ClaimChange::Class(_) | ClaimChange::Scope(_) | ClaimChange::Range(_) => 4,
+            _ => FIRST,
+        });
+        versions.max().unwrap_or(FIRST)
     }
 }

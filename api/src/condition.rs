@@ -11,7 +11,7 @@ use crate::scalar::Time;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// `Allocated` or `Exhausted`.
+    /// Such as `Allocated` or `Exhausted`. Later versions may add types.
     #[serde(rename = "type")]
     pub kind: Cow<'static, str>,
     /// `True` or `False`.

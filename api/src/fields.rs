@@ -52,11 +52,9 @@ fn default_keep_empty_block_seconds() -> u32 {
     NodeBlock::KEEP_EMPTY_SECONDS_DEFAULT
 }
 
-/// The annotation with the fields of a Kubernetes object's `spec` that ipamd only stores.
-pub const SPEC_ANNOTATION: &str = "ipamd/spec";
-/// The annotation with a Kubernetes object's long annotations, owner references and managed fields.
-pub const METADATA_ANNOTATION: &str = "ipamd/metadata";
-/// Maximum length of those two annotations.
+pub use allocator::legacy::{METADATA_ANNOTATION, SPEC_ANNOTATION};
+
+/// Maximum length of [`SPEC_ANNOTATION`] and [`METADATA_ANNOTATION`].
 pub const LONG_ANNOTATION_BYTES_MAX: usize = 16 << 10;
 
 /// Labels or annotations: at most 64, with keys of 1 to 63 bytes and values of at most 255 bytes.

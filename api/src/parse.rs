@@ -1,6 +1,6 @@
 //! Parses strings from a body, query, path or header into the allocator's types: names, addresses, CIDRs, ranges and times.
 
-use allocator::command::{Gateway, Range};
+use allocator::command::{DhcpRange, FormerUse, Gateway, Manager, Range};
 use allocator::name::{NAME_ALLOWED, Name, OWNER_ALLOWED, Owner};
 use allocator::prefix::{Address, Family, InvalidPrefix, Prefix};
 
@@ -53,6 +53,24 @@ pub(crate) fn gateway(text: &str) -> Result<Gateway, ParseError> {
         (_, Ok(address)) => Ok(Gateway::Address(address)),
         (_, Err(_)) => Err(ParseError::new(text, "first, last, off or an address")),
     }
+}
+
+pub(crate) fn manager(text: &str) -> Result<Manager, ParseError> {
+    let found = Manager::ALL.into_iter().find(|it| it.as_str() == text);
+    found.ok_or_else(|| ParseError::new(text, Manager::ALL.map(Manager::as_str).join(", ")))
+}
+
+pub(crate) fn former_use(text: &str) -> Result<FormerUse, ParseError> {
+    let found = FormerUse::ALL.into_iter().find(|it| it.as_str() == text);
+    found.ok_or_else(|| ParseError::new(text, FormerUse::ALL.map(FormerUse::as_str).join(", ")))
+}
+
+/// A range, with its notation.
+pub(crate) fn dhcp_range(text: &str) -> Result<DhcpRange, ParseError> {
+    Ok(DhcpRange {
+        range: range(text)?,
+        text: text.into(),
+    })
 }
 
 /// A CIDR. An address alone is refused: it is more likely a forgotten length than a block of one address.

@@ -5,8 +5,10 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::legacy;
 use crate::types::{
-    ClaimLifecycle, ClassChoice, Name, Owner, Phase, PoolSelector, Prefix, Purpose, Range,
+    ClaimLifecycle, ClassChoice, Manager, Name, Owner, Phase, Placement, PoolSelector, Prefix,
+    Purpose, Range,
 };
 
 use super::{GracePeriod, Lease, Lifecycle, PackedLabels, PoolId, TenantId};
@@ -57,6 +59,17 @@ pub(crate) struct RequestedClaimFields {
     pub(crate) family: bool,
     /// The claim is a reservation.
     pub(crate) reservation: bool,
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) marks: ClaimMarks,
+}
+
+/// Facts that few claims have. They fit into the padding of a claim's record and of its history record.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClaimMarks {
+    pub(crate) manager: Option<Manager>,
+    pub(crate) placement: Placement,
+    /// An inserted pool has taken it in, so its request names one of that pool's `taken_from`.
+    pub(crate) taken_in: bool,
 }
 
 /// Optional fields of a claim.
@@ -75,9 +88,6 @@ pub(crate) struct Extras {
     pub(crate) class: Option<Box<ClassChoice>>,
 }
 
-/// The annotation of a block that its claim has moved from. As an annotation, it is part of exports.
-pub(crate) const MOVED_FROM_BLOCK_ANNOTATION: &str = "ipamd/moved";
-
 /// The size counted for a range: two IPv6 addresses.
 const ADDRESS_RANGE_BYTES: usize = 32;
 
@@ -95,6 +105,18 @@ impl Allocation {
     /// Whether the pool's policy applies to this allocation. Reservations are exempt.
     pub(crate) fn is_subject_to_policy(&self) -> bool {
         self.purpose() != Purpose::Reservation
+    }
+
+    /// The marks of its claim; none for another holder.
+    pub(crate) fn marks(&self) -> ClaimMarks {
+        self.claim()
+            .map(|claim| claim.asked.marks)
+            .unwrap_or_default()
+    }
+
+    /// Whether its holder is a child pool, or a claim that is neither a reservation nor a router.
+    pub(crate) fn is_ordinary_holder(&self) -> bool {
+        self.is_subject_to_policy() && self.marks().placement != Placement::Router
     }
 
     pub(crate) fn purpose(&self) -> Purpose {
@@ -118,6 +140,18 @@ impl Allocation {
     /// The grace period, if the block was released; `None` while it is held.
     pub(crate) fn grace_period(&self) -> Option<&GracePeriod> {
         self.lifecycle()?.kept.as_ref()
+    }
+
+    /// Records that its claim has moved from this block, which is in its grace period.
+    pub(crate) fn mark_as_moved(&mut self) {
+        if let Holder::Claim(Claim {
+            lifecycle: Some(lifecycle),
+            ..
+        }) = &mut self.holder
+            && let Some(kept) = &mut Arc::make_mut(lifecycle).kept
+        {
+            kept.moved = true;
+        }
     }
 
     /// The claim's optional lifecycle fields.
@@ -208,6 +242,15 @@ impl Claim {
         self.lifecycle
             .as_ref()
             .map_or_else(ClaimLifecycle::default, |lifecycle| lifecycle.asked)
+    }
+
+    /// The manager that its name or its legacy keys declare.
+    pub(crate) fn declared_manager(&self) -> Option<Manager> {
+        legacy::declared_claim_manager(
+            self.name.as_str(),
+            |key| self.label(key).is_some(),
+            |key| self.annotation(key).is_some(),
+        )
     }
 
     pub(crate) fn label(&self, key: &str) -> Option<&str> {

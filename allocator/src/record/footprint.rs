@@ -6,6 +6,7 @@
 //! collection's capacity.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::types::{
     AllocationView, Bearer, ChangeView, ClaimFrom, ClaimView, ClassChoice, ClassView,
@@ -118,6 +119,14 @@ impl MemoryFootprint for Pool {
             2_048,
             items_footprint(self.blocks.len(), 512),
             items_footprint(self.gateways.len(), 128),
+            // With their entries in the index of gateways.
+            items_footprint(self.next_hops.len(), 256),
+            items_footprint(self.leased_ranges().count(), 192),
+            saturating_sum(
+                spec.taken_from
+                    .iter()
+                    .map(|it| list_string_footprint(it.as_str())),
+            ),
             saturating_sum(
                 self.origins
                     .values()
@@ -253,6 +262,14 @@ impl ViewBytes for PoolView {
             label_map_footprint(&spec.labels),
             label_map_footprint(&spec.annotations),
             items_footprint(self.cidrs.len(), 256),
+            items_footprint(spec.dhcp_ranges.len(), 192),
+            items_footprint(self.leasable_ranges.len(), 128),
+            items_footprint(self.former_addresses.as_ref().map_or(0, Vec::len), 192),
+            saturating_sum(
+                spec.taken_from
+                    .iter()
+                    .map(|it| list_string_footprint(it.as_str())),
+            ),
             sharing_footprint(&spec.shared_with),
             saturating_sum(excluded.chain(aliases).chain(configs)),
         ])

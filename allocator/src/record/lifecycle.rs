@@ -61,6 +61,9 @@ pub(crate) struct GracePeriod {
     pub(crate) reclaim_ms: Option<u64>,
     /// Increases with each release, to identify the latest one.
     pub(crate) serial: u64,
+    /// Whether its claim has moved to another block. The host may still use this one, so it returns to nobody.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) moved: bool,
 }
 
 impl Lease {

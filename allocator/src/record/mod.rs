@@ -17,9 +17,7 @@ mod pool;
 mod suspect;
 mod tenant;
 
-pub(crate) use allocation::{
-    Allocation, Claim, Extras, Holder, MOVED_FROM_BLOCK_ANNOTATION, RequestedClaimFields,
-};
+pub(crate) use allocation::{Allocation, Claim, ClaimMarks, Extras, Holder, RequestedClaimFields};
 pub(crate) use class::Class;
 pub(crate) use credential::Credential;
 pub(crate) use ended::{EndedAllocation, EndedHolder};
@@ -29,8 +27,7 @@ pub(crate) use labels::PackedLabels;
 pub(crate) use lifecycle::{GracePeriod, Lease, Lifecycle, PreviousAllocationTimes, seconds_to_ms};
 pub(crate) use meta::Meta;
 pub(crate) use pool::{
-    CLAIMS_TAKEN_FROM_ANNOTATION, Closure, Content, GatewayRole, GatewayRolesByAddress, Pool,
-    PoolBlock,
+    Closure, Content, FormerDhcpRange, GatewayRole, GatewayRolesByAddress, Pool, PoolBlock,
 };
 pub(crate) use suspect::{ReconcileScopeRecord, SuspectedOrphan};
 pub(crate) use tenant::Tenant;

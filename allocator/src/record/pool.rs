@@ -7,12 +7,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Address, Alias, Family, Gateway, Name, PoolOrigin, PoolSpec, Prefix};
+use crate::legacy;
+use crate::types::{
+    Address, Alias, Family, Gateway, Manager, Name, PoolOrigin, PoolSpec, Prefix, Range,
+};
 
 use super::{AllocationId, InternedStringId, PoolId, TenantId, seconds_to_ms};
-
-/// The annotation of an inserted pool that names the pool whose claims it took in. As an annotation, it is part of exports.
-pub(crate) const CLAIMS_TAKEN_FROM_ANNOTATION: &str = "ipamd/taken-from";
 
 /// A pool's specification and the values resolved from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +52,20 @@ pub(crate) struct Pool {
     /// The origins of its name and its aliases, except where that is the name itself with the pool's creation time.
     #[serde(with = "crate::versioned::v5")]
     pub(crate) origins: BTreeMap<Name, PoolOrigin>,
+    /// In a pool of single addresses: the next hops of its own or inherited routes, in order of address.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) next_hops: Vec<Address>,
+    /// The addresses that have left its DHCP ranges, in order of address.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) former_dhcp_ranges: Vec<FormerDhcpRange>,
+}
+
+/// Addresses that have left a DHCP range, and that clients may still lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct FormerDhcpRange {
+    pub(crate) range: Range,
+    /// When they are freed, by the log clock; `None` if an operator must reclaim them.
+    pub(crate) reclaim_ms: Option<u64>,
 }
 
 /// Addresses of a pool that are gateways, except those of its own that it reserves itself.
@@ -60,7 +74,7 @@ pub(crate) type GatewayRolesByAddress = BTreeMap<Address, GatewayRole>;
 /// Why an address is among a pool's [`GatewayRolesByAddress`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum GatewayRole {
-    /// It is the gateway of another pool.
+    /// It is the gateway of another pool, or a next hop.
     Current,
     /// It was the gateway of another pool.
     Former,
@@ -160,6 +174,31 @@ impl Pool {
         let since_ms = content?.empty_since_ms.filter(|_| !self.is_closed())?;
         let keep = self.spec.keep_empty_seconds?;
         Some(since_ms.saturating_add(seconds_to_ms(keep)))
+    }
+
+    /// Whether the CNI plugin manages it. Before state version 6 only its label says so.
+    pub(crate) fn is_of_cni_network(&self) -> bool {
+        legacy::pool_manager(&self.spec) == Some(Manager::Cni)
+    }
+
+    /// The addresses that DHCP clients may have leased: its current ranges, then the former ones.
+    pub(crate) fn leased_ranges(&self) -> impl Iterator<Item = Range> {
+        let current = self.spec.dhcp_ranges.iter().map(|it| it.range);
+        current.chain(self.former_dhcp_ranges.iter().map(|it| it.range))
+    }
+
+    /// The first of [`Self::leased_ranges`] that overlaps a block.
+    pub(crate) fn leased_range_overlapping(&self, block: Prefix) -> Option<Range> {
+        self.leased_ranges().find(|it| it.overlaps(block.into()))
+    }
+
+    /// When the next of its former DHCP ranges is freed, by the log clock. Nothing is freed in a closed pool.
+    pub(crate) fn next_reclaim_ms(&self) -> Option<u64> {
+        let ends = self
+            .former_dhcp_ranges
+            .iter()
+            .filter_map(|it| it.reclaim_ms);
+        ends.min().filter(|_| !self.is_closed())
     }
 
     /// The parent of a child pool.

@@ -153,6 +153,13 @@ impl State {
             && pool.matches_name_or_alias(&asked.name, block)
     }
 
+    /// The pool's allocation that contains a block.
+    pub(crate) fn allocation_covering(&self, pool: PoolId, block: Prefix) -> Option<AllocationId> {
+        self.pool_index(pool)
+            .trie_containing(block)?
+            .covering_allocation(&self.index.nodes, block)
+    }
+
     /// Whether a reference names the parent of a child pool, directly or by an alias.
     pub(crate) fn is_child_of_referenced_pool(&self, pool: &Pool, asked: &PoolRef) -> bool {
         let carved = pool.parent_id().zip(pool.blocks.first());

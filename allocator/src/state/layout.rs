@@ -3,32 +3,76 @@
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::legacy;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Pool, PoolBlock};
 use crate::types::{
-    Address, Exclusion, Family, Gateway, PoolSpec, Prefix, Range, ReservedAs, address_number,
-    address_of_number, blocks_of,
+    Address, Exclusion, ExclusionKind, Family, FormerUse, Gateway, PoolSpec, Prefix, Range,
+    ReservedAs, address_number, address_of_number, blocks_of, is_link_local,
 };
 
-/// Reason of the reservation of a gateway.
-pub(super) const GATEWAY_REASON: &str = "gateway";
-/// Reason of the exclusion or reservation of an address that was a gateway.
-const FORMER_GATEWAY_REASON: &str = "former gateway";
-const NETWORK_ADDRESS_REASON: &str = "network address";
-const BROADCAST_REASON: &str = "broadcast address";
-const ANYCAST_REASON: &str = "subnet-router anycast address";
 const LEADING_RESERVATION_REASON: &str = "leading reservation";
 const TRAILING_RESERVATION_REASON: &str = "trailing reservation";
-/// The reasons for reserving a single address that is not an exclusion.
-pub(super) const SPECIAL_ADDRESS_REASONS: [&str; 4] = [
-    GATEWAY_REASON,
-    NETWORK_ADDRESS_REASON,
-    BROADCAST_REASON,
-    ANYCAST_REASON,
-];
+
+/// The blocks that a pool reserves. They are disjoint.
+pub(crate) type ReservedBlocks = BTreeMap<Prefix, Reserved>;
+
+/// Why a pool reserves a block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Reserved {
+    pub(crate) kind: ReservedAs,
+    /// For people.
+    pub(crate) reason: Arc<str>,
+}
+
+impl From<ReservedAs> for Reserved {
+    fn from(kind: ReservedAs) -> Self {
+        let reason = match kind {
+            ReservedAs::Gateway => "gateway",
+            ReservedAs::FormerGateway => FormerUse::Gateway.reason(),
+            ReservedAs::NetworkAddress => "network address",
+            ReservedAs::BroadcastAddress => "broadcast address",
+            ReservedAs::AnycastAddress => "subnet-router anycast address",
+            ReservedAs::FormerDhcpRange => FormerUse::DhcpRange.reason(),
+            // Each of these has a reason of its own.
+            ReservedAs::DhcpRange | ReservedAs::EndReservation | ReservedAs::Exclusion => "",
+        };
+        Self {
+            kind,
+            reason: Arc::from(reason),
+        }
+    }
+}
+
+impl From<&Exclusion> for Reserved {
+    fn from(exclusion: &Exclusion) -> Self {
+        let kind = if is_former_gateway_exclusion(exclusion) {
+            ReservedAs::FormerGateway
+        } else if exclusion.kind == ExclusionKind::CidrEnd {
+            ReservedAs::EndReservation
+        } else {
+            ReservedAs::Exclusion
+        };
+        Self {
+            kind,
+            reason: Arc::from(&*exclusion.reason),
+        }
+    }
+}
+
+impl Reserved {
+    /// Whether the block is reserved only because DHCP clients may lease it.
+    pub(crate) fn is_for_dhcp(&self) -> bool {
+        matches!(
+            self.kind,
+            ReservedAs::DhcpRange | ReservedAs::FormerDhcpRange
+        )
+    }
+}
 
 /// What a pool allocates to a claim that specifies no length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,16 +88,19 @@ pub(super) enum DefaultClaimMode {
 /// The addresses of a subnet that no holder can use, and why: in IPv4 the network and broadcast
 /// addresses, except in a /31 (RFC 3021) and a /32; in IPv6 the subnet-router anycast address
 /// (RFC 4291 §2.6.1), except in a /127 (RFC 6164) and a /128.
-pub(super) fn unusable_addresses(subnet: Prefix) -> impl Iterator<Item = (Address, &'static str)> {
+pub(super) fn unusable_addresses(subnet: Prefix) -> impl Iterator<Item = (Address, ReservedAs)> {
     let family = subnet.family();
     let point_to_point = subnet.length() >= family.bits().saturating_sub(1);
     let (first, last) = match family {
-        Family::IPv4 => (NETWORK_ADDRESS_REASON, Some(BROADCAST_REASON)),
-        Family::IPv6 => (ANYCAST_REASON, None),
+        Family::IPv4 => (
+            ReservedAs::NetworkAddress,
+            Some(ReservedAs::BroadcastAddress),
+        ),
+        Family::IPv6 => (ReservedAs::AnycastAddress, None),
     };
     let both = [
         Some((subnet.first(), first)),
-        last.map(|reason| (subnet.last(), reason)),
+        last.map(|kind| (subnet.last(), kind)),
     ];
     both.into_iter().flatten().filter(move |_| !point_to_point)
 }
@@ -77,14 +124,6 @@ fn address_for_gateway_rule(subnet: Prefix, rule: Gateway) -> Option<Address> {
         (Gateway::Last, _) => last,
     };
     address_of_number(family, number)
-}
-
-/// 169.254.0.0/16 (RFC 3927) or `fe80::/10` (RFC 4291).
-fn is_link_local(address: Address) -> bool {
-    match address {
-        Address::V4(v4) => v4.is_link_local(),
-        Address::V6(v6) => v6.is_unicast_link_local(),
-    }
 }
 
 /// Whether the address can be the subnet's gateway.
@@ -184,12 +223,9 @@ pub(super) fn compute_reserved_blocks(
     singles: DefaultClaimMode,
     exclusions: &[Exclusion],
     others: &GatewayRolesByAddress,
-) -> BTreeMap<Prefix, Arc<str>> {
+) -> ReservedBlocks {
     let mut excluded_blocks = BTreeMap::new();
-    let reasons: Vec<Arc<str>> = exclusions
-        .iter()
-        .map(|one| Arc::from(&*one.reason))
-        .collect();
+    let reasons: Vec<Reserved> = exclusions.iter().map(Reserved::from).collect();
     let runs = disjoint_excluded_ranges(exclusions);
     for run in &runs {
         if let Some(reason) = reasons.get(run.exclusion) {
@@ -197,7 +233,7 @@ pub(super) fn compute_reserved_blocks(
                 excluded_blocks.extend(
                     blocks_of(family, part.0, part.1)
                         .into_iter()
-                        .map(|block| (block, Arc::clone(reason))),
+                        .map(|block| (block, reason.clone())),
                 );
                 // The caller rejects this many, so there is no need to find more.
                 if excluded_blocks.len() > RESERVATIONS_MAX {
@@ -208,20 +244,20 @@ pub(super) fn compute_reserved_blocks(
     }
     let gateways = blocks
         .iter()
-        .filter_map(|block| Some((block.gateway?, GATEWAY_REASON)))
+        .filter_map(|block| Some((block.gateway?, ReservedAs::Gateway)))
         .filter(|(gateway, _)| {
             singles != DefaultClaimMode::None && others.get(gateway) != Some(&GatewayRole::InChild)
         });
     let others = others.iter().filter_map(|(address, role)| match role {
-        GatewayRole::Current => Some((*address, GATEWAY_REASON)),
-        GatewayRole::Former => Some((*address, FORMER_GATEWAY_REASON)),
+        GatewayRole::Current => Some((*address, ReservedAs::Gateway)),
+        GatewayRole::Former => Some((*address, ReservedAs::FormerGateway)),
         GatewayRole::InChild => None,
     });
     let unusable = blocks
         .iter()
         .flat_map(|block| unusable_addresses(block.subnet))
         .filter(|_| singles == DefaultClaimMode::UsableOnly);
-    for (address, reason) in gateways.chain(unusable).chain(others) {
+    for (address, kind) in gateways.chain(unusable).chain(others) {
         let number = address_number(address);
         let in_pool = blocks
             .iter()
@@ -231,7 +267,7 @@ pub(super) fn compute_reserved_blocks(
         if in_pool && !excluded {
             excluded_blocks
                 .entry(Prefix::single(address))
-                .or_insert_with(|| Arc::from(reason));
+                .or_insert_with(|| kind.into());
         }
     }
     excluded_blocks
@@ -251,42 +287,60 @@ fn split_range_at_cidrs(
 }
 
 /// The reserved blocks of an existing pool, whose fields were validated when it was created or edited.
-pub(crate) fn pool_reserved_blocks(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
+pub(crate) fn pool_reserved_blocks(pool: &Pool) -> ReservedBlocks {
     let singles = default_claim_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
         pool.family,
     );
     let exclusions = effective_exclusions(&pool.spec, &pool.blocks);
-    compute_reserved_blocks(
+    let mut reserved = compute_reserved_blocks(
         &pool.blocks,
         pool.family,
         singles,
         &exclusions,
         &pool.gateways,
-    )
+    );
+    add_dhcp_blocks(&mut reserved, pool);
+    reserved
 }
 
-/// The kind of a block that the pool reserves for this reason. An exclusion may have any text as its reason.
-pub(super) fn reserved_block_kind(pool: &Pool, block: Prefix, reason: &str) -> ReservedAs {
-    let covers = |one: &&Exclusion| {
-        (one.first..=one.last).contains(&block.first()) && &*one.reason == reason
-    };
-    match (pool.spec.exclude.iter().find(covers), reason) {
-        (Some(one), _) if is_former_gateway_exclusion(one) => ReservedAs::FormerGateway,
-        (Some(_), _) => ReservedAs::Exclusion,
-        (None, GATEWAY_REASON) => ReservedAs::Gateway,
-        (None, FORMER_GATEWAY_REASON) => ReservedAs::FormerGateway,
-        (None, NETWORK_ADDRESS_REASON) => ReservedAs::NetworkAddress,
-        (None, BROADCAST_REASON) => ReservedAs::BroadcastAddress,
-        (None, ANYCAST_REASON) => ReservedAs::AnycastAddress,
-        (None, _) => ReservedAs::EndReservation,
+/// Adds a pool's current and former DHCP ranges, except for the blocks in them that it reserves for another reason.
+pub(super) fn add_dhcp_blocks(reserved: &mut ReservedBlocks, pool: &Pool) {
+    let current = pool.spec.dhcp_ranges.iter().map(|it| {
+        let reason = format!("DHCP range {}", it.range).into();
+        (
+            it.range,
+            Reserved {
+                kind: ReservedAs::DhcpRange,
+                reason,
+            },
+        )
+    });
+    let former = pool
+        .former_dhcp_ranges
+        .iter()
+        .map(|it| (it.range, ReservedAs::FormerDhcpRange.into()));
+    for (range, why) in current.chain(former) {
+        let downwards = reserved.range(..=Prefix::single(range.last)).rev();
+        let holes = downwards
+            .map(|(block, _)| Range::from(*block))
+            .take_while(|it| it.overlaps(range));
+        for part in range.without(holes) {
+            let parts = split_range_at_cidrs(
+                &pool.blocks,
+                address_number(part.first),
+                address_number(part.last),
+            );
+            let blocks = parts.flat_map(|(first, last)| blocks_of(pool.family, first, last));
+            reserved.extend(blocks.map(|block| (block, why.clone())));
+        }
     }
 }
 
 /// Whether an exclusion records a former gateway.
 pub(super) fn is_former_gateway_exclusion(exclusion: &Exclusion) -> bool {
-    exclusion.first == exclusion.last && &*exclusion.reason == FORMER_GATEWAY_REASON
+    exclusion.first == exclusion.last && legacy::former_use(exclusion) == Some(FormerUse::Gateway)
 }
 
 /// Whether an exclusion records a former gateway that lies outside the blocks.
@@ -307,16 +361,18 @@ pub(super) fn gateway_roles_within_blocks(
     gateways
 }
 
-/// The addresses that no host may get because of this pool: its gateways if it is a pool of single addresses, then its former
-/// gateways.
+/// The gateways and next hops of a pool of single addresses; none for another pool.
+pub(super) fn current_gateways(pool: &Pool) -> impl Iterator<Item = Address> {
+    let own = pool.blocks.iter().filter_map(|block| block.gateway);
+    own.filter(|_| pool.defaults_to_single_address())
+        .chain(pool.next_hops.iter().copied())
+}
+
+/// The addresses that no host may get because of this pool: its current gateways, then its former ones.
 pub(super) fn current_and_former_gateways(
     pool: &Pool,
 ) -> impl Iterator<Item = (Address, GatewayRole)> {
-    let current = pool
-        .blocks
-        .iter()
-        .filter_map(|block| block.gateway)
-        .filter(|_| pool.defaults_to_single_address());
+    let current = current_gateways(pool);
     let former = pool
         .spec
         .exclude
@@ -365,6 +421,7 @@ pub(crate) fn cidr_end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<
                     last,
                     reason: Box::from(reason),
                     text: Range { first, last }.to_string().into(),
+                    kind: ExclusionKind::CidrEnd,
                 })
             }));
         }
@@ -410,6 +467,7 @@ mod tests {
             last: address(last),
             reason: Box::from(reason),
             text: Box::from(""),
+            kind: ExclusionKind::Untyped,
         }
     }
 

@@ -34,14 +34,20 @@
 //!     block of its class's carved pool; it is exempt from invariants 1, 4, 5 and 6, since it takes no space.
 //! 22. From state version 5 on, the gateways of a pool of single addresses, and all former gateways, are among the addresses that the
 //!     innermost pool around them excludes (invariant 15), if they apply to that pool (see `pools::gateway_reservations`).
+//!     From state version 6 on, the next hops of its effective routes are among its gateways.
+//! 23. A pool's current and former DHCP ranges are disjoint, lie in the pool and in none of its children, and are among the
+//!     addresses that it excludes (invariant 15).
+//! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`crate::legacy`]) has it.
 
 mod access;
+mod activation;
 mod bulk;
 mod claims;
 mod classes;
 mod find;
 mod history;
 mod layout;
+mod managers;
 mod memory;
 mod plans;
 mod pools;
@@ -358,9 +364,7 @@ impl State {
             revision,
             at_ms: self.meta.clock.wall_ms(),
         });
-        if version == VersionedRule::GatewaysAreReserved.since_version() {
-            self.activate_gateway_rules();
-        }
+        self.convert_records(active);
         Ok(Outcome::Done)
     }
 

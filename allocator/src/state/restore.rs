@@ -56,6 +56,7 @@ impl State {
     /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
     pub fn restore(&mut self, options: RestoreOptions) -> Restored {
         let secured_since = self.meta.access_since;
+        let backup_version = self.meta.version;
         self.jump_counters_after_restore(options);
         self.meta.cluster_id = None;
         self.meta.clock = self.meta.clock.for_restored_cluster();
@@ -70,7 +71,7 @@ impl State {
         };
         self.recovery_reports_drop();
         self.has_new_revision = false;
-        self.activate_gateway_rules();
+        self.convert_records(backup_version);
         let closed = self.close_all_pools(options.wall_ms);
         self.meta.access_since = if options.keep_tokens {
             secured_since

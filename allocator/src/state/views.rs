@@ -12,13 +12,14 @@ use crate::rules::VersionedRule;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
     AllocationView, Blocks, Capacity, ClaimFrom, ClaimLifecycle, ClaimSpec, ClaimView, Count,
-    Inherited, Labels, Name, NetworkConfig, Phase, PoolCidrView, PoolRef, PoolSpec, PoolView,
-    Prefix, TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
+    ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Inherited, Labels, Name,
+    NetworkConfig, Phase, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix, Range, ReservedAs,
+    TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
 };
 
 use super::State;
 use super::layout::{
-    holder_subnet_and_gateway, is_positional_gateway, reserved_block_kind, resolve_gateway,
+    holder_subnet_and_gateway, is_positional_gateway, resolve_gateway, unusable_addresses,
 };
 
 impl State {
@@ -95,7 +96,63 @@ impl State {
             updated_at_ms: pool.updated_at_ms,
             alias_of: Vec::new(),
             origin: pool.origins.get(&pool.spec.name).cloned(),
+            former_addresses: self
+                .is_rule_active(VersionedRule::MarksAreTyped)
+                .then(|| self.former_addresses(pool)),
+            leasable_ranges: self.leasable_ranges(id),
         }
+    }
+
+    fn former_addresses(&self, pool: &Pool) -> Vec<FormerAddresses> {
+        let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
+            ExclusionKind::Former(was) => Some(FormerAddresses {
+                range: it.range(),
+                was,
+                reclaim_at_ms: None,
+            }),
+            ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
+        });
+        let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
+            range: it.range,
+            was: FormerUse::DhcpRange,
+            reclaim_at_ms: it
+                .reclaim_ms
+                .map(|ms| self.meta.clock.earliest_wall_ms_at(ms)),
+        });
+        let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
+        all.sort_by_key(|it| it.range);
+        all
+    }
+
+    /// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
+    fn leasable_ranges(&self, id: PoolId) -> Vec<Range> {
+        let pool = self.tables.pool(id);
+        if pool.spec.dhcp_ranges.is_empty() {
+            return Vec::new();
+        }
+        let reservations = self
+            .pool_index(id)
+            .excluded_blocks
+            .values()
+            .map(|id| self.tables.allocation(*id));
+        let leased = reservations.filter(|it| self.reservation_kind(it) == ReservedAs::DhcpRange);
+        Range::coalesce(leased.flat_map(|it| {
+            let around = pool
+                .block_containing(it.block)
+                .expect("an allocation lies in its pool");
+            let unusable = unusable_addresses(around.subnet).map(|(address, _)| address);
+            // A pool of wider blocks does not reserve its gateway.
+            Range::from(it.block).without(unusable.chain(around.gateway).map(Range::single))
+        }))
+    }
+
+    /// Why a pool has one of its own reservations.
+    pub(super) fn reservation_kind(&self, reservation: &Allocation) -> ReservedAs {
+        let why = self
+            .pool_index(reservation.pool)
+            .policy
+            .reserved(reservation.block);
+        why.map_or(ReservedAs::Exclusion, |it| it.kind)
     }
 
     /// The view of a CIDR with what it passes on. Older nodes could not decode that.
@@ -155,6 +212,10 @@ impl State {
             reclaim_at_ms: self.reclaim_at_ms(kept),
             revision: allocation.revision,
             grown_from: allocation.length_before_growth(),
+            moved: kept
+                .filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
+                .map(|it| it.moved),
+            taken_in: (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in),
             abridged: false,
             origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
         }
@@ -222,6 +283,8 @@ impl State {
                 .then_some(ended.until_ms),
             revision: ended.revision,
             grown_from: lifecycle.and_then(|lifecycle| lifecycle.grown_from),
+            moved: lifecycle.and_then(|it| it.kept?.moved.then_some(true)),
+            taken_in: None,
             abridged: false,
             origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
         })
@@ -264,10 +327,10 @@ impl State {
             reclaim_at_ms: self.reclaim_at_ms(allocation.grace_period()),
             revision: allocation.revision,
             reserved_as: match &allocation.holder {
-                Holder::Reservation { reason }
+                Holder::Reservation { .. }
                     if self.is_rule_active(VersionedRule::GatewaysAreReserved) =>
                 {
-                    Some(reserved_block_kind(pool, allocation.block, reason))
+                    Some(self.reservation_kind(allocation))
                 }
                 _ => None,
             },
@@ -350,6 +413,9 @@ fn reconstruct_claim_spec(
         preferred: None,
         grown_from: None,
         exported: None,
+        manager: asked.marks.manager,
+        placement: asked.marks.placement,
+        exported_marks: ExportedMarks::default(),
     }
 }
 

@@ -14,6 +14,7 @@ use super::name::Name;
 use super::owners::OwnerReleased;
 use super::plan::{Obstacle, PlanChanged};
 use super::prefix::{Address, Family, Prefix};
+use super::range::Range;
 use super::reconcile::Reconciled;
 use super::recovery::{HostReport, RecoveryView};
 use super::settings::Settings;
@@ -408,6 +409,13 @@ pub enum Rejection {
     },
     /// A rule of classes forbids the command.
     Class(ClassRefusal),
+    /// A pool cannot be deleted while DHCP clients may lease its addresses. Added in version 6.
+    PoolHasDhcpRange {
+        /// The pool.
+        pool: Name,
+        /// One of its current or former ranges.
+        range: Range,
+    },
 }
 
 impl From<ClassRefusal> for Rejection {

@@ -2,14 +2,15 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::lifecycle::{ClaimLifecycle, Phase};
+use super::manager::Manager;
 use super::name::{Labels, Name, Owner};
 use super::pool::PoolRef;
-use super::prefix::{Address, Family, Prefix};
+use super::prefix::{Family, Prefix};
+use super::range::Range;
 use super::selector::PoolSelector;
 
 /// How a claim chooses its pool.
@@ -85,6 +86,38 @@ pub struct ClaimSpec {
     /// For an import: the holder has `cidr` already, so the pool records it even against its policy. It is not stored.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Option<Box<ExportedStatus>>,
+    /// The program that manages it. If a request names none, the claim's [legacy keys](crate::legacy) may.
+    #[serde(with = "crate::versioned::v6")]
+    pub manager: Option<Manager>,
+    /// Whether it holds an address that its pool gives to nobody else.
+    #[serde(with = "crate::versioned::v6")]
+    pub placement: Placement,
+    /// With `exported`: what else the export says about the claim.
+    #[serde(with = "crate::versioned::v6")]
+    pub exported_marks: ExportedMarks,
+}
+
+/// Why a claim may hold an address that its pool reserves. Only an operator of the pool's tenant can say so.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Placement {
+    /// Its holder is the router at a gateway or next hop.
+    Router,
+    /// Its holder is a fixed host in a DHCP range, and no other client leases the address.
+    InDhcpRange,
+    /// It may not.
+    #[default]
+    Ordinary,
+}
+
+/// What an exported claim has been through. An export of 0.4.0 or earlier states none of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportedMarks {
+    /// Whether this is a block that its claim has moved from.
+    pub moved: Option<bool>,
+    /// Whether an inserted pool has taken it in.
+    pub taken_in: Option<bool>,
+    /// The selector that chose its pool.
+    pub selector: Option<Box<PoolSelector>>,
 }
 
 /// The lifecycle of an exported claim.
@@ -223,15 +256,6 @@ pub struct AllocationReclaim {
     pub generation: u64,
 }
 
-/// An inclusive range of addresses of one family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Range {
-    /// The first address.
-    pub first: Address,
-    /// The last address, not below the first.
-    pub last: Address,
-}
-
 impl ClaimSpec {
     /// The pool that it names, if it names one.
     pub fn pool(&self) -> Option<&PoolRef> {
@@ -276,31 +300,9 @@ impl ClaimSpec {
             preferred: None,
             grown_from: None,
             exported: None,
-        }
-    }
-}
-
-impl From<Prefix> for Range {
-    fn from(prefix: Prefix) -> Self {
-        Self {
-            first: prefix.first(),
-            last: prefix.last(),
-        }
-    }
-}
-
-/// An address, a CIDR, or `first-last`.
-impl fmt::Display for Range {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.first == self.last {
-            return self.first.fmt(f);
-        }
-        let cidr = (0..Family::of(self.first).bits())
-            .filter_map(|length| Prefix::new(self.first, length).ok())
-            .find(|cidr| cidr.last() == self.last);
-        match cidr {
-            Some(cidr) => cidr.fmt(f),
-            None => write!(f, "{}-{}", self.first, self.last),
+            manager: None,
+            placement: Placement::Ordinary,
+            exported_marks: ExportedMarks::default(),
         }
     }
 }

@@ -21,14 +21,18 @@ use super::settings::SettingsEdit;
 
 pub use super::claim::{
     AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimGrow, ClaimHandover, ClaimMove, ClaimRelease,
-    ClaimRename, ClaimRenew, ClaimSpec, ClassChoice, ExportedStatus, NodeBlock, Range,
+    ClaimRename, ClaimRenew, ClaimSpec, ClassChoice, ExportedMarks, ExportedStatus, NodeBlock,
+    Placement,
 };
+pub use super::former::{FormerAddresses, FormerUse};
+pub use super::manager::Manager;
 pub use super::pool::{
-    Alias, ChildBlock, EndReservations, Exclusion, ExportedCidr, Gateway, Inherited,
-    PRIORITY_DEFAULT, PRIORITY_MAX, PoolCidr, PoolRef, PoolSource, SPACE_DEFAULT, Sharing,
-    Strategy,
+    Alias, ChildBlock, DhcpRange, EndReservations, Exclusion, ExclusionKind, ExportedCidr, Gateway,
+    Inherited, PRIORITY_DEFAULT, PRIORITY_MAX, PoolCidr, PoolRef, PoolSource, SPACE_DEFAULT,
+    Sharing, Strategy,
 };
 pub use super::pool_spec::PoolSpec;
+pub use super::range::Range;
 pub use super::selector::PoolSelector;
 pub use super::tenant::{Quota, TenantSpec};
 

@@ -8,11 +8,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::claim::Range;
 use super::lifecycle::ReclaimPolicy;
+use super::manager::Manager;
 use super::name::{Labels, Name, Owner};
 use super::pool::PoolRef;
 use super::prefix::{Family, Prefix};
+use super::range::Range;
 use super::selector::PoolSelector;
 
 pub use super::field_change::{DnsChange, LabelsChange, ReservationsChange};
@@ -111,4 +112,10 @@ pub enum ClaimChange {
     Scope(Labels),
     /// Immutable: whether it holds a carved pool.
     Range(bool),
+    /// Its manager. This variant and the following ones were added in version 6.
+    Manager(Option<Manager>),
+    /// Whether its holder is the router at a gateway's address.
+    Router(bool),
+    /// Whether its holder is a fixed host in a DHCP range.
+    InDhcpRange(bool),
 }

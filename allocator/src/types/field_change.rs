@@ -62,8 +62,13 @@ pub struct LabelsChange {
 impl LabelsChange {
     /// Applies the change.
     pub(crate) fn apply(&self, labels: &mut Labels) {
+        self.apply_keeping(labels, |_| false);
+    }
+
+    /// Applies the change. The keys to keep are removed only by name.
+    pub(crate) fn apply_keeping(&self, labels: &mut Labels, is_kept: impl Fn(&str) -> bool) {
         if self.clear {
-            labels.clear();
+            labels.retain(|key, _| is_kept(key));
         }
         for (key, value) in &self.entries {
             match value {

@@ -38,6 +38,9 @@ pub struct PoolLifecycle {
     pub allow_retain: Option<bool>,
     /// The longest lease, which is also the lease of a claim that requests none. If absent, leases are optional.
     pub max_ttl_seconds: Option<u32>,
+    /// Whether a block in its grace period returns only to a claim of the same name, instead of to any claim of its owner.
+    #[serde(with = "crate::versioned::v6")]
+    pub return_by_name: bool,
 }
 
 /// A claim's settings for its lease and grace period. Absent fields default to the pool's.

@@ -13,8 +13,10 @@ pub mod count;
 pub mod edit;
 mod field_change;
 pub mod filter;
+mod former;
 pub mod history;
 pub mod lifecycle;
+mod manager;
 pub mod memory;
 pub mod name;
 pub mod network_config;
@@ -26,6 +28,7 @@ pub(crate) mod pool;
 mod pool_spec;
 pub mod prefix;
 pub(crate) mod prefix_set;
+mod range;
 pub mod reconcile;
 pub mod recovery;
 pub(crate) mod selector;
@@ -36,6 +39,7 @@ pub mod watch;
 
 pub(crate) use self::{
     access::*, answer::*, cascade::*, claim::*, class::*, command::*, count::*, edit::*, filter::*,
-    history::*, lifecycle::*, memory::*, name::*, network_config::*, owners::*, plan::*, pool::*,
-    prefix::*, reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
+    former::*, history::*, lifecycle::*, manager::*, memory::*, name::*, network_config::*,
+    owners::*, plan::*, pool::*, prefix::*, range::*, reconcile::*, recovery::*, selector::*,
+    settings::*, tenant::*, view::*, watch::*,
 };

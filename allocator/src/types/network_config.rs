@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::name::Labels;
-use super::prefix::{Address, Family, Prefix};
+use super::prefix::{Address, Family, Prefix, is_link_local};
 
 /// Maximum number of routes per pool.
 pub const ROUTES_MAX: usize = 64;
@@ -33,6 +33,8 @@ pub const MTU_MAX: u32 = 65_535;
 pub const ADVMSS_MAX: u32 = 65_535;
 /// The largest scope of a route: the kernel has 8 bits for it.
 pub const SCOPE_MAX: u32 = 255;
+/// The scope of a route to neighbors: `RT_SCOPE_LINK` in rtnetlink(7).
+const SCOPE_LINK: u32 = 253;
 
 /// The smallest MTU of a family: 68 (RFC 791 §3.2), 1,280 (RFC 8200 §5).
 pub fn mtu_min(family: Family) -> u32 {
@@ -95,6 +97,37 @@ pub struct Dns {
 }
 
 impl NetworkConfig {
+    /// The next hops that the routes name.
+    pub(crate) fn next_hops(&self) -> impl Iterator<Item = Address> {
+        self.routes
+            .iter()
+            .flat_map(|routes| routes.iter())
+            .filter_map(|route| route.gw)
+    }
+
+    /// The first route that a host in this subnet cannot add, because its next hop is not on the link, not link-local, and not
+    /// reached directly by an earlier route. Routes of the other family are for the host's other address.
+    pub fn first_unreachable_route(&self, subnet: Prefix) -> Option<&Route> {
+        let mut on_link = Vec::from([subnet]);
+        let routes = self.routes.as_deref()?.iter();
+        for route in routes.filter(|it| it.dst.family() == subnet.family()) {
+            // The kernel does not resolve a next hop through another one, such as that of the default route.
+            match route.gw.filter(|hop| !hop.is_unspecified()) {
+                None if route.dst.length() > 0 || route.scope == Some(SCOPE_LINK) => {
+                    on_link.push(route.dst);
+                }
+                Some(hop)
+                    if !is_link_local(hop)
+                        && !on_link.iter().any(|it| it.contains_address(hop)) =>
+                {
+                    return Some(route);
+                }
+                None | Some(_) => {}
+            }
+        }
+        None
+    }
+
     /// Whether all four fields are set, so that nothing remains to be inherited.
     pub(crate) fn has_all_fields(&self) -> bool {
         self.routes.is_some()

@@ -1,7 +1,9 @@
 //! Maps each command to the permission that it requires and to the tenant that it acts on.
 
 use super::access::Permission;
+use super::claim::{ClaimSpec, Placement};
 use super::command::{Command, Conditional, Operation};
+use super::edit::ClaimChange;
 use super::name::Name;
 
 impl Command {
@@ -16,8 +18,13 @@ impl Command {
             | Self::AccessRecover { .. }
             | Self::MemoryBudget { .. }
             | Self::CredentialsUsed { .. } => return None,
-            Self::ClaimCreate(spec) if spec.exported.is_some() => Permission::Manage,
-            Self::Batch { operations, .. } if operations.iter().any(is_import_operation) => {
+            Self::ClaimCreate(spec) if overrides_policy(spec) => Permission::Manage,
+            Self::ClaimEdit(edit)
+            | Self::IfRevision {
+                change: Conditional::ClaimEdit(edit),
+                ..
+            } if edit.changes.iter().any(sets_placement) => Permission::Manage,
+            Self::Batch { operations, .. } if operations.iter().any(operation_overrides_policy) => {
                 Permission::Manage
             }
             Self::ClaimCreate(_)
@@ -114,6 +121,17 @@ impl Command {
     }
 }
 
-fn is_import_operation(operation: &Operation) -> bool {
-    matches!(operation, Operation::CreateClaim(spec) if spec.exported.is_some())
+fn operation_overrides_policy(operation: &Operation) -> bool {
+    matches!(operation, Operation::CreateClaim(spec) if overrides_policy(spec))
+}
+
+fn overrides_policy(spec: &ClaimSpec) -> bool {
+    spec.exported.is_some() || spec.placement != Placement::Ordinary
+}
+
+fn sets_placement(change: &ClaimChange) -> bool {
+    matches!(
+        change,
+        ClaimChange::Router(true) | ClaimChange::InDhcpRange(true)
+    )
 }

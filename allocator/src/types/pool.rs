@@ -2,13 +2,16 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
+use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::former::FormerUse;
 use super::name::Name;
 use super::prefix::{Address, Prefix};
+use super::range::Range;
 
 /// The default priority of a pool.
 pub const PRIORITY_DEFAULT: u16 = 100;
@@ -216,6 +219,56 @@ pub struct Exclusion {
     pub reason: Box<str>,
     /// As the user wrote it, so that it is shown back in the same form.
     pub text: Box<str>,
+    /// Who excluded the addresses. The state machine sets it, whatever a request says.
+    #[serde(with = "crate::versioned::v6")]
+    pub kind: ExclusionKind,
+}
+
+impl Exclusion {
+    /// Its addresses.
+    pub fn range(&self) -> Range {
+        Range {
+            first: self.first,
+            last: self.last,
+        }
+    }
+}
+
+/// Where an exclusion comes from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExclusionKind {
+    /// It is an ordinary entry of the pool's list.
+    Listed,
+    /// ipamd has added it for a former address.
+    Former(FormerUse),
+    /// It stands for one of the pool's [`EndReservations`], and is not stored.
+    CidrEnd,
+    /// It is part of a request, or was stored before state version 6, when only its reason could tell.
+    #[default]
+    Untyped,
+}
+
+/// Addresses that a DHCP server leases to its clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DhcpRange {
+    /// The addresses.
+    pub range: Range,
+    /// As the user wrote it, so that it is shown back in the same form.
+    pub text: Box<str>,
+}
+
+impl DhcpRange {
+    /// Maximum number of DHCP ranges per pool, and of former ones.
+    pub const PER_POOL_MAX: usize = 256;
+}
+
+impl From<Range> for DhcpRange {
+    fn from(range: Range) -> Self {
+        Self {
+            range,
+            text: range.to_string().into(),
+        }
+    }
 }
 
 /// The specification of a gateway.

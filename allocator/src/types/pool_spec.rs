@@ -10,14 +10,17 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::field_change::{DnsChange, LabelsChange, ReservationsChange};
+use super::former::FormerAddresses;
 use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
+use super::manager::Manager;
 use super::name::{Labels, Name, Owner, same_name_set};
 use super::network_config::{NetworkConfig, Route};
 use super::pool::{
-    Alias, EndReservations, Exclusion, ExportedCidr, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef,
-    PoolSource, Sharing, Strategy,
+    Alias, DhcpRange, EndReservations, Exclusion, ExportedCidr, Gateway, PRIORITY_DEFAULT,
+    PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
 };
 use super::prefix::{Address, Family, Prefix};
+use super::range::Range;
 use crate::versioned::FIRST;
 
 /// The specification of a pool.
@@ -104,6 +107,18 @@ pub struct PoolSpec {
     /// policy. They are not stored here.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Vec<ExportedCidr>,
+    /// The program that manages it. If a request names none, the pool's [legacy keys](crate::legacy) may.
+    #[serde(with = "crate::versioned::v6")]
+    pub manager: Option<Manager>,
+    /// The ranges that a DHCP server leases from.
+    #[serde(with = "crate::versioned::v6")]
+    pub dhcp_ranges: Vec<DhcpRange>,
+    /// The names by which the hosts that it has taken in know their pool.
+    #[serde(with = "crate::versioned::v6")]
+    pub taken_from: BTreeSet<Name>,
+    /// For an import: its former addresses. `None` for an export of 0.4.0 or earlier. They are not stored here.
+    #[serde(with = "crate::versioned::v6")]
+    pub former_addresses: Option<Vec<FormerAddresses>>,
 }
 
 impl PoolSpec {
@@ -143,6 +158,10 @@ impl PoolSpec {
             max_retention_seconds: None,
             all_addresses: false,
             exported: Vec::new(),
+            manager: None,
+            dhcp_ranges: Vec::new(),
+            taken_from: BTreeSet::new(),
+            former_addresses: None,
         }
     }
 
@@ -196,6 +215,7 @@ impl PoolSpec {
                     max_grace_seconds: _,
                     allow_retain: _,
                     max_ttl_seconds,
+                    return_by_name,
                 },
             labels,
             annotations,
@@ -212,6 +232,10 @@ impl PoolSpec {
             max_retention_seconds,
             all_addresses,
             exported: _,
+            manager,
+            dhcp_ranges,
+            taken_from: _,
+            former_addresses: _,
         } = self;
         let (config, theirs) = (&other.network_config, &other.lifecycle);
         [
@@ -256,6 +280,15 @@ impl PoolSpec {
                 *max_retention_seconds == other.max_retention_seconds,
             ),
             ("allAddresses", *all_addresses == other.all_addresses),
+            ("returnByName", *return_by_name == theirs.return_by_name),
+            (
+                "dhcpRanges",
+                same_dhcp_ranges(dhcp_ranges, &other.dhcp_ranges),
+            ),
+            (
+                "manager",
+                other.manager.is_none() || *manager == other.manager,
+            ),
         ]
         .into_iter()
     }
@@ -344,6 +377,23 @@ pub enum PoolChange {
     MaxRetentionSeconds(Option<u32>),
     /// Whether the network, broadcast and anycast addresses may be chosen for hosts.
     AllAddresses(bool),
+    /// Whether blocks return only to claims of the same name.
+    ReturnByName(bool),
+    /// Its manager.
+    Manager(Option<Manager>),
+    /// All its DHCP ranges.
+    DhcpRanges {
+        /// The ranges.
+        ranges: Vec<DhcpRange>,
+        /// How long the addresses that leave a range stay reserved; `None` until they are reclaimed.
+        grace_seconds: Option<u32>,
+    },
+    /// Frees the former addresses in these ranges.
+    Reclaim(Vec<Range>),
+    /// All its former addresses, as an export has them.
+    FormerAddresses(Vec<FormerAddresses>),
+    /// The names that it has taken hosts from, as an export has them.
+    TakenFrom(BTreeSet<Name>),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -362,7 +412,15 @@ impl PoolChange {
             | Self::Cidrs(_)
             | Self::Dns(_)
             | Self::CarvedFor(_)
+            | Self::Labels(_)
+            | Self::Annotations(_)
+            | Self::Manager(_)
+            | Self::Reclaim(_)
             | Self::Parameters(_) => {}
+            Self::ReturnByName(by_name) => spec.lifecycle.return_by_name = *by_name,
+            Self::DhcpRanges { ranges, .. } => spec.dhcp_ranges.clone_from(ranges),
+            Self::FormerAddresses(former) => spec.former_addresses = Some(former.clone()),
+            Self::TakenFrom(names) => spec.taken_from.clone_from(names),
             Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
             Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
             Self::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
@@ -384,8 +442,6 @@ impl PoolChange {
             Self::MaxGraceSeconds(longest) => spec.lifecycle.max_grace_seconds = *longest,
             Self::AllowRetain(allowed) => spec.lifecycle.allow_retain = *allowed,
             Self::MaxTtlSeconds(longest) => spec.lifecycle.max_ttl_seconds = *longest,
-            Self::Labels(labels) => labels.apply(&mut spec.labels),
-            Self::Annotations(annotations) => annotations.apply(&mut spec.annotations),
             Self::Description(description) => spec.description.clone_from(description),
             Self::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
             Self::Sparse(sparse) => spec.sparse = *sparse,
@@ -412,6 +468,12 @@ impl PoolChange {
             | Self::Reservations(_)
             | Self::MaxRetentionSeconds(_) => 4,
             Self::AllAddresses(_) => 5,
+            Self::ReturnByName(_)
+            | Self::Manager(_)
+            | Self::DhcpRanges { .. }
+            | Self::Reclaim(_)
+            | Self::FormerAddresses(_)
+            | Self::TakenFrom(_) => 6,
             Self::Name(_)
             | Self::Space(_)
             | Self::Family(_)
@@ -457,4 +519,10 @@ fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
             .collect()
     }
     exclusions_as_set(one) == exclusions_as_set(other)
+}
+
+/// Whether both have the same ranges, regardless of order and notation.
+fn same_dhcp_ranges(one: &[DhcpRange], other: &[DhcpRange]) -> bool {
+    let as_set = |ranges: &[DhcpRange]| ranges.iter().map(|it| it.range).collect::<BTreeSet<_>>();
+    as_set(one) == as_set(other)
 }

@@ -11,11 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::ClaimSpec;
 use super::count::Count;
+use super::former::FormerAddresses;
 use super::name::{Labels, Name, Owner};
 use super::network_config::NetworkConfig;
 use super::pool::Inherited;
 use super::pool_spec::PoolSpec;
 use super::prefix::{Address, Family, Prefix};
+use super::range::Range;
 use super::tenant::TenantSpec;
 
 pub use super::lifecycle::Phase;
@@ -77,6 +79,10 @@ pub enum ReservedAs {
     EndReservation,
     /// An entry of the pool's `exclude`.
     Exclusion,
+    /// A part of a DHCP range. This variant and the next were added in version 6.
+    DhcpRange,
+    /// Addresses that have left a DHCP range, and may still be leased.
+    FormerDhcpRange,
 }
 
 /// Whether a pool can serve claims.
@@ -197,6 +203,12 @@ pub struct PoolView {
     /// The pool that this name stood for at first, if a change of the plan has renamed or absorbed it.
     #[serde(with = "crate::versioned::v5")]
     pub origin: Option<PoolOrigin>,
+    /// Its former addresses, by address. Set from state version 6 on.
+    #[serde(with = "crate::versioned::v6")]
+    pub former_addresses: Option<Vec<FormerAddresses>>,
+    /// The parts of its DHCP ranges that a server may lease: no holder has them, and they are no gateway or unusable address.
+    #[serde(with = "crate::versioned::v6")]
+    pub leasable_ranges: Vec<Range>,
 }
 
 /// One CIDR of a pool, with the subnet and gateway for its holders.
@@ -306,6 +318,12 @@ pub struct ClaimView {
     /// The claim's first allocation, if it has grown or was handed over since.
     #[serde(with = "crate::versioned::v5")]
     pub origin: Option<ClaimOrigin>,
+    /// For a block in its grace period: whether its claim has moved from it. Set from state version 6 on.
+    #[serde(with = "crate::versioned::v6")]
+    pub moved: Option<bool>,
+    /// In a pool that has taken in claims: whether this is one of them.
+    #[serde(with = "crate::versioned::v6")]
+    pub taken_in: Option<bool>,
 }
 
 /// An allocation: the record that a block belongs to a claim, a child pool or a reservation.

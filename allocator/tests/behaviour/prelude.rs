@@ -163,6 +163,7 @@ pub(crate) fn with_exclusions(mut spec: PoolSpec, runs: &[(&str, &str)]) -> Pool
                 last: address(last),
                 reason: Box::from(*reason),
                 text: Box::from(*run),
+                kind: ExclusionKind::Untyped,
             }
         })
         .collect();

@@ -11,8 +11,8 @@ use super::schema::{OWNER_REFERENCES_SHAPE, conform_to_shape};
 use crate::fields::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 use crate::scalar::Time;
 
-/// The annotation with a claim's namespace. Only claims that have it can be changed through the Kubernetes API.
-pub const NAMESPACE_ANNOTATION: &str = "ipamd/namespace";
+pub use allocator::legacy::NAMESPACE_ANNOTATION;
+
 /// The annotation that shows the block of a claim or child pool. It is not stored. An object that is created with it gets that
 /// block, so that a backup which drops `status` keeps it.
 pub const BLOCK_ANNOTATION: &str = "ipamd/allocated-cidr";

@@ -1,10 +1,11 @@
-//! Converts the items of a pool's lists: CIDRs, tenants, aliases and exclusions.
+//! Converts the items of a pool's lists: CIDRs, tenants, aliases, exclusions and former addresses.
 
 use allocator::command::{self, Range, Sharing};
 
 use super::status::gateway_text;
 use crate::fields::{Alias, Exclusion, PoolCidr};
 use crate::parse;
+use crate::pool::status::FormerAddresses;
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
 /// Maximum number of blocks of an alias in a request.
@@ -94,6 +95,23 @@ pub(super) fn parse_exclusion(
         last,
         reason: reason?,
         text: stated.addresses.as_str().into(),
+        kind: command::ExclusionKind::Untyped,
+    })
+}
+
+pub(super) fn parse_former_addresses(
+    check: &mut RequestValidator,
+    stated: &[FormerAddresses],
+) -> ValidationResult<Vec<command::FormerAddresses>> {
+    validate_each(stated, |index, one| {
+        let below = |field: &str| format!("formerAddresses[{index}].{field}");
+        let range = check.parse_field(&below("addresses"), &one.addresses, parse::range);
+        let was = check.parse_field(&below("was"), &one.was, parse::former_use);
+        Ok(command::FormerAddresses {
+            range: range?,
+            was: was?,
+            reclaim_at_ms: one.reclaim_at.map(|time| time.0),
+        })
     })
 }
 

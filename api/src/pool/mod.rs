@@ -9,6 +9,7 @@ use allocator::command::{
     self, ChildBlock, PRIORITY_DEFAULT, PRIORITY_MAX, PoolSource, PoolSpec, Strategy,
 };
 use allocator::edit::{DnsChange, PoolChange};
+use allocator::legacy;
 use allocator::lifecycle::{PoolLifecycle, ReclaimPolicy};
 use allocator::name::{self, Name, Owner};
 use allocator::network_config::NetworkConfig;
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::lists::{parse_aliases, parse_exclusion, parse_pool_cidrs, parse_sharing};
-use self::status::{CLOSED_CONDITION, PoolStatus, ResolvedCidr, gateway_text};
+use self::status::{CLOSED_CONDITION, FormerAddresses, PoolStatus, ResolvedCidr, gateway_text};
 use crate::fields::{
     Alias, Exclusion, Labels, PoolCidr, PoolRef, Reservations, format_shared_with,
 };
@@ -43,6 +44,22 @@ resource! {
         /// parent of the same tenant accepts it even against its policy. Only for a new pool.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub resolved_cidrs: Vec<ResolvedCidr>,
+        /// The program that manages it: `CNI`, `Kubernetes` or `Terraform`. In an edit, `null` removes the manager.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub manager: Option<String>,
+        /// `status.formerAddresses` of an exported pool. In an edit they replace the pool's own.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub former_addresses: Option<Vec<FormerAddresses>>,
+        /// `status.takenFrom` of an exported pool.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub taken_from: Vec<String>,
+        /// In an edit of `dhcpRanges`: for how many seconds the addresses that leave a range stay reserved. Use the DHCP server's
+        /// longest lease. If absent, they stay until they are reclaimed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub dhcp_grace_seconds: Option<u32>,
+        /// In an edit: frees the entries of `status.formerAddresses` in these CIDRs, addresses or `first-last` ranges.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub reclaim: Vec<String>,
     }
     /// A pool. The top-level fields are its configuration; `status` has the effective values and the usage.
     view Pool {
@@ -148,6 +165,10 @@ resource! {
     /// Let claims get the network, broadcast and anycast addresses of a subnet that has a gateway. By default they get one only if
     /// they ask for it.
     all_addresses: bool,
+    /// The ranges that a DHCP server leases from, each `first-last` or a CIDR; at most 256. ipamd chooses no address in them.
+    dhcp_ranges: Vec<String>,
+    /// Return a block in its grace period only to a claim of the same name and owner. By default any claim of the owner can get it.
+    return_by_name: bool,
 }
 
 impl PoolCreate {
@@ -181,6 +202,22 @@ impl PoolCreate {
         let classes = check.parse_list_field("classes", &self.classes, parse::name);
         let carved_for =
             check.parse_optional_field("carvedFor", self.carved_for.as_deref(), parse::name);
+        let manager =
+            check.parse_optional_field("manager", self.manager.as_deref(), parse::manager);
+        let dhcp_ranges = check
+            .validate_list_length(
+                "dhcpRanges",
+                self.dhcp_ranges.len(),
+                command::DhcpRange::PER_POOL_MAX,
+            )
+            .and_then(|()| {
+                check.parse_list_field("dhcpRanges", &self.dhcp_ranges, parse::dhcp_range)
+            });
+        let taken_from = check.parse_list_field("takenFrom", &self.taken_from, parse::name);
+        let former_addresses = self
+            .former_addresses
+            .as_deref()
+            .map(|all| lists::parse_former_addresses(check, all));
         Ok(PoolSpec {
             tenant: tenant.clone(),
             name: name?,
@@ -215,6 +252,7 @@ impl PoolCreate {
                 max_grace_seconds: self.max_grace_seconds,
                 allow_retain: self.allow_retain,
                 max_ttl_seconds: self.max_ttl_seconds,
+                return_by_name: self.return_by_name,
             },
             labels: labels?,
             annotations: annotations?,
@@ -230,6 +268,10 @@ impl PoolCreate {
             max_retention_seconds: self.max_retention_seconds,
             all_addresses: self.all_addresses,
             exported: self.resolved_cidrs.iter().map(Into::into).collect(),
+            manager: manager?,
+            dhcp_ranges: dhcp_ranges?,
+            taken_from: taken_from?.into_iter().collect(),
+            former_addresses: former_addresses.transpose()?,
         })
     }
 
@@ -254,6 +296,20 @@ impl PoolCreate {
         {
             check.record_problem(field, "is set in an edit", "only for a new pool");
         }
+        if self.dhcp_grace_seconds.is_some() && !stated.has("dhcpRanges") {
+            check.record_problem(
+                "dhcpGraceSeconds",
+                "is set without dhcpRanges",
+                "only in an edit of dhcpRanges",
+            );
+        }
+        let reclaim = check
+            .validate_list_length(
+                "reclaim",
+                self.reclaim.len(),
+                command::DhcpRange::PER_POOL_MAX,
+            )
+            .and_then(|()| check.parse_list_field("reclaim", &self.reclaim, parse::range));
         // The fields above validate the source of its blocks.
         let source = PoolSource::Root {
             space: None,
@@ -291,6 +347,7 @@ impl PoolCreate {
                     max_grace_seconds,
                     allow_retain,
                     max_ttl_seconds,
+                    return_by_name,
                 },
             labels,
             annotations,
@@ -306,6 +363,10 @@ impl PoolCreate {
             max_retention_seconds,
             all_addresses,
             exported: _,
+            manager,
+            dhcp_ranges,
+            taken_from,
+            former_addresses,
         } = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels_change("parameters", set));
@@ -375,6 +436,21 @@ impl PoolCreate {
             ),
             ("sparse", PoolChange::Sparse(sparse)),
             ("allAddresses", PoolChange::AllAddresses(all_addresses)),
+            ("returnByName", PoolChange::ReturnByName(return_by_name)),
+            ("manager", PoolChange::Manager(manager)),
+            (
+                "dhcpRanges",
+                PoolChange::DhcpRanges {
+                    ranges: dhcp_ranges,
+                    grace_seconds: self.dhcp_grace_seconds,
+                },
+            ),
+            ("reclaim", PoolChange::Reclaim(reclaim?)),
+            (
+                "formerAddresses",
+                PoolChange::FormerAddresses(former_addresses.unwrap_or_default()),
+            ),
+            ("takenFrom", PoolChange::TakenFrom(taken_from)),
             (
                 "maxRetentionSeconds",
                 PoolChange::MaxRetentionSeconds(max_retention_seconds),
@@ -398,6 +474,17 @@ impl Pool {
     pub fn is_closed(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
         conditions.any(|condition| condition.kind == CLOSED_CONDITION)
+    }
+
+    /// The program that manages it. A server of 0.4.0 or earlier shows only the legacy keys.
+    pub fn manager(&self) -> Option<command::Manager> {
+        match &self.status.manager {
+            Some(shown) => parse::manager(shown).ok(),
+            None => legacy::POOL_KEYS.declared_manager(
+                |key| self.labels.0.contains_key(key),
+                |key| self.annotations.0.contains_key(key),
+            ),
+        }
     }
 
     /// Adds the tenant, for a list across tenants.
@@ -483,6 +570,12 @@ impl From<&PoolView> for Pool {
             reservations: spec.reservations.map(Into::into),
             max_retention_seconds: spec.max_retention_seconds,
             all_addresses: spec.all_addresses,
+            dhcp_ranges: spec
+                .dhcp_ranges
+                .iter()
+                .map(|it| it.text.to_string())
+                .collect(),
+            return_by_name: spec.lifecycle.return_by_name,
             status: PoolStatus::from(view),
         }
     }

@@ -1,6 +1,7 @@
 //! The `status` of a pool: effective settings, capacity and conditions.
 
-use allocator::command::{ExportedCidr, Gateway, Inherited, PoolSource, Sharing};
+use allocator::command::{self, ExportedCidr, Gateway, Inherited, PoolSource, Sharing};
+use allocator::legacy;
 use allocator::name::Name;
 use allocator::prefix::{Address, Family};
 use allocator::view::{self, PoolPhase, PoolView};
@@ -41,6 +42,19 @@ pub struct PoolStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>)]
     pub alias_of: Vec<Name>,
+    /// The program that manages it: `CNI`, `Kubernetes` or `Terraform`. Later versions may add values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manager: Option<String>,
+    /// The names by which the hosts that it has taken in know their pool.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub taken_from: Vec<Name>,
+    /// The addresses that stay reserved because hosts may still use them. Absent before state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_addresses: Option<Vec<FormerAddresses>>,
+    /// What a DHCP server may lease: `dhcpRanges` without the claims, gateways and unusable addresses in them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leasable_ranges: Vec<String>,
     /// `private` or `shared`.
     pub visibility: String,
     /// The effective minimum prefix length.
@@ -113,6 +127,30 @@ pub struct ResolvedCidr {
     /// Whether child pools share the subnet. Omitted before state version 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flat: Option<bool>,
+}
+
+/// Addresses that a pool no longer needs, but keeps reserved.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FormerAddresses {
+    /// An address or, of a DHCP range, a CIDR or `first-last`.
+    pub addresses: String,
+    /// What they were: `DhcpRange`, `Gateway`, `NetworkAddress`, `BroadcastAddress` or `AnycastAddress`. All but the first are also
+    /// entries of `exclude`. Later versions may add values.
+    pub was: String,
+    /// When they are freed. Absent if an operator must reclaim them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reclaim_at: Option<Time>,
+}
+
+impl From<&command::FormerAddresses> for FormerAddresses {
+    fn from(former: &command::FormerAddresses) -> Self {
+        Self {
+            addresses: former.range.to_string(),
+            was: former.was.as_str().to_owned(),
+            reclaim_at: former.reclaim_at_ms.map(Time),
+        }
+    }
 }
 
 /// A gateway setting: `first`, `last`, `off` or an address.
@@ -211,6 +249,17 @@ impl From<&PoolView> for PoolStatus {
             family: view.family,
             aliases: view.spec.aliases.iter().map(Alias::from).collect(),
             alias_of: view.alias_of.clone(),
+            manager: legacy::pool_manager(&view.spec).map(|it| it.as_str().to_owned()),
+            taken_from: view.spec.taken_from.iter().cloned().collect(),
+            former_addresses: view
+                .former_addresses
+                .as_ref()
+                .map(|all| all.iter().map(FormerAddresses::from).collect()),
+            leasable_ranges: view
+                .leasable_ranges
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             visibility: match view.spec.shared_with {
                 Sharing::Private => "private".to_owned(),
                 Sharing::With(_) | Sharing::Everyone => "shared".to_owned(),
@@ -250,6 +299,8 @@ fn phase_schema() -> Object {
 
 /// The condition of a pool that is closed after a restore.
 pub(super) const CLOSED_CONDITION: &str = "Closed";
+/// The condition of a pool whose hosts cannot add one of their routes.
+pub const UNREACHABLE_NEXT_HOP_CONDITION: &str = "UnreachableNextHop";
 
 fn pool_conditions(view: &PoolView) -> Vec<Condition> {
     let blocks: Vec<String> = view.cidrs.iter().map(|one| one.cidr.to_string()).collect();
@@ -306,7 +357,17 @@ fn pool_conditions(view: &PoolView) -> Vec<Condition> {
             since_ms,
         ));
     }
+    conditions.extend(unreachable_next_hop_condition(view));
     conditions
+}
+
+fn unreachable_next_hop_condition(view: &PoolView) -> Option<Condition> {
+    let is_of_hosts = view.default_prefix_length == Some(view.family.bits());
+    view.cidrs.iter().filter(|_| is_of_hosts).find_map(|one| {
+let route = view.network_config.first_unreachable_route(one.subnet)?;
+let message = format!("the next hop {} of the route to {} is not in the subnet {}, not link-local, and not reached directly by an earlier route", route.gw?, route.dst, one.subnet);
+Some(Condition::new_true(UNREACHABLE_NEXT_HOP_CONDITION, "NotOnLink", message, view.updated_at_ms))
+})
 }
 
 impl From<&view::PoolCidrView> for ResolvedCidr {

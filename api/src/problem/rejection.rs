@@ -229,6 +229,10 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             problem!(PoolInUse, "The pool {pool} holds {held}.";
                 "pool": pool, "claims": claims, "children": children, "holders": visible_conflicts_json(holders, viewer))
         }
+        Rejection::PoolHasDhcpRange { pool, range } => {
+            problem!(PoolInUse, "DHCP clients may lease {range} in the pool {pool}. Remove the range and reclaim its addresses, or delete the pool with a cascade.";
+                "pool": pool, "dhcpRange": range.to_string())
+        }
         Rejection::CidrInUse {
             pool,
             cidr,

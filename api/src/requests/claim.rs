@@ -3,7 +3,8 @@
 use std::fmt;
 
 use allocator::command::{
-    ClaimFrom, ClaimSpec, ClassChoice, Command, ExportedStatus, NodeBlock, PoolRef,
+    ClaimFrom, ClaimSpec, ClassChoice, Command, ExportedMarks, ExportedStatus, NodeBlock,
+    Placement, PoolRef,
 };
 use allocator::edit::{ClaimChange, ClaimEdit};
 use allocator::lifecycle::ClaimLifecycle;
@@ -11,6 +12,7 @@ use allocator::name::Name;
 
 use crate::fields::{ClaimPurpose, ClaimTarget};
 use crate::patch::{self, PatchKeys};
+use crate::pool_selector::PoolSelector;
 use crate::problem::Problem;
 use crate::validation::{RequestValidator, ValidationResult};
 pub use crate::views::claim::ClaimCreate;
@@ -70,7 +72,11 @@ impl ClaimCreate {
     ) -> ValidationResult<ClaimSpec> {
         const EXPECTED_ONE_CLAIM_SOURCE: &str = "one of pool, poolSelector and class";
         let name = check.parse_optional_field("name", self.name.as_deref(), parse::name);
-        let from = match (&self.pool, &self.pool_selector, &self.node_block) {
+        let chooser = self
+            .pool_selector
+            .as_ref()
+            .filter(|_| self.exported_selector().is_none());
+        let from = match (&self.pool, chooser, &self.node_block) {
             (_, None, None) if self.selects_pool_by_class() => self.parse_class_choice(check),
             (Some(pool), None, None) => check.parse_pool_ref("pool", pool).map(ClaimFrom::Pool),
             (None, Some(selector), None) => selector.parse_selector(check).map(ClaimFrom::Selector),
@@ -129,6 +135,13 @@ impl ClaimCreate {
         })
     }
 
+    /// The selector that had chosen the pool which an exported claim names.
+    fn exported_selector(&self) -> Option<&PoolSelector> {
+        self.pool_selector
+            .as_ref()
+            .filter(|_| self.exported.is_some() && self.pool.is_some())
+    }
+
     /// Whether it names a class, or only a family and so its default class.
     fn selects_pool_by_class(&self) -> bool {
         let is_default = self.pool.is_none() && self.family.is_some();
@@ -172,6 +185,19 @@ impl ClaimCreate {
         let labels = check.validate_labels("labels", &self.labels);
         let annotations = check.validate_labels("annotations", &self.annotations);
         let description = check.validate_description("description", &self.description);
+        let manager =
+            check.parse_optional_field("manager", self.manager.as_deref(), parse::manager);
+        let selector = self.exported_selector().map(|it| it.parse_selector(check));
+        let placement = match (self.router, self.in_dhcp_range) {
+            (false, false) => Ok(Placement::Ordinary),
+            (true, false) => Ok(Placement::Router),
+            (false, true) => Ok(Placement::InDhcpRange),
+            (true, true) => check.reject_field(
+                "inDhcpRange",
+                "is set together with router",
+                "one of the two",
+            ),
+        };
         Ok(ClaimSpec {
             tenant: tenant.clone(),
             name: name?,
@@ -195,6 +221,13 @@ impl ClaimCreate {
             recovery: self.recovery,
             preferred: preferred?,
             grown_from: self.grown_from,
+            manager: manager?,
+            placement: placement?,
+            exported_marks: ExportedMarks {
+                moved: self.moved,
+                taken_in: self.taken_in,
+                selector: selector.transpose()?,
+            },
             exported: self.exported.map(|status| {
                 Box::new(ExportedStatus {
                     phase: status.phase,
@@ -253,6 +286,8 @@ impl ClaimCreate {
         for (field, is_stated) in [
             ("recovery", self.recovery),
             ("exported", self.exported.is_some()),
+            ("moved", self.moved.is_some()),
+            ("takenIn", self.taken_in.is_some()),
         ] {
             if is_stated {
                 check.record_problem(field, "is set in an edit", "only for a new claim");
@@ -295,6 +330,9 @@ impl ClaimCreate {
             ("labels", ClaimChange::Labels(labels)),
             ("annotations", ClaimChange::Annotations(annotations)),
             ("description", ClaimChange::Description(spec.description)),
+            ("manager", ClaimChange::Manager(spec.manager)),
+            ("router", ClaimChange::Router(self.router)),
+            ("inDhcpRange", ClaimChange::InDhcpRange(self.in_dhcp_range)),
         ]))
     }
 }

@@ -35,6 +35,14 @@ impl PoolCreate {
         let mut check = RequestValidator::default();
         let name = check.parse_field("name", &document.name, parse::name);
         let cidrs = parse_pool_cidrs(&mut check, &document.cidrs);
+        for (field, is_stated) in [
+            ("dhcpGraceSeconds", document.dhcp_grace_seconds.is_some()),
+            ("reclaim", !document.reclaim.is_empty()),
+        ] {
+            if is_stated {
+                check.record_problem(field, "is set for a new pool", "only in an edit");
+            }
+        }
         let source = document.parse_source(&mut check, cidrs.clone());
         let spec = document.parse_spec(&mut check, tenant, name, source);
         let spec = spec.and_then(|mut spec| {

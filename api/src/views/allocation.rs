@@ -45,7 +45,8 @@ pub struct Allocation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// For a pool's own reservation: `Gateway`, `FormerGateway`, `NetworkAddress`, `BroadcastAddress`, `AnycastAddress`,
-    /// `EndReservation` or `Exclusion`. Later versions may add values. Absent before state version 5.
+    /// `EndReservation`, `Exclusion`, `DhcpRange` or `FormerDhcpRange`. Later versions may add values.
+    /// Absent before state version 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_as: Option<String>,
     /// The holder's owner key.

@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use allocator::command::ClaimFrom;
+use allocator::command::{ClaimFrom, Manager, Placement};
+use allocator::legacy;
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::{Name, Owner};
 use allocator::prefix::{Address, Family};
@@ -48,6 +49,15 @@ resource! {
         /// an excluded address, but never in the place of another holder. It needs the role `operator` in the pool's tenant.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub exported: Option<ExportedStatus>,
+        /// With `exported`: `status.moved` of the exported claim.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub moved: Option<bool>,
+        /// With `exported`: `status.takenIn` of the exported claim.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub taken_in: Option<bool>,
+        /// The program that manages it: `CNI`, `Kubernetes` or `Terraform`. In an edit, `null` removes the manager.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub manager: Option<String>,
     }
     /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {
@@ -62,7 +72,8 @@ resource! {
 
     /// The pool to allocate from. Set one of this, `poolSelector` and `class`. Immutable.
     pool: Option<PoolRef>,
-    /// Selects the pool by labels: the first matching pool, by `priority` and name, that can serve the claim. Immutable.
+    /// Selects the pool by labels: the first matching pool, by `priority` and name, that can serve the claim. Together with
+    /// `pool` and `exported`, it is only recorded. Immutable.
     pool_selector: Option<PoolSelector>,
     /// The class that chooses the pool. A claim with only a `family` gets the default class of that family. Together with `pool`
     /// and `cidr`, it restores an exported claim. Immutable.
@@ -101,6 +112,11 @@ resource! {
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
+    /// Its holder is the router at `cidr`, which is a gateway or next hop. It needs the role `operator` in the pool's tenant.
+    router: bool,
+    /// Its holder is a fixed host at `cidr`, which lies in a current or former DHCP range. This confirms that no other client leases
+    /// the address. It needs the role `operator` in the pool's tenant.
+    in_dhcp_range: bool,
 }
 
 /// The lifecycle of an exported claim.
@@ -155,6 +171,16 @@ pub struct ClaimStatus {
     /// For a claim that has grown: its first prefix length. Requests for that length still match the claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grown_from: Option<u8>,
+    /// The program that manages it: `CNI`, `Kubernetes` or `Terraform`. Later versions may add values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manager: Option<String>,
+    /// For a block in its grace period: whether its claim has moved from it, so that it returns to nobody. Absent before state
+    /// version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<bool>,
+    /// In a pool that has `takenFrom`: whether that pool has taken this claim in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_in: Option<bool>,
     /// Whether the holder got back a block that it had released.
     pub returned: bool,
     /// When this generation was allocated.
@@ -184,6 +210,18 @@ pub struct ClaimStatus {
 }
 
 impl Claim {
+    /// The program that manages it. A server of 0.4.0 or earlier shows only the legacy keys.
+    pub fn manager(&self) -> Option<Manager> {
+        match &self.status.manager {
+            Some(shown) => Manager::ALL.into_iter().find(|it| it.as_str() == shown),
+            None => legacy::declared_claim_manager(
+                self.name.as_str(),
+                |key| self.labels.0.contains_key(key),
+                |key| self.annotations.0.contains_key(key),
+            ),
+        }
+    }
+
     /// Adds the tenant, for a list across tenants.
     pub fn with_tenant(view: &ClaimView) -> Self {
         Self {
@@ -219,6 +257,8 @@ impl From<&ClaimView> for Claim {
             labels: Labels::from(&spec.labels),
             annotations: Labels::from(&spec.annotations),
             description: spec.description.to_string(),
+            router: spec.placement == Placement::Router,
+            in_dhcp_range: spec.placement == Placement::InDhcpRange,
             status: ClaimStatus::from(view),
         }
     }
@@ -252,6 +292,9 @@ impl From<&ClaimView> for ClaimStatus {
             pool,
             generation: view.generation,
             grown_from: view.grown_from,
+            manager: legacy::claim_manager(&view.spec).map(|it| it.as_str().to_owned()),
+            moved: view.moved,
+            taken_in: view.taken_in,
             returned: view.returned,
             allocated_at: Time(view.allocated_at_ms),
             first_allocated_at: Time(view.first_allocated_at_ms),

@@ -37,7 +37,8 @@ use crate::scalar::{Cidr, Decimal};
 pub use crate::condition::Condition;
 pub use crate::pool::Pool;
 pub use crate::pool::status::{
-    Blocks, Capacity, ClaimCounts, GatewayRule, PoolStatus, ResolvedCidr,
+    Blocks, Capacity, ClaimCounts, FormerAddresses, GatewayRule, PoolStatus, ResolvedCidr,
+    UNREACHABLE_NEXT_HOP_CONDITION,
 };
 pub use access::{Binding, PassStatus, Role, RoleRequest, Token, WhoAmI};
 pub use allocation::Allocation;

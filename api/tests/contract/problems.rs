@@ -76,6 +76,8 @@ fn ended_claim_view() -> ClaimView {
         grown_from: None,
         abridged: false,
         origin: None,
+        moved: None,
+        taken_in: None,
     }
 }
 

@@ -298,6 +298,13 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         reservations: create.reserve.reservations(),
         max_retention_seconds: create.max_retention,
         status: Ignored,
+        dhcp_grace_seconds: None,
+        dhcp_ranges: Vec::new(),
+        former_addresses: None,
+        manager: None,
+        reclaim: Vec::new(),
+        return_by_name: false,
+        taken_from: Vec::new(),
     })
 }
 

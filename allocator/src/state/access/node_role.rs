@@ -2,7 +2,7 @@
 //!
 //! Any other field must have its default value, so a new field is rejected until it is listed here.
 
-use crate::types::{ClaimSpec, PoolSource, PoolSpec};
+use crate::types::{ClaimSpec, Placement, PoolSource, PoolSpec};
 
 /// A host may shape its own pool. It may not share it, drain it, or put a child pool ahead of the
 /// others for selectors.
@@ -23,6 +23,7 @@ pub(super) fn node_may_set_pool_fields(spec: &PoolSpec) -> bool {
         network_config: spec.network_config.clone(),
         lifecycle: spec.lifecycle,
         labels: spec.labels.clone(),
+        manager: spec.manager,
         annotations: spec.annotations.clone(),
         description: spec.description.clone(),
         keep_empty_seconds: spec.keep_empty_seconds,
@@ -36,12 +37,15 @@ pub(super) fn node_may_set_pool_fields(spec: &PoolSpec) -> bool {
     allowed == *spec
 }
 
-/// A host may not make reservations or imports, which are exempt from a pool's policy.
+/// A host may not make reservations or imports, or take reserved addresses, since all these are exempt from a pool's policy.
 pub(super) fn node_may_set_claim_fields(spec: &ClaimSpec) -> bool {
     // Without `..`, so that a new field does not compile until it is listed.
     let ClaimSpec {
         reservation,
         exported,
+        placement,
+        exported_marks: _,
+        manager: _,
         tenant: _,
         name: _,
         from: _,
@@ -60,5 +64,5 @@ pub(super) fn node_may_set_claim_fields(spec: &ClaimSpec) -> bool {
         preferred: _,
         grown_from: _,
     } = spec;
-    !reservation && exported.is_none()
+    !reservation && exported.is_none() && *placement == Placement::Ordinary
 }

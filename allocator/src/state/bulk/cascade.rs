@@ -13,7 +13,7 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::state::pools::create::REJECTION_HOLDERS_MAX;
+use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{check_expected_revision, count_limit_check};
 use crate::types::{

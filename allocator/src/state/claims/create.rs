@@ -6,11 +6,13 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
 
+use crate::legacy;
 use crate::record::{
-    Allocation, AllocationId, Claim, Extras, Holder, PackedLabels, Pool, PoolId,
+    Allocation, AllocationId, Claim, ClaimMarks, Extras, Holder, PackedLabels, Pool, PoolId,
     PreviousAllocationTimes, RequestedClaimFields, TenantId,
 };
 use crate::state::State;
+use crate::state::managers::check_manager_agrees;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
 use crate::state::pools::constraints::{
@@ -20,11 +22,13 @@ use crate::state::pools::constraints::{
 use crate::state::store::RequestActor;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    ClaimFrom, ClaimSpec, ClassChoice, EventKind, Outcome, Phase, Prefix, Rejection,
+    ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, Outcome, Phase, Placement, Prefix,
+    Rejection,
 };
 
 use super::decision::{BlockRequest, ClaimDecision};
 use super::lifecycle::claim_lifecycle_check;
+use super::placement::validate_placement;
 
 impl State {
     pub(crate) fn claim_create(
@@ -106,7 +110,8 @@ impl State {
                 }),
             };
         }
-        if let Some(grace_block) = self.grace_block_in_inserted_pool(spec, tenant) {
+        let own = self.own_grace_block(spec, tenant);
+        if let Some(grace_block) = own.or_else(|| self.grace_block_in_inserted_pool(spec, tenant)) {
             return Ok(ClaimDecision::ReuseGraceBlock {
                 tenant,
                 grace_block,
@@ -201,7 +206,7 @@ impl State {
         };
         let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
         let asked = block.map(Prefix::length).or(spec.prefix_length);
-        let length = if spec.reservation {
+        let length = if spec.reservation || spec.placement == Placement::Router {
             reservation_prefix_length(field, asked, pool)?
         } else {
             resolve_pool_prefix_length(field, asked, pool)?
@@ -225,7 +230,7 @@ impl State {
             check_pool_not_draining(pool)?;
         }
         let block = if let Some(cidr) = spec.cidr {
-            self.check_exact_block_obtainable(id, cidr, |_| false)?;
+            self.check_block_obtainable_with_placement(spec, id, cidr)?;
             self.claim_quota_check(tenant, cidr)?;
             cidr
         } else {
@@ -252,6 +257,9 @@ impl State {
         block: Prefix,
     ) -> AllocationId {
         let revision = self.ensure_command_revision();
+        if spec.placement != Placement::Ordinary {
+            self.unreserve_block(pool, block);
+        }
         let generation = self.issue_generation();
         let id = self.allocation_insert(Allocation {
             block,
@@ -290,6 +298,11 @@ impl State {
                 cidr: spec.cidr.is_some(),
                 family: spec.family.is_some(),
                 reservation: spec.reservation,
+                marks: ClaimMarks {
+                    manager: self.manager_to_store(spec),
+                    placement: spec.placement,
+                    taken_in: false,
+                },
             },
             name: spec.name.clone(),
             extras: optional_fields_from_spec(spec),
@@ -341,6 +354,23 @@ pub(crate) fn validate_claim_fields(spec: &ClaimSpec) -> Result<(), Rejection> {
             ));
         }
     }
+    if spec.manager.is_some() {
+        let (labels, annotations) = (&spec.labels, &spec.annotations);
+        let declared = legacy::declared_claim_manager(
+            spec.name.as_str(),
+            |key| labels.contains_key(key),
+            |key| annotations.contains_key(key),
+        );
+        check_manager_agrees(spec.manager, declared)?;
+    }
+    if spec.exported.is_none() && spec.exported_marks != ExportedMarks::default() {
+        return Err(invalid_field_rejection(
+            "exported",
+            "is missing",
+            String::from("moved and takenIn only for an exported claim"),
+        ));
+    }
+    validate_placement(spec, spec.cidr)?;
     constraints::validate_claim_constraints(spec)
 }
 
@@ -366,6 +396,7 @@ pub(crate) fn optional_fields_from_spec(spec: &ClaimSpec) -> Option<Arc<Extras>>
     let plain = spec.owner.is_none()
         && spec.within.is_empty()
         && matches!(spec.from, ClaimFrom::Pool(_))
+        && spec.exported_marks.selector.is_none()
         && spec.labels.is_empty()
         && spec.annotations.is_empty()
         && spec.description.is_empty();
@@ -374,7 +405,8 @@ pub(crate) fn optional_fields_from_spec(spec: &ClaimSpec) -> Option<Arc<Extras>>
             owner: spec.owner.clone(),
             within: Box::from(&*spec.within),
             selector: match &spec.from {
-                ClaimFrom::Pool(_) | ClaimFrom::Class(_) => None,
+                ClaimFrom::Pool(_) => spec.exported_marks.selector.clone(),
+                ClaimFrom::Class(_) => None,
                 ClaimFrom::Selector(selector) => Some(selector.clone()),
             },
             labels: PackedLabels::new(&spec.labels),

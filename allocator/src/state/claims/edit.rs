@@ -1,20 +1,22 @@
 //! Applies edits to tenants and claims, and rejects changes to their immutable fields.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-use crate::record::{Allocation, AllocationId, Claim, Extras, Holder};
+use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
 use crate::state::State;
+use crate::state::managers::{Metadata, MetadataChange};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
 use crate::state::store::RequestActor;
 use crate::state::validation::{FieldProblems, check_label_counts};
 use crate::types::{
-    ClaimChange, ClaimEdit, ClaimFrom, ClaimLifecycle, EventKind, Outcome, Rejection,
+    ClaimChange, ClaimEdit, ClaimFrom, ClaimSpec, EventKind, Outcome, Placement, Rejection,
 };
 
 use super::create::optional_fields_from_spec;
 use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check};
+use super::placement::validate_placement;
 
 impl State {
     pub(crate) fn claim_edit(
@@ -27,13 +29,29 @@ impl State {
             .claim_find(tenant, &edit.name)
             .ok_or_else(|| self.claim_not_found_rejection(tenant, &edit.name))?;
         check_pool_open(self.tables.pool(self.tables.allocation(id).pool))?;
-        let (extras, asked) = self.claim_fields_after_edit(id, &edit.changes)?;
+        let mut spec = self.claim_fields_after_edit(id, &edit.changes)?;
+        self.edit_claim_marks(id, &mut spec, &edit.changes)?;
+        self.check_edited_lifecycle(id, &spec)?;
+        let (extras, asked) = (optional_fields_from_spec(&spec), spec.lifecycle);
         let allocation = self.tables.allocation(id);
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
-        if extras != claim.extras || asked != claim.requested_lifecycle() {
-            let (allocation, claim) = (allocation.clone(), claim.clone());
+        let marks = ClaimMarks {
+            manager: spec.manager,
+            placement: spec.placement,
+            ..claim.asked.marks
+        };
+        if extras != claim.extras
+            || asked != claim.requested_lifecycle()
+            || marks != claim.asked.marks
+        {
+            let (allocation, mut claim) = (allocation.clone(), claim.clone());
+            let (pool, affects_policy) = (
+                allocation.pool,
+                marks.placement != claim.asked.marks.placement,
+            );
+            claim.asked.marks = marks;
             let lifecycle = Some(self.lifecycle_after_edit(&allocation, &asked));
             let revision = self.ensure_command_revision();
             self.allocation_replace(
@@ -48,6 +66,9 @@ impl State {
                     ..allocation
                 },
             );
+            if affects_policy {
+                self.mark_allocations_changed(pool);
+            }
             self.event_push(
                 actor,
                 self.build_claim_event(EventKind::ClaimChanged, id, false),
@@ -60,7 +81,7 @@ impl State {
         &self,
         id: AllocationId,
         changes: &[ClaimChange],
-    ) -> Result<(Option<Arc<Extras>>, ClaimLifecycle), Rejection> {
+    ) -> Result<ClaimSpec, Rejection> {
         let mut spec = self.claim_view_by_id(id).spec;
         let allocation = self.tables.allocation(id);
         let pool = self.tables.pool(allocation.pool);
@@ -125,8 +146,12 @@ impl State {
                     let of_class = || self.class_of_claim(pool.tenant, class?)?.reclaim_policy;
                     spec.lifecycle.reclaim_policy = policy.or_else(of_class);
                 }
-                ClaimChange::Labels(labels) => labels.apply(&mut spec.labels),
-                ClaimChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
+                // See `edit_claim_marks`.
+                ClaimChange::Labels(_)
+                | ClaimChange::Annotations(_)
+                | ClaimChange::Manager(_)
+                | ClaimChange::Router(_)
+                | ClaimChange::InDhcpRange(_) => {}
                 ClaimChange::Description(description) => spec.description.clone_from(description),
                 ClaimChange::Class(name) => {
                     let existing = spec.class().and_then(|choice| choice.name.as_ref());
@@ -143,7 +168,48 @@ impl State {
             }
         }
         problems.into_result()?;
+        Ok(spec)
+    }
+
+    /// Applies the changes of the labels, annotations, manager and placement.
+    fn edit_claim_marks(
+        &self,
+        id: AllocationId,
+        spec: &mut ClaimSpec,
+        changes: &[ClaimChange],
+    ) -> Result<(), Rejection> {
+        let mut metadata = Vec::new();
+        for change in changes {
+            match (change, spec.placement) {
+                (ClaimChange::Labels(change), _) => metadata.push(MetadataChange::Labels(change)),
+                (ClaimChange::Annotations(change), _) => {
+                    metadata.push(MetadataChange::Annotations(change));
+                }
+                (ClaimChange::Manager(manager), _) => {
+                    metadata.push(MetadataChange::Manager(*manager));
+                }
+                (ClaimChange::Router(true), _) => spec.placement = Placement::Router,
+                (ClaimChange::InDhcpRange(true), _) => spec.placement = Placement::InDhcpRange,
+                (ClaimChange::Router(false), Placement::Router)
+                | (ClaimChange::InDhcpRange(false), Placement::InDhcpRange) => {
+                    spec.placement = Placement::Ordinary;
+                }
+                _ => {}
+            }
+        }
+        self.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
         check_label_counts(&spec.labels, &spec.annotations)?;
+        let allocation = self.tables.allocation(id);
+        if spec.placement != allocation.marks().placement {
+            validate_placement(spec, Some(allocation.block))?;
+            self.check_placement(spec, allocation.pool, allocation.block)?;
+        }
+        Ok(())
+    }
+
+    fn check_edited_lifecycle(&self, id: AllocationId, spec: &ClaimSpec) -> Result<(), Rejection> {
+        let allocation = self.tables.allocation(id);
+        let pool = self.tables.pool(allocation.pool);
         if allocation
             .claim()
             .is_none_or(|claim| claim.requested_lifecycle() != spec.lifecycle)
@@ -154,7 +220,7 @@ impl State {
             let limits = self.lifecycle_limits(spec.class(), pool);
             claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
         }
-        Ok((optional_fields_from_spec(&spec), spec.lifecycle))
+        Ok(())
     }
 }
 

@@ -9,12 +9,15 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::planted_bugs::{Bug, planted};
-use crate::record::{AllocationId, Closure, Holder, Lease, PoolId, seconds_to_ms};
+use crate::record::{
+    Allocation, AllocationId, Closure, Holder, Lease, PoolId, TenantId, seconds_to_ms,
+};
+use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::store::RequestActor;
 use crate::types::{
-    AllocationReclaim, ClaimSpec, ComingFree, EXPIRE_HOLDS_MAX, EventKind, Name, Outcome, Prefix,
-    Rejection,
+    AllocationReclaim, ClaimSpec, ComingFree, EXPIRE_HOLDS_MAX, EventKind, ExclusionKind, Name,
+    Outcome, Prefix, ReclaimPolicy, Rejection, ReservedAs,
 };
 
 /// Maximum number of overdue allocations that a claim on a full pool ends before it is rejected.
@@ -43,7 +46,8 @@ impl State {
             .earliest_deadline_allocation(&self.tables);
         let allocation = allocation.and_then(|id| self.tables.allocation(id).next_deadline_ms());
         let pool = self.index.empty_pools.first().map(|(due_ms, _)| *due_ms);
-        [allocation, pool].into_iter().flatten().min()
+        let range = self.index.dhcp_deadlines.first().map(|(due_ms, _)| *due_ms);
+        [allocation, pool, range].into_iter().flatten().min()
     }
 
     /// Processes up to `holds_max` overdue deadlines, the earliest first.
@@ -53,12 +57,15 @@ impl State {
                 self.process_overdue_allocation(id);
             } else if let Some(id) = self.first_overdue_empty_pool() {
                 self.pool_delete_commit(EXPIRY_ACTOR, id);
+            } else if let Some((due_ms, id)) = self.first_overdue_dhcp_range() {
+                self.expire_former_dhcp_ranges(EXPIRY_ACTOR, id, due_ms);
             } else {
                 break;
             }
         }
-        self.swept.more =
-            self.first_overdue_allocation().is_some() || self.first_overdue_empty_pool().is_some();
+        self.swept.more = self
+            .next_due_ms()
+            .is_some_and(|due_ms| self.has_deadline_passed(due_ms));
         Outcome::Expired(self.swept)
     }
 
@@ -77,6 +84,15 @@ impl State {
     fn first_overdue_empty_pool(&self) -> Option<PoolId> {
         let (due_ms, id) = self.index.empty_pools.first()?;
         self.has_deadline_passed(*due_ms).then_some(*id)
+    }
+
+    /// The deadline and the pool of the former DHCP range that is next, if it is due now.
+    fn first_overdue_dhcp_range(&self) -> Option<(u64, PoolId)> {
+        self.index
+            .dhcp_deadlines
+            .first()
+            .copied()
+            .filter(|(due_ms, _)| self.has_deadline_passed(*due_ms))
     }
 
     /// Whether a log clock deadline has passed. Stamps are truncated to milliseconds, so the deadline's own millisecond
@@ -301,7 +317,16 @@ impl State {
     ) -> Result<Outcome, Rejection> {
         let id = self.find_allocation_to_reclaim(reclaim)?;
         let view = self.allocation_view(id);
-        self.allocation_free_commit(actor, id, EventKind::Reclaimed);
+        let allocation = self.tables.allocation(id);
+        if allocation.grace_period().is_some() {
+            self.allocation_free_commit(actor, id, EventKind::Reclaimed);
+        } else if self.is_former_address(allocation) {
+            self.reclaim_former_addresses(actor, allocation.pool, allocation.block.into())?;
+        } else {
+            return Err(Rejection::NotReleased {
+                held: Box::new(view),
+            });
+        }
         Ok(Outcome::AllocationReclaimed(Box::new(view)))
     }
 
@@ -315,11 +340,9 @@ impl State {
         let mut exact = self
             .containment_chains(tenant, &reclaim.space, reclaim.cidr)
             .flat_map(|(_, allocations)| allocations.into_iter().rev())
-            // Only the pool's tenant may reclaim.
             .filter(|id| {
                 let allocation = self.tables.allocation(*id);
-                allocation.block == reclaim.cidr
-                    && self.tables.pool(allocation.pool).tenant == tenant
+                allocation.block == reclaim.cidr && self.tenant_may_reclaim(tenant, allocation)
             })
             .peekable();
         let Some(innermost) = exact.peek().copied() else {
@@ -337,12 +360,35 @@ impl State {
                 current: Some(self.tables.allocation(innermost).generation),
             });
         };
-        if self.tables.allocation(id).grace_period().is_none() {
-            return Err(Rejection::NotReleased {
-                held: Box::new(self.allocation_view(id)),
-            });
-        }
         Ok(id)
+    }
+
+    /// The pool's tenant may reclaim any block. Another tenant may reclaim its own, if the pool keeps it only because it has moved.
+    fn tenant_may_reclaim(&self, tenant: TenantId, allocation: &Allocation) -> bool {
+        let pool = self.tables.pool(allocation.pool);
+        let lifecycle = &pool.spec.lifecycle;
+        let is_kept_by_move = allocation.grace_period().is_some_and(|kept| {
+            kept.moved
+                && lifecycle.policy() != ReclaimPolicy::Retain
+                && (kept.reclaim_ms.is_none() || lifecycle.grace() == 0)
+        });
+        pool.tenant == tenant
+            || (self.is_rule_active(VersionedRule::GuestsReclaimMovedBlocks)
+                && is_kept_by_move
+                && allocation
+                    .claim()
+                    .is_some_and(|claim| claim.tenant == tenant))
+    }
+
+    /// Whether the pool reserves a block as one of its own former addresses.
+    fn is_former_address(&self, allocation: &Allocation) -> bool {
+        let mut exclusions = self.tables.pool(allocation.pool).spec.exclude.iter();
+        allocation.is_pool_reservation()
+            && (self.reservation_kind(allocation) == ReservedAs::FormerDhcpRange
+                || exclusions.any(|it| {
+                    matches!(it.kind, ExclusionKind::Former(_))
+                        && it.range() == allocation.block.into()
+                }))
     }
 
     pub(crate) fn clock_advance_for_test(&mut self, ms: u64) -> Outcome {

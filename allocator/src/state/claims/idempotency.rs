@@ -4,12 +4,13 @@
 
 use core::iter;
 
+use super::placement::placement_field;
 use crate::record::{Allocation, AllocationId, Claim, Closure};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::pools::constraints;
 use crate::state::validation;
-use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, PoolSelector};
+use crate::types::{ClaimFrom, ClaimSpec, Name, Placement, PoolRef, PoolSelector};
 
 /// Each field's name, and whether it matches.
 type FieldComparisons = [(&'static str, bool); 10];
@@ -25,6 +26,13 @@ impl State {
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
+        let marks = claim.asked.marks;
+        if spec.placement != Placement::Ordinary && spec.placement != marks.placement {
+            return Some(placement_field(spec.placement));
+        }
+        if spec.manager.is_some() && spec.manager != marks.manager {
+            return Some("manager");
+        }
         let fields = if self.is_rule_active(VersionedRule::RetryIgnoresOmittedFields) {
             self.compare_specified_fields(allocation, claim, spec)
         } else {
@@ -228,16 +236,18 @@ impl State {
             && pool.parent_id().is_some_and(is_in)
     }
 
-    /// Whether the allocation's pool matches the selector.
+    /// Whether the selector matches the allocation's pool, or one that it was taken in from.
     fn is_pool_matched_by_selector(
         &self,
         allocation: &Allocation,
         selector: &PoolSelector,
         caller: &Name,
     ) -> bool {
-        let pool = self.tables.pool(allocation.pool);
         let owner = selector.tenant.as_ref().unwrap_or(caller);
-        pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
+        let pools = iter::once(allocation.pool).chain(self.pools_claim_was_taken_from(allocation));
+        pools.map(|id| self.tables.pool(id)).any(|pool| {
+            pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
+        })
     }
 }
 

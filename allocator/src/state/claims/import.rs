@@ -4,24 +4,27 @@
 //!    violates it counts as out of policy.
 //! 2. Only an operator of the pool's tenant may import (`Command::permission`).
 //! 3. An import never overlaps or replaces another holder, except that a recovery replaces the backup's claims, as any recovery does.
+//! 4. Outside a recovery, it does not take the gateway of another tenant (see `pools::gateway_holders`).
 
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use crate::legacy;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{
     Allocation, AllocationId, Claim, GracePeriod, Holder, Lease, Lifecycle, PackedLabels, PoolId,
-    TenantId, seconds_to_ms,
+    RequestedClaimFields, TenantId, seconds_to_ms,
 };
+use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::RequestActor;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    ClaimFrom, ClaimSpec, EventKind, ExportedStatus, Outcome, Phase, PoolLifecycle, Prefix,
-    Rejection,
+    ClaimFrom, ClaimSpec, EventKind, ExportedMarks, ExportedStatus, Outcome, Phase, PoolLifecycle,
+    Prefix, Rejection,
 };
 
 use super::create::validate_claim_fields;
@@ -66,8 +69,11 @@ impl State {
         if spec.recovery {
             self.evict_backup_allocations(actor, pool, cidr)?;
         }
+        // The holder in a recovery may have been there before the gateway.
+        let is_foreign =
+            !(spec.recovery && self.is_recovering()) && self.has_foreign_gateway(pool, cidr);
         self.check_exact_block_obtainable(pool, cidr, |id| {
-            self.tables.allocation(id).is_pool_reservation()
+            self.tables.allocation(id).is_pool_reservation() && !is_foreign
         })?;
         self.claim_quota_check(tenant, cidr)?;
         let id = self.import_commit(actor, spec, status, tenant, (pool, cidr));
@@ -88,6 +94,7 @@ impl State {
         }
         let plain = ClaimSpec {
             exported: None,
+            exported_marks: ExportedMarks::default(),
             ..spec.clone()
         };
         let restored = (self.claim_find(tenant, &spec.name))
@@ -120,11 +127,13 @@ impl State {
         let mut after = self.tables.allocation(id).clone();
         let Holder::Claim(Claim {
             extras: Some(extras),
+            asked,
             ..
         }) = &mut after.holder
         else {
             return;
         };
+        asked.marks.manager = self.manager_to_store(spec);
         let extras = Arc::make_mut(extras);
         extras.labels = PackedLabels::new(&spec.labels);
         extras.annotations = PackedLabels::new(&spec.annotations);
@@ -169,6 +178,13 @@ impl State {
                 "exported.phase",
                 "a reservation has no grace period",
                 allowed,
+            ));
+        }
+        if spec.exported_marks.moved == Some(true) && status.phase != Phase::Released {
+            return Err(invalid_field_rejection(
+                "moved",
+                "the claim still holds the block",
+                String::from("only with the phase Released"),
             ));
         }
         self.imported_class_check(tenant, spec)?;
@@ -222,9 +238,10 @@ impl State {
     ) {
         let before = self.tables.allocation(id).clone();
         let old = before.claim().expect("a name leads to a claim");
-        let mut claim = Claim {
-            asked: old.asked,
-            ..self.build_imported_claim_record(spec, status, old.tenant, before.pool)
+        let mut claim = self.build_imported_claim_record(spec, status, old.tenant, before.pool);
+        claim.asked = RequestedClaimFields {
+            marks: claim.asked.marks,
+            ..old.asked
         };
         if let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut) {
             lifecycle.given_revision = Some(before.allocated_revision());
@@ -313,11 +330,15 @@ impl State {
             (lifecycle.in_use_at_ms, lifecycle.in_use_revision) = (Some(wall_ms), Some(revision));
         }
         if status.phase == Phase::Released {
+            let (key, value) = legacy::MOVED_ANNOTATION;
+            let is_annotated = spec.annotations.get(key).is_some_and(|it| &**it == value);
             lifecycle.kept = Some(GracePeriod {
                 released_at_ms: wall_ms,
                 expired: false,
                 reclaim_ms: end_ms.filter(|_| !planted(Bug::ImportedGraceEndless)),
                 serial: self.tables.events.next_sequence_number(),
+                moved: spec.exported_marks.moved.unwrap_or(is_annotated)
+                    && self.is_rule_active(VersionedRule::MarksAreTyped),
             });
         } else {
             // The holder may have renewed its lease since the export, so it gets at least a full one.
@@ -341,9 +362,10 @@ impl State {
                 }
             });
         }
-        Claim {
-            lifecycle: Some(Arc::new(lifecycle)),
-            ..self.build_claim_record(tenant, pool, spec, None)
-        }
+        let mut claim = self.build_claim_record(tenant, pool, spec, None);
+        claim.lifecycle = Some(Arc::new(lifecycle));
+        claim.asked.marks.taken_in = spec.exported_marks.taken_in != Some(false)
+            && !self.tables.pool(pool).spec.taken_from.is_empty();
+        claim
     }
 }

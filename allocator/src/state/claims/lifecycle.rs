@@ -1,4 +1,4 @@
-//! Confirms claims, renews their leases, and gives a block in its grace period back to its previous holder.
+//! Confirms claims, renews their leases, and checks their lifecycle settings.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -6,22 +6,16 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, MOVED_FROM_BLOCK_ANNOTATION, PoolId,
-    PreviousAllocationTimes, TenantId,
+    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, PreviousAllocationTimes,
 };
-use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::RequestActor;
-use crate::state::store::index::lifecycle::LifecycleIndex;
-use crate::state::store::keys::GracePeriodHolder;
 use crate::state::validation::{first_differing_field, invalid_field_rejection};
 use crate::types::{
     ClaimConfirm, ClaimLifecycle, ClaimRenew, ClaimSpec, EventKind, Name, Outcome, Owner, Phase,
-    PoolLifecycle, Prefix, ReclaimPolicy, Rejection, address_number,
+    PoolLifecycle, ReclaimPolicy, Rejection,
 };
-
-use super::decision::BlockRequest;
 
 impl State {
     pub(crate) fn claim_confirm(
@@ -189,135 +183,6 @@ impl State {
         }
         lifecycle.asked = *asked;
         Arc::new(lifecycle)
-    }
-
-    /// The block in its grace period that a claim gets back: the exact block that it names, or else the holder's most
-    /// recently released block of that length within its ranges. A block that the pool now excludes is not returned, nor is
-    /// one that a claim has moved from.
-    pub(crate) fn find_reusable_grace_block(
-        &self,
-        tenant: TenantId,
-        pool: PoolId,
-        spec: &ClaimSpec,
-        wanted: &BlockRequest,
-    ) -> Option<AllocationId> {
-        // Reservations have no grace period.
-        if spec.reservation {
-            return None;
-        }
-        let index = self.pool_index(pool);
-        let is_returnable = |block: Prefix| {
-            let trie = index.trie_containing(block);
-            let kept = trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, block));
-            !index.policy.overlaps_excluded(block)
-                && !kept
-                    .is_some_and(|id| self.is_old_block_of_moved_claim(self.tables.allocation(id)))
-        };
-        let is_acceptable = |block: Prefix| {
-            let (first, last) = (address_number(block.first()), address_number(block.last()));
-            wanted
-                .spans
-                .iter()
-                .any(|span| span.first <= first && last <= span.last)
-                && is_returnable(block)
-        };
-        let grace_holder = GracePeriodHolder {
-            tenant,
-            pool,
-            is_owner: spec.owner.is_some(),
-            text: spec
-                .owner
-                .as_ref()
-                .map_or_else(|| spec.name.as_str(), Owner::as_str),
-        };
-        let Some(cidr) = spec.cidr else {
-            let (kept, tables) = (&self.index.lifecycle, &self.tables);
-            // A block may have grown beyond the addresses of the alias that its holder names.
-            let may_have_grown = |block: Prefix| {
-                let (first, last) = (address_number(block.first()), address_number(block.last()));
-                let mut spans = wanted.spans.iter();
-                is_acceptable(block)
-                    || (spec.within.is_empty()
-                        && spans.any(|span| span.first <= last && first <= span.last)
-                        && is_returnable(block))
-            };
-            return kept
-                .grace_block_for_holder(tables, &grace_holder, wanted.length, is_acceptable)
-                .or_else(|| {
-                    kept.grown_grace_block_for_holder(
-                        tables,
-                        &grace_holder,
-                        wanted.length,
-                        may_have_grown,
-                    )
-                });
-        };
-        let trie = index.trie_containing(cidr)?;
-        let id = trie.overlapping_allocation(&self.index.nodes, cidr)?;
-        let allocation = self.tables.allocation(id);
-        (allocation.has_had_block(cidr)
-            && is_acceptable(cidr)
-            && !index.policy.overlaps_excluded(allocation.block)
-            && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
-        .then_some(id)
-    }
-
-    /// Whether a claim has moved from this block, which its host may still use.
-    pub(crate) fn is_old_block_of_moved_claim(&self, kept: &Allocation) -> bool {
-        self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            && kept.grace_period().is_some()
-            && kept
-                .claim()
-                .is_some_and(|claim| claim.annotation(MOVED_FROM_BLOCK_ANNOTATION).is_some())
-    }
-
-    /// Returns a block in its grace period to its previous holder, as a new allocation.
-    pub(crate) fn grace_block_reuse_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        id: AllocationId,
-    ) -> AllocationId {
-        let revision = self.ensure_command_revision();
-        let generation = self.issue_generation();
-        let kept = self.tables.allocation(id);
-        let pool = kept.pool;
-        let claim = kept
-            .claim()
-            .expect("only a claim's block has a grace period");
-        let before = claim
-            .lifecycle
-            .as_ref()
-            .and_then(|lifecycle| lifecycle.returned);
-        let past = PreviousAllocationTimes {
-            first_allocated_at_ms: before
-                .map_or(kept.allocated_at_ms, |past| past.first_allocated_at_ms),
-            released_at_ms: kept
-                .grace_period()
-                .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
-        };
-        let mut claim = self.build_claim_record(tenant, pool, spec, Some(past));
-        if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle)
-        {
-            Arc::make_mut(lifecycle).grown_from = Some(length);
-            claim.asked.prefix_length = (!claim.asked.cidr).then_some(kept.block.length());
-        }
-        let allocation = Allocation {
-            phase: Phase::Allocated,
-            returned: true,
-            generation,
-            revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
-            holder: Holder::Claim(claim),
-            ..kept.clone()
-        };
-        let ended = self.build_ended_allocation(id, EventKind::Returned);
-        self.push_ended_allocation(ended);
-        self.allocation_replace(id, allocation);
-        self.mark_allocations_changed(pool);
-        self.event_push(actor, self.build_claim_event(EventKind::Returned, id, true));
-        id
     }
 }
 

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{AllocationId, Pool, PoolId, TenantId};
+use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
 use crate::state::State;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Alias, ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
@@ -70,29 +70,33 @@ impl State {
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Option<AllocationId> {
-        let ClaimFrom::Selector(selector) = &spec.from else {
-            return None;
-        };
-        if self.index.aliases.is_empty() {
+        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index.aliases.is_empty() {
             return None;
         }
-        let (kept, tables) = (self.grace_blocks_of_holder(spec, tenant), &self.tables);
-        kept.into_iter().find_map(|id| {
-            let kept = tables.allocation(id);
-            let pool = tables.pool(kept.pool);
-            let allows = |alias: &Alias| {
-                alias.covers(kept.block)
-                    && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
-            };
-            if kept.claim()?.pool_selector() != Some(&**selector)
-                || !pool.spec.aliases.iter().any(allows)
-            {
-                return None;
-            }
-            let wanted = self.check_claim_against_pool(spec, kept.pool).ok()?;
-            self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
-                .filter(|found| *found == id)
+        let mut kept = self.grace_blocks_of_holder(spec, tenant).into_iter();
+        kept.find(|id| {
+            self.is_merged_block_requested(self.tables.allocation(*id), spec, tenant)
+                && self.is_returned_by_its_pool(*id, spec, tenant)
         })
+    }
+
+    /// Whether a block was claimed by the same selector, from a pool that is now an alias.
+    pub(super) fn is_merged_block_requested(
+        &self,
+        kept: &Allocation,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> bool {
+        let ClaimFrom::Selector(selector) = &spec.from else {
+            return false;
+        };
+        let pool = self.tables.pool(kept.pool);
+        let allows = |alias: &Alias| {
+            alias.covers(kept.block)
+                && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
+        };
+        kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
+            && pool.spec.aliases.iter().any(allows)
     }
 
     /// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.

@@ -127,6 +127,7 @@ impl State {
             reclaim_ms,
             // Each release has an event, and event numbers are unique.
             serial: self.tables.events.next_sequence_number(),
+            moved: false,
         };
         let lifecycle = Lifecycle {
             lease: None,

@@ -11,10 +11,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use crate::legacy;
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lifecycle, MOVED_FROM_BLOCK_ANNOTATION,
-    PreviousAllocationTimes, TenantId,
+    Allocation, AllocationId, Claim, Holder, Lifecycle, PreviousAllocationTimes, TenantId,
 };
+use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
@@ -23,21 +24,12 @@ use crate::state::validation::{
     check_label_counts, invalid_field_rejection, plan_blocked_rejection,
 };
 use crate::types::{
-    ClaimMove, ClaimRename, ClaimSpec, EventKind, FreedBy, Outcome, Phase, PoolRef, Prefix,
-    Rejection,
+    ClaimMove, ClaimRename, ClaimSpec, EventKind, FreedBy, LABELS_MAX, Manager, Name, Outcome,
+    Phase, PoolRef, Prefix, Rejection,
 };
 
 use super::create::optional_fields_from_spec;
 use super::succession::GenerationEventKinds;
-
-/// The start of the names that the CNI plugin gives to its claims.
-const CNI_CLAIM_PREFIX: &str = "cni.";
-/// The label of the claims that `ipam-kube` creates for running pods.
-const POD_IP_LABEL: &str = "from-pod-ip";
-/// The annotation of the claims that were created through the Kubernetes API.
-const KUBERNETES_ANNOTATION: &str = "ipamd/namespace";
-/// The annotation by which a Terraform resource recognizes its claim.
-const TERRAFORM_ANNOTATION: &str = "terraform.ipamd/marker";
 
 const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     freed_by: FreedBy::Rename,
@@ -72,8 +64,11 @@ impl State {
                 rename.new_name
             )));
         }
-        if rename.new_name.as_str().starts_with(CNI_CLAIM_PREFIX) {
-            let allowed = format!("a name that does not start with {CNI_CLAIM_PREFIX}");
+        if self.is_name_of_cni_plugin(&rename.new_name) {
+            let allowed = format!(
+                "a name that does not start with {}",
+                legacy::CNI_CLAIM_PREFIX
+            );
             return Err(invalid_field_rejection(
                 "name",
                 "it is a name for the CNI plugin",
@@ -116,9 +111,10 @@ impl State {
             .ok_or_else(|| self.claim_not_found_rejection(tenant, &request.name))?;
         let before = self.tables.allocation(id);
         let is_there = request.cidr.is_none_or(|cidr| cidr == before.block)
-            && request.pool.as_ref().is_none_or(|pool| {
-                self.is_block_in_referenced_pool((before.pool, before.block), pool, &request.tenant)
-            });
+            && request
+                .pool
+                .as_ref()
+                .is_none_or(|pool| self.is_claim_at_move_target(before, pool, &request.tenant));
         // A retry names the generation that its first attempt replaced.
         let replaced = self.ended_claim_view(tenant, &request.name, request.generation);
         if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
@@ -193,27 +189,47 @@ impl State {
             .claim()
             .expect("the name index refers to a claim");
         check_pool_open(self.tables.pool(allocation.pool))?;
-        let terraform = claim.annotation(TERRAFORM_ANNOTATION);
-        let problem = if claim.holds_carved_pool() {
-            String::from("holds a range, which its class finds by the scope")
-        } else if claim.name.as_str().starts_with(CNI_CLAIM_PREFIX) {
-            String::from("is managed by the CNI plugin, which repeats and releases it by name")
-        } else if claim.annotation(KUBERNETES_ANNOTATION).is_some()
-            || claim.label(POD_IP_LABEL).is_some()
-        {
-            String::from("is managed by Kubernetes, which repeats and releases it by name")
-        } else if let Some(other) = terraform.filter(|_| terraform != marker) {
-            let workspace = other.split('/').next().unwrap_or(other);
-            format!(
-                "is managed by the Terraform workspace {workspace}. Change it there or, if that state no longer has it, remove its annotation {TERRAFORM_ANNOTATION}"
-            )
+        let manager = if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            claim.asked.marks.manager
+        } else if self.is_name_of_cni_plugin(&claim.name) {
+            Some(Manager::Cni)
         } else {
-            return Ok(claim);
+            claim.declared_manager()
+        };
+        let key = legacy::TERRAFORM_MARKER_ANNOTATION;
+        let problem = match (manager, claim.annotation(key)) {
+            _ if claim.holds_carved_pool() => {
+                String::from("holds a range, which its class finds by the scope")
+            }
+            (Some(Manager::Cni), _) => {
+                String::from("is managed by the CNI plugin, which repeats and releases it by name")
+            }
+            (Some(Manager::Kubernetes), _) => {
+                String::from("is managed by Kubernetes, which repeats and releases it by name")
+            }
+            (Some(Manager::Terraform), None) => {
+                String::from("is managed by Terraform. Change it there, or remove its manager")
+            }
+            (Some(Manager::Terraform), Some(other)) if marker != Some(other) => {
+                let workspace = other.split('/').next().unwrap_or(other);
+                format!(
+                    "is managed by the Terraform workspace {workspace}. Change it there or, if that state no longer has it, remove its annotation {key}"
+                )
+            }
+            (Some(Manager::Terraform) | None, _) => return Ok(claim),
         };
         Err(plan_blocked_rejection(format!(
             "The claim {} {problem}.",
             claim.name
         )))
+    }
+
+    fn is_name_of_cni_plugin(&self, name: &Name) -> bool {
+        if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            legacy::is_cni_claim_name(name.as_str())
+        } else {
+            name.as_str().starts_with(legacy::CNI_CLAIM_PREFIX)
+        }
     }
 
     /// The request for the new block. It lacks what chose the old one: the class, the selector and the ranges.
@@ -268,8 +284,11 @@ impl State {
         id: AllocationId,
     ) -> Result<(), Rejection> {
         let mut spec = self.claim_view_by_id(id).spec;
-        spec.annotations
-            .insert(MOVED_FROM_BLOCK_ANNOTATION.into(), "true".into());
+        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
+        if !is_typed || spec.annotations.len() < LABELS_MAX {
+            let (key, value) = legacy::MOVED_ANNOTATION;
+            spec.annotations.insert(key.into(), value.into());
+        }
         check_label_counts(&spec.labels, &spec.annotations)?;
         let mut allocation = self.tables.allocation(id).clone();
         let pool = self.tables.pool(allocation.pool);
@@ -284,6 +303,11 @@ impl State {
         claim.extras = optional_fields_from_spec(&spec);
         self.allocation_replace(id, allocation);
         self.grace_period_begin(actor, id, EventKind::Released, kept_for);
+        if is_typed {
+            let mut kept = self.tables.allocation(id).clone();
+            kept.mark_as_moved();
+            self.allocation_replace(id, kept);
+        }
         Ok(())
     }
 }

@@ -20,8 +20,8 @@ use crate::state::pools::constraints::{
 use crate::state::store::RequestActor;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    Alias, ClaimGrow, ClaimHandover, ClaimOrigin, EventKind, FreedBy, Name, Outcome, Phase, Prefix,
-    Rejection,
+    Alias, ClaimGrow, ClaimHandover, ClaimOrigin, EventKind, FreedBy, Name, Outcome, Phase,
+    Placement, Prefix, Rejection,
 };
 
 use super::create::optional_fields_from_spec;
@@ -185,6 +185,13 @@ impl State {
                 allowed,
             ));
         };
+        if claim.asked.marks.placement != Placement::Ordinary {
+            return Err(invalid_field_rejection(
+                "prefixLength",
+                "a router or a host in a DHCP range has one address",
+                format!("{}", now.length()),
+            ));
+        }
         if claim.asked.reservation {
             reservation_prefix_length("prefixLength", Some(length), pool)?;
         } else {

@@ -1,11 +1,15 @@
 //! Keeps the requests of hosts working after an inserted pool has taken in their claims.
 //!
-//! The pool that they name still exists, so its name cannot be an alias. The inserted pool has an annotation instead, and its
-//! claims also match the requests for its ancestors. New claims never get a block from it that way.
+//! The pool that they name still exists, so its name cannot be an alias. The inserted pool lists such names in `taken_from`.
+//!
+//! 1. Every claim of that pool also matches the requests for its ancestors. New claims never get a block from it that way.
+//! 2. A claim that was taken in matches those names wherever its pool is moved.
 
+use alloc::vec::Vec;
 use core::iter;
 
-use crate::record::{Allocation, AllocationId, CLAIMS_TAKEN_FROM_ANNOTATION, PoolId, TenantId};
+use crate::legacy;
+use crate::record::{Allocation, AllocationId, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::types::{ClaimSpec, Name, PoolRef};
@@ -19,8 +23,25 @@ impl State {
         caller: &Name,
     ) -> bool {
         let mut pools =
-            iter::once(allocation.pool).chain(self.pools_claims_were_taken_from(allocation.pool));
+            iter::once(allocation.pool).chain(self.ancestors_of_inserted_pool(allocation.pool));
         pools.any(|id| self.is_block_in_referenced_pool((id, allocation.block), asked, caller))
+            || self.was_taken_from_referenced_pool(allocation, asked, caller)
+    }
+
+    /// Whether a move to this pool has nothing to do: the claim is in it, or was taken in from it and still lies below it.
+    pub(super) fn is_claim_at_move_target(
+        &self,
+        allocation: &Allocation,
+        target: &PoolRef,
+        caller: &Name,
+    ) -> bool {
+        let is_named =
+            |id| self.is_block_in_referenced_pool((id, allocation.block), target, caller);
+        is_named(allocation.pool)
+            || (self.was_taken_from_referenced_pool(allocation, target, caller)
+                && self
+                    .ancestors_of_inserted_pool(allocation.pool)
+                    .any(is_named))
     }
 
     /// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
@@ -29,37 +50,87 @@ impl State {
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Option<AllocationId> {
-        if self.index.lifecycle.grace_blocks.is_empty() || spec.node_block.is_some() {
+        if self.index.lifecycle.grace_blocks.is_empty() {
             return None;
         }
-        let kept = self.grace_blocks_of_holder(spec, tenant);
-        kept.into_iter().find_map(|id| {
-            let kept = self.tables.allocation(id);
-            let pool = self.tables.pool(kept.pool);
-            let mut former = self.pools_claims_were_taken_from(kept.pool).peekable();
-            former.peek()?;
-            let candidates = self.claim_candidate_pools(spec).ok()?;
-            let is_requested = former.any(|id| candidates.contains(&id))
-                && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
-                && spec
-                    .pool()
-                    .is_none_or(|it| self.is_claim_in_referenced_pool(kept, it, &spec.tenant));
-            if !is_requested {
-                return None;
-            }
-            let wanted = self.check_claim_against_pool(spec, kept.pool).ok()?;
-            self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
+        let kept = self
+            .grace_blocks_of_holder(spec, tenant)
+            .into_iter()
+            .map(|id| self.tables.allocation(id));
+        kept.filter(|kept| self.is_taken_in_block_requested(kept, spec, tenant))
+            .find_map(|kept| {
+                let wanted = self.check_claim_against_pool(spec, kept.pool).ok()?;
+                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
+            })
+    }
+
+    /// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.
+    pub(super) fn is_taken_in_block_requested(
+        &self,
+        kept: &Allocation,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> bool {
+        let pool = self.tables.pool(kept.pool);
+        let mut former: Vec<PoolId> = self.ancestors_of_inserted_pool(kept.pool).collect();
+        if kept.claim().is_some_and(|claim| claim.name == spec.name) {
+            former.extend(self.pools_claim_was_taken_from(kept));
+        }
+        !former.is_empty()
+            && spec.node_block.is_none()
+            && self
+                .claim_candidate_pools(spec)
+                .is_ok_and(|candidates| former.iter().any(|id| candidates.contains(id)))
+            && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
+            && spec
+                .pool()
+                .is_none_or(|it| self.is_claim_in_referenced_pool(kept, it, &spec.tenant))
+    }
+
+    /// The pools that now have the names by which a taken-in claim knows its pool; none for another claim.
+    pub(super) fn pools_claim_was_taken_from(
+        &self,
+        allocation: &Allocation,
+    ) -> impl Iterator<Item = PoolId> {
+        let pool = &self.tables.pool(allocation.pool).spec;
+        let names = pool
+            .taken_from
+            .iter()
+            .filter(|_| allocation.marks().taken_in);
+        names.flat_map(|name| {
+            self.pools_by_name_or_alias(&pool.tenant, name)
+                .unwrap_or_default()
         })
     }
 
+    fn was_taken_from_referenced_pool(
+        &self,
+        allocation: &Allocation,
+        asked: &PoolRef,
+        caller: &Name,
+    ) -> bool {
+        let pool = &self.tables.pool(allocation.pool).spec;
+        let has_name_now = |id| self.tables.pool(id).spec.name == asked.name;
+        allocation.marks().taken_in
+            && *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
+            && (pool.taken_from.contains(&asked.name)
+                || self
+                    .pools_claim_was_taken_from(allocation)
+                    .any(has_name_now))
+    }
+
     /// The ancestors of a pool that has taken in claims; none for another pool.
-    fn pools_claims_were_taken_from(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
+    fn ancestors_of_inserted_pool(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
         let pool = self.tables.pool(id);
-        let has_taken_in = self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            && pool
-                .spec
-                .annotations
-                .contains_key(CLAIMS_TAKEN_FROM_ANNOTATION);
+        let has_taken_in = if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            !pool.spec.taken_from.is_empty()
+        } else {
+            self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+                && pool
+                    .spec
+                    .annotations
+                    .contains_key(legacy::TAKEN_FROM_ANNOTATION)
+        };
         let parent = pool.parent_id().filter(|_| has_taken_in);
         iter::successors(parent, |id| self.tables.pool(*id).parent_id())
     }

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, AllocationId, Claim, Holder, PoolId};
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
+use crate::state::pools::dhcp::check_no_leased_range;
 use crate::state::store::RequestActor;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
@@ -133,6 +134,7 @@ impl State {
         let (pool, held) = (self.tables.pool(id), &self.pool_index(id).usage);
         // The backup may lack blocks that are in use.
         check_pool_open(pool)?;
+        check_no_leased_range(pool)?;
         let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
         let is_carved = |child: &PoolId| {
             let child = self.tables.pool(*child);

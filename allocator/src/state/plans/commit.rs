@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::State;
 use crate::state::store::tables::RecordSwap;
 use crate::state::store::{NewEvent, RequestActor};
-use crate::state::{State, layout};
 use crate::types::{EventKind, FreedBy, Name, PoolOrigin, Prefix, Rejection, SpaceMove};
 
 use super::placement::ValidatedPlan;
@@ -45,12 +45,25 @@ impl State {
                     .chain([*id]),
             );
         }
+        // A pool that inherits other routes may have excluded its former next hops.
+        let rerouted = pools.iter().filter(|(id, after)| {
+            self.tables
+                .pools
+                .get(**id)
+                .is_some_and(|it| it.next_hops != after.next_hops)
+        });
+        touched.extend(rerouted.map(|(id, _)| *id));
         for reservation in reservations {
             self.allocation_remove(reservation);
         }
         let mut swap = RecordSwap::default();
         for (id, new_pool) in claims {
-            self.stage_allocation_move(&mut swap, id, new_pool);
+            let has_taken_in = pools
+                .get(&new_pool)
+                .is_some_and(|it| !it.spec.taken_from.is_empty());
+            let was_taken_in = redraft.moved_from_parent.contains_key(&id)
+                || self.tables.allocation(id).marks().taken_in;
+            self.stage_claim_move(&mut swap, id, new_pool, has_taken_in && was_taken_in);
         }
         for id in redraft.removed_pools.keys() {
             self.remove_pool_status(*id);
@@ -105,6 +118,26 @@ impl State {
             from: before.space.clone(),
             to: after.space.clone(),
         })
+    }
+
+    fn stage_claim_move(
+        &self,
+        swap: &mut RecordSwap,
+        id: AllocationId,
+        pool: PoolId,
+        taken_in: bool,
+    ) {
+        let before = self.tables.allocation(id);
+        if before.pool != pool {
+            let mut after = Allocation {
+                pool,
+                ..before.clone()
+            };
+            if let Holder::Claim(claim) = &mut after.holder {
+                claim.asked.marks.taken_in = taken_in;
+            }
+            swap.allocations.push((id, Some(after)));
+        }
     }
 
     fn stage_allocation_move(&self, swap: &mut RecordSwap, id: AllocationId, pool: PoolId) {
@@ -223,30 +256,5 @@ impl State {
             (&origin.name, origin.created_at_ms) != (name, pool.created_at_ms)
         })
         .collect()
-    }
-
-    /// Makes a pool's reservations those that its policy calls for, around its holders.
-    fn sync_pool_reservations(&mut self, id: PoolId) -> Result<(), Rejection> {
-        let mut missing = self.unallocated_parts_to_reserve(
-            id,
-            &layout::pool_reserved_blocks(self.tables.pool(id)),
-        )?;
-        let mut stale = Vec::new();
-        for (block, allocation) in &self.pool_index(id).excluded_blocks {
-            let holder = &self.tables.allocation(*allocation).holder;
-            if matches!(holder, Holder::Reservation { reason } if missing.get(block) == Some(reason))
-            {
-                missing.remove(block);
-            } else {
-                stale.push(*allocation);
-            }
-        }
-        for allocation in stale {
-            self.allocation_remove(allocation);
-        }
-        for (block, reason) in missing {
-            self.reserve_block(id, block, reason);
-        }
-        Ok(())
     }
 }

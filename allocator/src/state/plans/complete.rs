@@ -13,16 +13,15 @@ use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, Poo
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{
-    self, current_and_former_gateways, default_claim_mode, gateway_roles_within_blocks,
-    is_positional_gateway, resolve_gateway, shortest_prefix_length,
+    self, ReservedBlocks, current_and_former_gateways, default_claim_mode,
+    gateway_roles_within_blocks, is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
 use crate::state::pools::fields::{self, POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
-use crate::state::pools::gateways::former_address_exclusion;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::types::{
-    Alias, ChildBlock, Exclusion, Gateway, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef, PoolSource,
-    PoolSpec, Prefix, Range, Rejection, Route, address_number, len_to_u64,
+    Alias, ChildBlock, Exclusion, ExclusionKind, Gateway, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef,
+    PoolSource, PoolSpec, Prefix, Range, Rejection, Route, address_number, len_to_u64,
 };
 
 use super::draft::{PlanDraft, PoolDraft};
@@ -111,8 +110,7 @@ impl State {
             len_to_u64(spec.aliases.len()),
             len_to_u64(Alias::PER_POOL_MAX),
         )?;
-        let fields = ResolvedPoolFields {
-            space,
+        let mut fields = ResolvedPoolFields { next_hops: Vec::new(), space,
             family,
             depth,
             blocks: draft.blocks.clone(),
@@ -123,23 +121,17 @@ impl State {
                 ))
             })?,
         };
+        let routes = self
+            .routes_after_plan(redraft, id)
+            .filter(|_| fields.bounds.default == Some(family.bits()));
+        fields.next_hops = self.next_hops_of_routes(routes.as_deref());
         if draft.is_reshaped {
-            let former = self.former_address_exclusions(draft, &spec, &fields);
-            spec.exclude.extend(former);
-            for source in draft
-                .sources
-                .iter()
-                .filter(|_| !planted(Bug::FormerGatewayForgotten))
-            {
-                let used = current_and_former_gateways(self.tables.pool(*source));
-                self.carry_over_former_gateways(*source, used, &mut spec, &fields);
-            }
-            fields::validate_pool_fields(&spec)?;
-            self.validate_blocks_to_reserve(&spec, &fields, &GatewayRolesByAddress::new())?;
-            for cidr in cidrs {
-                fields::check_cidr_private("cidrs", cidr, &spec)?;
-            }
+            self.complete_reshaped_spec(draft, &mut spec, &fields)?;
+        } else {
+            self.carry_over_former_next_hops(id, &mut spec, &fields)?;
         }
+        let (dhcp_ranges, former_dhcp_ranges) = self.dhcp_ranges_after_plan(redraft, id, draft);
+        spec.dhcp_ranges = dhcp_ranges;
         let before = self.tables.pools.get(id);
         let source = draft.sources.first().map(|id| self.tables.pool(*id));
         Ok(Pool {
@@ -166,7 +158,34 @@ impl State {
             further: Vec::new(),
             replanned_revision: 0,
             origins: BTreeMap::new(),
+            next_hops: fields.next_hops,
+            former_dhcp_ranges,
         })
+    }
+
+    /// Adds the former addresses of a pool whose blocks or place change, and validates it.
+    fn complete_reshaped_spec(
+        &self,
+        draft: &PoolDraft,
+        spec: &mut PoolSpec,
+        fields: &ResolvedPoolFields,
+    ) -> Result<(), Rejection> {
+        let former = self.former_address_exclusions(draft, spec, fields);
+        spec.exclude.extend(former);
+        for source in draft
+            .sources
+            .iter()
+            .filter(|_| !planted(Bug::FormerGatewayForgotten))
+        {
+            let used = current_and_former_gateways(self.tables.pool(*source));
+            self.carry_over_former_gateways(*source, used, spec, fields);
+        }
+        fields::validate_pool_fields(spec)?;
+        self.validate_blocks_to_reserve(spec, fields, &GatewayRolesByAddress::new())?;
+        fields
+            .blocks
+            .iter()
+            .try_for_each(|block| fields::check_cidr_private("cidrs", block.cidr, spec))
     }
 
     /// The closure of the source that opened last, since its claims were promised a full lease from then on.
@@ -300,7 +319,7 @@ impl State {
                 let mut blocks = fields.blocks.iter();
                 blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
             })
-            .map(|(address, reason)| former_address_exclusion(address, &reason))
+            .map(|(address, why)| self.former_address_exclusion(address.first(), why.kind))
             .collect()
     }
 
@@ -313,6 +332,10 @@ impl State {
             .filter(|end| {
                 !now.iter()
                     .any(|it| it.first <= end.first && end.last <= it.last)
+            })
+            .map(|end| Exclusion {
+                kind: self.exclusion_kind_to_store(ExclusionKind::Listed),
+                ..end
             })
             .collect()
     }
@@ -367,7 +390,7 @@ impl State {
 }
 
 /// The gateway, network and broadcast addresses that a pool reserves, with the reasons.
-pub(super) fn reserved_special_addresses(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
+pub(super) fn reserved_special_addresses(pool: &Pool) -> ReservedBlocks {
     let singles = default_claim_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
@@ -425,6 +448,7 @@ pub(super) fn clip_exclusions_to_blocks(
                     last: part.last,
                     reason: exclusion.reason.clone(),
                     text: part.to_string().into(),
+                    kind: exclusion.kind,
                 }),
         );
     }

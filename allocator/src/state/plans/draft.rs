@@ -127,7 +127,7 @@ impl State {
             && self.pool_index(id).usage.children.is_empty();
         if cidr == whole.cidr {
             *whole
-        } else if whole.flat || awaits_hosts || self.has_single_address_claims(id) {
+        } else if whole.flat || awaits_hosts || self.has_hosts(id) {
             PoolBlock {
                 cidr,
                 flat: true,

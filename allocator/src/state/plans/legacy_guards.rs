@@ -3,15 +3,15 @@
 //! Only its own pool reserved a gateway then, so commands were refused if another pool could allocate it. From version 5 on, each
 //! guard accepts everything, and `pools::gateway_reservations` reserves the address.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::{iter, slice};
 
 use crate::record::{Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
+use crate::state::layout::ReservedBlocks;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, Name, PLAN_POOLS_MAX, PoolSpec, Prefix, Rejection};
 
@@ -59,7 +59,7 @@ impl State {
         id: PoolId,
         spec: &PoolSpec,
         blocks: &[PoolBlock],
-        reserved: &BTreeMap<Prefix, Arc<str>>,
+        reserved: &ReservedBlocks,
     ) -> Result<(), Rejection> {
         let pool = self.tables.pool(id);
         for (gateway, user) in self.gateways_reserved_for_others(id) {
@@ -125,7 +125,7 @@ impl State {
             let is_new = draft.sources.iter().any(|id| {
                 let source = self.tables.pool(*id);
                 let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
-                (self.has_single_address_claims(*id) || source.spec.usable_only)
+                (self.has_hosts(*id) || source.spec.usable_only)
                     && (!had_it || source.space != after.space)
             });
             if !is_new {

@@ -9,11 +9,13 @@
 //! 3. A name that a pool loses becomes an alias of the pools that get its addresses.
 //! 4. No tenant or token gains access to the addresses of another pool.
 //! 5. A preview runs the same checks as the change, and writes nothing.
+//! 6. Every address of a current or former DHCP range stays in one, in the pool that gets it.
 
 mod access;
 mod classes;
 mod commit;
 mod complete;
+mod dhcp;
 mod draft;
 mod legacy_guards;
 mod networks;

@@ -1,15 +1,17 @@
 //! Checks that the networks which hosts have configured still work after a change of the plan.
 
-use alloc::collections::BTreeSet;
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{Pool, PoolId};
+use crate::record::{AllocationId, GatewayRole, Pool, PoolId};
+use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::pools::closing::CNI_NETWORK_LABEL;
+use crate::state::layout::current_gateways;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{NetworkConfig, Rejection};
+use crate::types::{Address, NetworkConfig, Obstacle, Prefix, Rejection};
 
 use super::draft::format_truncated_list;
 use super::placement::ValidatedPlan;
@@ -29,9 +31,92 @@ impl State {
             self.check_new_gateways_unallocatable(plan, *id, draft)?;
             self.check_gateway_reservation_access(&draft.sources, after)?;
         }
+        if self.is_rule_active(VersionedRule::GatewaysAvoidHolders) {
+            self.check_gateways_avoid_holders(plan)?;
+        }
         let drafts = plan.draft.pools.values();
         let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
         (sources.into_iter()).try_for_each(|id| self.check_plan_keeps_gateways(plan, id))
+    }
+
+    /// Checks that the change brings no gateway together with a holder. A change of the plan names no gateway itself.
+    fn check_gateways_avoid_holders(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
+        let changes_space = |(id, after): &(&PoolId, &Pool)| {
+            self.tables
+                .pools
+                .get(**id)
+                .is_some_and(|it| it.space != after.space)
+        };
+        let arriving: Vec<(&PoolId, &Pool)> = plan.pools.iter().filter(changes_space).collect();
+        let mut new_gateways = BTreeMap::new();
+        for (id, draft) in &plan.draft.pools {
+            let after = self.pool_after_plan(plan, *id);
+            let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+            let known: BTreeSet<Address> = sources
+                .filter(|it| it.space == after.space)
+                .flat_map(current_gateways)
+                .collect();
+            for gateway in current_gateways(after).filter(|it| !known.contains(it)) {
+                self.check_not_in_way(
+                    plan,
+                    gateway,
+                    self.holder_under_new_gateway(after, gateway),
+                )?;
+                new_gateways.insert(gateway, after);
+            }
+        }
+        // The holders of a pool that changes its space are not found there yet.
+        for (id, after) in arriving {
+            for cidr in after.cidrs() {
+                let there =
+                    self.index
+                        .gateways
+                        .gateways_in_block(plan.draft.tenant, &after.space, cidr);
+                let there = there
+                    .filter(|(.., role)| *role == GatewayRole::Current)
+                    .map(|(gateway, user, _)| (gateway, self.tables.pool(user)));
+                let new = new_gateways
+                    .range(cidr.first()..=cidr.last())
+                    .map(|(gateway, user)| (*gateway, *user));
+                for (gateway, _) in there
+                    .chain(new)
+                    .filter(|(gateway, user)| self.must_respect_gateway(user, *gateway, after))
+                {
+                    self.check_not_in_way(
+                        plan,
+                        gateway,
+                        self.holder_in_way_of_gateway(*id, gateway),
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn check_not_in_way(
+        &self,
+        plan: &ValidatedPlan,
+        gateway: Address,
+        held: Option<AllocationId>,
+    ) -> Result<(), Rejection> {
+        let Some(held) = held else {
+            return Ok(());
+        };
+        let view = self.allocation_view_for(plan.draft.tenant, held);
+        let pool = self.tables.pool(self.tables.allocation(held).pool);
+        let range = pool
+            .leased_range_overlapping(Prefix::single(gateway))
+            .filter(|_| view.is_some());
+        Err(Rejection::PlanBlocked(Box::new(Obstacle {
+            reason: match range {
+                Some(range) => format!(
+                    "{gateway} would be a gateway, but lies in the DHCP range {range}. Change the range first."
+                ),
+                None => format!("{gateway} would be a gateway, but a claim holds it."),
+            },
+            holders: Vec::from_iter(view),
+            alternatives: Vec::new(),
+        })))
     }
 
     /// Checks that the next hop of each route stays in the subnet of the hosts that have it there now.
@@ -77,8 +162,7 @@ impl State {
             }
         }
         for (id, draft) in &plan.draft.pools {
-            let labels = &self.pool_after_plan(plan, *id).spec.labels;
-            if draft.is_reshaped && labels.contains_key(CNI_NETWORK_LABEL) {
+            if draft.is_reshaped && self.pool_after_plan(plan, *id).is_of_cni_network() {
                 of_cni.push(&draft.spec.name);
             }
         }
@@ -101,7 +185,7 @@ impl State {
 
 /// Checks that a pool may leave its space, where its addresses become free.
 fn check_pool_may_leave_space(pool: &Pool) -> Result<(), Rejection> {
-    if !pool.spec.labels.contains_key(CNI_NETWORK_LABEL) {
+    if !pool.is_of_cni_network() {
         return Ok(());
     }
     Err(plan_blocked_rejection(format!(

@@ -13,11 +13,13 @@ use crate::state::claims::lifecycle::claim_lifecycle_check;
 use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
-use crate::state::pools::create::REJECTION_HOLDERS_MAX;
+use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
 use crate::state::tenant::check_usage_within_quota;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::prefix_set::intersect_blocks;
-use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, len_to_u64};
+use crate::types::{
+    Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs, len_to_u64,
+};
 
 use super::complete::reserved_special_addresses;
 use super::draft::{PlanDraft, format_truncated_list};
@@ -80,6 +82,7 @@ impl State {
         self.check_claims_stay_valid(&plan)?;
         self.plan_end_reservations_check(&plan)?;
         self.plan_host_networks_check(&plan)?;
+        self.plan_dhcp_ranges_check(&plan.draft, &plan.pools)?;
         let (tenant, added) = (plan.draft.tenant, self.added_pool_count(&plan));
         let limit = self
             .tables
@@ -352,11 +355,18 @@ impl State {
                         trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, *address));
                     let held = held.filter(|held| {
                         let allocation = self.tables.allocation(*held);
-                        allocation.claim().is_some() && allocation.is_subject_to_policy()
+                        let is_its_router =
+                            what.kind == ReservedAs::Gateway && !allocation.is_ordinary_holder();
+                        allocation.claim().is_some()
+                            && allocation.is_subject_to_policy()
+                            && !is_its_router
                     });
                     self.check_no_blocking_allocations(held.as_slice(), || {
                         let (address, pool) = (address.first(), &draft.spec.name);
-                        format!("{address} would become the {what} of the pool {pool}.")
+                        format!(
+                            "{address} would become the {} of the pool {pool}.",
+                            what.reason
+                        )
                     })?;
                 }
             }

@@ -5,16 +5,19 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{CLAIMS_TAKEN_FROM_ANNOTATION, PoolBlock, PoolId};
+use crate::legacy;
+use crate::record::{PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
+use crate::state::pools::taken_from::has_name_or_alias;
 use crate::state::validation::{
     check_label_counts, count_limit_check, invalid_field_rejection, plan_blocked_rejection,
 };
 use crate::types::prefix_set::{coalesce_blocks, subnets};
 use crate::types::{
-    EventKind, Gateway, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection, len_to_u64,
+    EventKind, Gateway, LABELS_MAX, Manager, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection,
+    len_to_u64,
 };
 
 use super::draft::{
@@ -155,6 +158,7 @@ impl State {
         }
         let mut draft = self.pool_draft_with_blocks(id, kept.blocks.clone());
         let mut redraft = PlanDraft::new(kept.tenant);
+        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
         for name in others {
             let other_id = self.pool_find_or_reject(&kept.spec.tenant, name)?;
             if draft.sources.contains(&other_id) {
@@ -171,11 +175,17 @@ impl State {
             {
                 check_claims_may_leave_pool(other)?;
                 check_child_has_no_other_owner(spec, &other.spec)?;
-                inherit_taken_from_annotation(spec, &other.spec);
+                // Once the mark is typed, its annotation is no reason to refuse the merge.
+                if !is_typed || spec.annotations.len() < LABELS_MAX {
+                    inherit_taken_from_annotation(spec, &other.spec);
+                }
             } else {
                 self.check_pools_mergeable(id, other_id)?;
                 add_missing_metadata(spec, &other.spec);
                 draft.blocks.extend_from_slice(&other.blocks);
+            }
+            if is_typed {
+                merge_marks(spec, &kept.spec, &other.spec);
             }
             spec.exclude.extend_from_slice(&other.spec.exclude);
             spec.aliases.extend(aliases_for_successors(other));
@@ -223,6 +233,27 @@ fn add_missing_metadata(spec: &mut PoolSpec, other: &PoolSpec) {
     }
 }
 
+/// The pool that stays keeps its manager, unless it gets the pods of a CNI network. Hosts that are back in the pool that they
+/// name are no longer taken in.
+fn merge_marks(spec: &mut PoolSpec, kept: &PoolSpec, other: &PoolSpec) {
+    if !kept
+        .annotations
+        .contains_key(legacy::TERRAFORM_MARKER_ANNOTATION)
+    {
+        spec.annotations.remove(legacy::TERRAFORM_MARKER_ANNOTATION);
+    }
+    if other.manager == Some(Manager::Cni) {
+        spec.manager = legacy::POOL_KEYS
+            .manager_in(&spec.labels, &spec.annotations)
+            .or(other.manager);
+    }
+    let names = other
+        .taken_from
+        .iter()
+        .filter(|name| !has_name_or_alias(kept, name));
+    spec.taken_from.extend(names.cloned());
+}
+
 fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result<(), Rejection> {
     if child.owner.is_none() || child.owner == parent.owner {
         return Ok(());
@@ -237,7 +268,7 @@ fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result
 fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
     let Some((key, from)) = child
         .annotations
-        .get_key_value(CLAIMS_TAKEN_FROM_ANNOTATION)
+        .get_key_value(legacy::TAKEN_FROM_ANNOTATION)
     else {
         return;
     };

@@ -124,7 +124,7 @@ impl State {
         };
         let is_given_up = self.resize_refused_for_gateway(before, cidrs);
         let stays = block.gateway == Some(gateway);
-        let may_move = is_positional_gateway(before.rule) && !self.has_single_address_claims(id);
+        let may_move = is_positional_gateway(before.rule) && !self.has_hosts(id);
         if (stays && !is_given_up) || (!stays && may_move) {
             return Ok(());
         }

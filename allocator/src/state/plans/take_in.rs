@@ -7,12 +7,13 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{AllocationId, CLAIMS_TAKEN_FROM_ANNOTATION, Holder, Pool, PoolBlock, PoolId};
+use crate::legacy;
+use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
-use crate::state::pools::closing::CNI_NETWORK_LABEL;
 use crate::state::pools::fields::validate_pool_fields;
+use crate::state::pools::taken_from::names_of_hosts_in;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::prefix_set::subtract_blocks;
 use crate::types::{Exclusion, Labels, PLAN_CLAIMS_MAX, PoolSpec, Prefix, Rejection};
@@ -21,7 +22,7 @@ use super::complete::clip_exclusions_to_blocks;
 use super::draft::PlanDraft;
 
 impl State {
-    /// Extends the draft of an insertion, if claims of the parent lie in the new pool.
+    /// Extends the draft of an insertion, if claims or DHCP ranges of the parent lie in the new pool.
     pub(super) fn draft_claims_into_inserted_pool(
         &self,
         redraft: &mut PlanDraft,
@@ -35,7 +36,10 @@ impl State {
         let parent = self.tables.pool(parent_id);
         let taken_in = self.allocations_to_transfer(new, parent_id, cidrs)?;
         let is_claim = |id: &AllocationId| self.tables.allocation(*id).claim().is_some();
-        if !taken_in.keys().any(is_claim) {
+        let has_dhcp_clients = cidrs
+            .iter()
+            .any(|it| parent.leased_range_overlapping(*it).is_some());
+        if !has_dhcp_clients && !taken_in.keys().any(is_claim) {
             return Ok(());
         }
         check_claims_may_leave_pool(parent)?;
@@ -47,8 +51,11 @@ impl State {
         }
         draft.spec = spec_with_parent_settings(&draft.spec, &parent.spec, cidrs);
         draft.sources = Vec::from([parent_id]);
+        if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            draft.spec.taken_from = names_of_hosts_in(&parent.spec, cidrs);
+        }
         let exclude = exclusions_outside(parent, cidrs);
-        if exclude != parent.spec.exclude {
+        if exclude != parent.spec.exclude || parent.leased_ranges().next().is_some() {
             let mut draft = self.unchanged_pool_draft(parent_id);
             draft.spec.exclude = exclude;
             validate_pool_fields(&draft.spec)?;
@@ -105,7 +112,7 @@ impl State {
 
 /// Checks that no CNI plugin finds its claims by this pool.
 pub(super) fn check_claims_may_leave_pool(pool: &Pool) -> Result<(), Rejection> {
-    if !pool.is_host_block() && !pool.spec.labels.contains_key(CNI_NETWORK_LABEL) {
+    if !pool.is_host_block() && !pool.is_of_cni_network() {
         return Ok(());
     }
     Err(plan_blocked_rejection(format!(
@@ -132,7 +139,7 @@ fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]
         lifecycle: parent.lifecycle,
         max_retention_seconds: parent.max_retention_seconds,
         annotations: Labels::from([(
-            CLAIMS_TAKEN_FROM_ANNOTATION.into(),
+            legacy::TAKEN_FROM_ANNOTATION.into(),
             parent.name.as_str().into(),
         )]),
         ..own.clone()

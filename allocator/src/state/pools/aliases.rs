@@ -226,6 +226,11 @@ fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
         released: one.claims.released.saturating_add(other.claims.released),
     };
     one.children = one.children.saturating_add(other.children);
+    one.spec
+        .dhcp_ranges
+        .extend_from_slice(&other.spec.dhcp_ranges);
+    one.leasable_ranges
+        .extend_from_slice(&other.leasable_ranges);
     one.out_of_policy = one.out_of_policy.saturating_add(other.out_of_policy);
     let largest = [&one, &other].map(|view| view.largest_free_prefix_length);
     one.largest_free_prefix_length = largest.into_iter().flatten().min();

@@ -7,14 +7,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::legacy;
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::store::{NewEvent, RequestActor};
-use crate::types::{EventKind, Name, Outcome, PoolSpec, Rejection};
-
-/// The label on pools that the CNI plugin creates on first use.
-pub(crate) const CNI_NETWORK_LABEL: &str = "cni.network";
+use crate::state::store::RequestActor;
+use crate::types::{Manager, Name, Outcome, PoolSpec, Rejection};
 
 /// Fails if the pool is closed.
 pub(crate) fn check_pool_open(pool: &Pool) -> Result<(), Rejection> {
@@ -79,14 +77,9 @@ impl State {
     ) {
         let pool = Pool {
             closure,
-            revision: self.ensure_command_revision(),
-            updated_at_ms: self.meta.clock.wall_ms(),
             ..self.tables.pool(id).clone()
         };
-        let tenant = self.tables.tenant(pool.tenant).text;
-        let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
-        self.pool_replace(id, pool);
-        self.event_push(actor, new_event);
+        self.pool_change_commit(actor, id, pool);
     }
 
     /// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
@@ -102,7 +95,7 @@ impl State {
             Some(_) if spec.keep_empty_seconds.is_some() => false,
             Some(_) | None => {
                 let is_in_use = origin == PoolCreationOrigin::Recovery;
-                let has_pods = spec.labels.contains_key(CNI_NETWORK_LABEL);
+                let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
                 if self.meta.recovering {
                     is_in_use || has_pods
                 } else {

@@ -1,4 +1,4 @@
-//! Creates root pools and child pools, and deletes empty pools.
+//! Creates root pools and child pools.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -7,17 +7,19 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::take;
-use core::ops::ControlFlow;
 
-use crate::free::{AddressSpan, CidrTrie};
-use crate::record::{AllocationId, Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
+use crate::free::AddressSpan;
+use crate::legacy;
+use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
+use crate::state::layout::ReservedBlocks;
+use crate::state::managers::check_manager_agrees;
+use crate::state::pools::dhcp;
 use crate::state::store::{NewEvent, RequestActor};
-use crate::state::validation::check_expected_revision;
 use crate::types::{
-    AllocationView, ChildBlock, EventKind, Name, ObjectKind, Outcome, PoolRef, PoolSource,
-    PoolSpec, PoolView, Prefix, Rejection, len_to_u64,
+    ChildBlock, EventKind, Name, ObjectKind, Outcome, PoolRef, PoolSource, PoolSpec, Prefix,
+    Rejection,
 };
 
 use super::closing::{PoolCreationOrigin, check_pool_open};
@@ -29,8 +31,6 @@ use super::fields::PrefixLengthBounds;
 use super::network_config::check_network_config;
 use super::{aliases, difference, fields};
 
-/// Maximum number of holders listed when the deletion of a pool is rejected.
-pub(crate) const REJECTION_HOLDERS_MAX: usize = 10;
 /// How long an imported pool waits for its claims, before its `keepEmptySeconds` begin.
 const IMPORTED_POOL_CLAIMS_WAIT_MS: u64 = 3_600_000;
 
@@ -38,8 +38,8 @@ const IMPORTED_POOL_CLAIMS_WAIT_MS: u64 = 3_600_000;
 enum PoolCreateDecision {
     /// An identical pool already exists.
     Existing(PoolId),
-    /// The pool is created.
-    NewPool(Box<ValidatedNewPool>),
+    /// The pool is created with this record, and reserves these blocks.
+    NewPool(Box<Pool>, ReservedBlocks),
 }
 
 /// The validated fields of a new pool.
@@ -49,7 +49,7 @@ struct ValidatedNewPool {
     /// The pool from which the blocks of a child pool are carved.
     parent: Option<PoolId>,
     /// The blocks to reserve, with their reasons.
-    excluded_blocks: BTreeMap<Prefix, Arc<str>>,
+    excluded_blocks: ReservedBlocks,
 }
 
 impl ValidatedNewPool {
@@ -82,6 +82,8 @@ impl ValidatedNewPool {
             replanned_revision: 0,
             gateways: GatewayRolesByAddress::new(),
             origins: BTreeMap::new(),
+            next_hops: Vec::new(),
+            former_dhcp_ranges: Vec::new(),
         }
     }
 }
@@ -105,8 +107,8 @@ impl State {
             PoolCreateDecision::Existing(id) => {
                 Ok(Outcome::PoolRepeated(Box::new(self.pool_view(id))))
             }
-            PoolCreateDecision::NewPool(make) => {
-                let id = self.pool_create_commit(actor, spec, *make, origin);
+            PoolCreateDecision::NewPool(record, reserved) => {
+                let id = self.pool_create_commit(actor, *record, reserved, origin);
                 Ok(Outcome::PoolCreated(Box::new(self.pool_view(id))))
             }
         }
@@ -114,12 +116,12 @@ impl State {
 
     /// The other pools in which creating this pool would reserve a gateway.
     pub(crate) fn pools_that_must_reserve_gateways(&self, spec: &PoolSpec) -> Vec<&Pool> {
-        let Ok(PoolCreateDecision::NewPool(make)) =
+        let Ok(PoolCreateDecision::NewPool(record, _)) =
             self.pool_create_decide(spec, PoolCreationOrigin::Request)
         else {
             return Vec::new();
         };
-        let named = self.required_gateway_reservations(&[], &make.to_record(spec.clone()));
+        let named = self.required_gateway_reservations(&[], &record);
         named.into_iter().map(|(_, pool)| pool).collect()
     }
 
@@ -128,35 +130,19 @@ impl State {
         spec: &PoolSpec,
         origin: PoolCreationOrigin,
     ) -> Result<PoolCreateDecision, Rejection> {
+        let (request, mut spec) = (spec, spec.clone());
+        let former_dhcp_ranges = self.resolve_former_addresses(None, &mut spec)?;
+        let spec = &spec;
         fields::validate_pool_fields(spec)?;
+        if spec.manager.is_some() {
+            check_manager_agrees(
+                spec.manager,
+                legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations),
+            )?;
+        }
         let tenant = self.tenant_find_or_reject(&spec.tenant)?;
         if let Some(id) = self.pool_find(tenant, &spec.name) {
-            if let (Some((parent, _)), PoolCreationOrigin::Request) =
-                (self.tables.pool(id).parent, origin)
-            {
-                // Like a repeated claim: the block may have changed hands.
-                check_pool_open(self.tables.pool(parent))?;
-            }
-            let pool = self.tables.pool(id);
-            let mut asked = spec.clone();
-            asked.exported = Vec::new();
-            if let (PoolSource::Child { parent, .. }, Some(there)) =
-                (&mut asked.source, pool.parent_id())
-                && self.is_child_of_referenced_pool(pool, parent)
-            {
-                parent.name = self.tenant_and_pool_name(there).1;
-            }
-            if self.is_rule_active(VersionedRule::RetryAcceptsResolvedFields) {
-                difference::normalize_spec_for_comparison(pool, &mut asked);
-            }
-            return match difference::first_differing_pool_field(pool, &asked) {
-                None => Ok(PoolCreateDecision::Existing(id)),
-                Some(field) => Err(Rejection::AlreadyExists {
-                    kind: ObjectKind::Pool,
-                    name: spec.name.clone(),
-                    field: String::from(field),
-                }),
-            };
+            return self.pool_repeat_decide(id, spec, origin);
         }
         self.check_name_not_alias(tenant, &spec.name)?;
         let make = match &spec.source {
@@ -182,8 +168,70 @@ impl State {
         };
         self.check_new_pool_aliases(tenant, spec, &make.cidrs())?;
         self.pool_classes_check(tenant, spec, make.fields.family, None)?;
-        self.check_gateway_reservation_access(&[], &make.to_record(spec.clone()))?;
-        Ok(PoolCreateDecision::NewPool(Box::new(make)))
+        let mut record = Pool {
+            former_dhcp_ranges,
+            ..make.to_record(spec.clone())
+        };
+        record.next_hops = self.effective_next_hops(&record);
+        self.resolve_new_pool_marks(&mut record, request);
+        self.check_gateway_reservation_access(&[], &record)?;
+        let mut reserved = make.excluded_blocks;
+        dhcp::reserve_dhcp_ranges(&record, &mut reserved)?;
+        // An import and a recovery record what was.
+        if spec.exported.is_empty() && origin == PoolCreationOrigin::Request {
+            self.check_derived_gateways(None, &record)?;
+            dhcp::check_no_new_exclusion_in_range(None, &record)?;
+        }
+        Ok(PoolCreateDecision::NewPool(Box::new(record), reserved))
+    }
+
+    /// Sets the fields that a released client or an old export states as text.
+    fn resolve_new_pool_marks(&self, record: &mut Pool, request: &PoolSpec) {
+        if !self.is_rule_active(VersionedRule::MarksAreTyped) {
+            return;
+        }
+        let is_old_export = !request.exported.is_empty()
+            && request.former_addresses.is_none()
+            && request.taken_from.is_empty();
+        if is_old_export {
+            Arc::make_mut(&mut record.spec).taken_from = self.annotated_taken_from(record);
+        }
+        Arc::make_mut(&mut record.spec).manager = legacy::pool_manager(request);
+    }
+
+    /// Compares a request with the existing pool of its name.
+    fn pool_repeat_decide(
+        &self,
+        id: PoolId,
+        spec: &PoolSpec,
+        origin: PoolCreationOrigin,
+    ) -> Result<PoolCreateDecision, Rejection> {
+        if let (Some((parent, _)), PoolCreationOrigin::Request) =
+            (self.tables.pool(id).parent, origin)
+        {
+            // Like a repeated claim: the block may have changed hands.
+            check_pool_open(self.tables.pool(parent))?;
+        }
+        let pool = self.tables.pool(id);
+        let mut asked = spec.clone();
+        asked.exported = Vec::new();
+        if let (PoolSource::Child { parent, .. }, Some(there)) =
+            (&mut asked.source, pool.parent_id())
+            && self.is_child_of_referenced_pool(pool, parent)
+        {
+            parent.name = self.tenant_and_pool_name(there).1;
+        }
+        if self.is_rule_active(VersionedRule::RetryAcceptsResolvedFields) {
+            difference::normalize_spec_for_comparison(pool, &mut asked);
+        }
+        match difference::first_differing_pool_field(pool, &asked) {
+            None => Ok(PoolCreateDecision::Existing(id)),
+            Some(field) => Err(Rejection::AlreadyExists {
+                kind: ObjectKind::Pool,
+                name: spec.name.clone(),
+                field: String::from(field),
+            }),
+        }
     }
 
     /// Decides a child pool in its parent or, if that is an alias, in the first of its pools that has the block.
@@ -279,7 +327,9 @@ impl State {
         for block in &fields.blocks {
             self.check_exact_block_obtainable(parent_id, block.cidr, |id| {
                 self.is_gateway_reservation(id)
-                    || (is_exempt && self.tables.allocation(id).is_pool_reservation())
+                    || (is_exempt
+                        && self.tables.allocation(id).is_pool_reservation()
+                        && parent.leased_range_overlapping(block.cidr).is_none())
             })?;
             self.check_siblings_reserve_gateway(parent_id, block)?;
         }
@@ -326,27 +376,29 @@ impl State {
     fn pool_create_commit(
         &mut self,
         actor: RequestActor<'_>,
-        spec: &PoolSpec,
-        make: ValidatedNewPool,
+        record: Pool,
+        reserved: ReservedBlocks,
         origin: PoolCreationOrigin,
     ) -> PoolId {
-        let closure = self.new_pool_closed_state(spec, make.parent, origin);
+        let (mut spec, cidrs) = (PoolSpec::clone(&record.spec), record.cidrs());
+        let (tenant, parent_id) = (record.tenant, record.parent_id());
+        let closure = self.new_pool_closed_state(&spec, parent_id, origin);
         let revision = self.ensure_command_revision();
         let wall_ms = self.meta.clock.wall_ms();
         let text = self.text_intern(spec.name.as_str());
         let pool = self.tables.pools.next_id();
-        let mut spec = spec.clone();
+
         let is_imported = !spec.exported.is_empty();
-        fields::strip_exported_cidrs(&mut spec, &make.fields.blocks);
-        spec.aliases = aliases::clip_aliases_to_cidrs(take(&mut spec.aliases), &make.cidrs());
+        fields::strip_exported_cidrs(&mut spec, &record.blocks);
+        spec.aliases = aliases::clip_aliases_to_cidrs(take(&mut spec.aliases), &cidrs);
         let mut carved = Vec::new();
-        if let (Some(id), PoolSource::Child { parent, block }) = (make.parent, &mut spec.source) {
+        if let (Some(id), PoolSource::Child { parent, block }) = (parent_id, &mut spec.source) {
             // The request may have named an alias.
             parent.name = self.tenant_and_pool_name(id).1;
-            for cidr in make.cidrs() {
-                self.unreserve_block(id, cidr);
+            for cidr in &cidrs {
+                self.unreserve_block(id, *cidr);
             }
-            for (cidr, generation) in make.cidrs().into_iter().zip(self.upcoming_generations()) {
+            for (cidr, generation) in cidrs.into_iter().zip(self.upcoming_generations()) {
                 let allocation = self.build_child_pool_allocation((id, pool), cidr, generation);
                 carved.push(self.allocation_insert(allocation));
                 match block {
@@ -358,20 +410,21 @@ impl State {
         let id = self.pool_insert(Pool {
             draining_since_ms: spec.drain.then_some(wall_ms),
             text,
-            parent: make.parent.zip(carved.first().copied()),
+            parent: parent_id.zip(carved.first().copied()),
             revision,
             created_revision: revision,
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
             closure,
             further: carved.iter().skip(1).copied().collect(),
-            ..make.to_record(spec)
+            spec: Arc::new(spec),
+            ..record
         });
         assert!(
             id == pool,
             "a pool gets the id that its allocation refers to"
         );
-        let tenant = self.tables.tenant(make.tenant).text;
+        let tenant = self.tables.tenant(tenant).text;
         let mut new_event = NewEvent::for_tenant_or_pool(EventKind::PoolCreated, tenant, text);
         let mut carved = carved.into_iter();
         if let Some(allocation) = carved.next() {
@@ -381,9 +434,9 @@ impl State {
             // The history finds the event of an allocation by the generation counter at that event.
             self.event_push(actor, new_event);
             carved.for_each(|allocation| self.record_child_block_added(actor, allocation));
-            self.reserve_excluded_blocks(pool, make.excluded_blocks);
+            self.reserve_excluded_blocks(pool, reserved);
         } else {
-            self.reserve_excluded_blocks(pool, make.excluded_blocks);
+            self.reserve_excluded_blocks(pool, reserved);
             self.event_push(actor, new_event);
         }
         if is_imported {
@@ -393,131 +446,10 @@ impl State {
         id
     }
 
-    fn reserve_excluded_blocks(
-        &mut self,
-        pool: PoolId,
-        excluded_blocks: BTreeMap<Prefix, Arc<str>>,
-    ) {
-        for (block, reason) in excluded_blocks {
-            self.reserve_block(pool, block, reason);
+    fn reserve_excluded_blocks(&mut self, pool: PoolId, excluded_blocks: ReservedBlocks) {
+        for (block, why) in excluded_blocks {
+            self.reserve_block(pool, block, why.reason);
         }
         self.mark_allocations_changed(pool);
-    }
-
-    pub(crate) fn pool_delete(
-        &mut self,
-        actor: RequestActor<'_>,
-        tenant: &Name,
-        pool: &Name,
-        if_revision: Option<u64>,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.pool_delete_check(tenant, pool, if_revision)?;
-        Ok(Outcome::PoolDeleted(Box::new(
-            self.pool_delete_commit(actor, id),
-        )))
-    }
-
-    fn pool_delete_check(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-        if_revision: Option<u64>,
-    ) -> Result<PoolId, Rejection> {
-        let id = self.pool_find_or_reject(tenant, pool)?;
-        check_expected_revision(if_revision, self.tables.pool(id).revision)?;
-        self.check_no_range_claim(id)?;
-        let index = self.pool_index(id);
-        let claims = index
-            .usage
-            .claims
-            .allocated
-            .saturating_add(index.usage.claims.released);
-        let children = len_to_u64(index.usage.child_pools.len());
-        if claims > 0 || children > 0 {
-            return Err(Rejection::PoolInUse {
-                pool: pool.clone(),
-                claims,
-                children,
-                holders: self.first_pool_holders(id),
-            });
-        }
-        self.check_delete_keeps_gateways(id, id)?;
-        Ok(id)
-    }
-
-    /// The first holders of a pool by address.
-    pub(crate) fn first_pool_holders(&self, pool: PoolId) -> Vec<AllocationView> {
-        self.first_holders_in_cidrs(self.pool_index(pool).tries.iter())
-    }
-
-    /// The first holders in some of a pool's CIDRs, without reservations. The scan is bounded by the maximum number of
-    /// reservations plus the holders returned.
-    pub(crate) fn first_holders_in_cidrs<'a>(
-        &self,
-        tries: impl Iterator<Item = &'a CidrTrie>,
-    ) -> Vec<AllocationView> {
-        let mut holders = Vec::new();
-        for trie in tries {
-            let visited = trie.visit_allocations_from(&self.index.nodes, None, &mut |id| {
-                if !self.tables.allocation(id).is_pool_reservation() {
-                    holders.push(self.allocation_view(id));
-                }
-                if holders.len() < REJECTION_HOLDERS_MAX {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            });
-            if visited.is_break() {
-                break;
-            }
-        }
-        holders
-    }
-
-    pub(crate) fn pool_delete_commit(&mut self, actor: RequestActor<'_>, id: PoolId) -> PoolView {
-        self.ensure_command_revision();
-        let view = self.pool_view(id);
-        for reservation in self.pool_allocation_ids(id) {
-            self.allocation_remove(reservation);
-        }
-        let pool = self.tables.pool(id);
-        let tenant = self.tables.tenant(pool.tenant).text;
-        let mut new_event = NewEvent::for_tenant_or_pool(EventKind::PoolDeleted, tenant, pool.text);
-        new_event.ends = pool.parent.is_some();
-        match pool.parent {
-            None => self.pool_remove(id),
-            Some((parent, allocation)) => {
-                for further in pool.further.clone() {
-                    self.record_child_block_removed(actor, further, None);
-                    self.remove_allocation_reserving_excluded(further);
-                }
-                let ended = self.build_ended_child_allocation(allocation);
-                new_event.generation = ended.generation;
-                new_event.allocation = allocation;
-                self.push_ended_allocation(ended);
-                self.remove_allocation_reserving_excluded(allocation);
-                self.mark_allocations_changed(parent);
-                self.pool_remove(id);
-            }
-        }
-        // The pool's name stays interned, because its history record or this event refers to it.
-        new_event.pool = self.text_intern(view.spec.name.as_str());
-        self.event_push(actor, new_event);
-        self.sync_gateway_reservations();
-        view
-    }
-
-    /// All allocations of a pool, by address. For a pool that can be deleted, these are its reservations.
-    fn pool_allocation_ids(&self, pool: PoolId) -> Vec<AllocationId> {
-        let mut allocations = Vec::new();
-        for trie in &self.pool_index(pool).tries {
-            let visited = trie.visit_allocations_from(&self.index.nodes, None, &mut |id| {
-                allocations.push(id);
-                ControlFlow::Continue(())
-            });
-            assert!(visited.is_continue(), "every hold is visited");
-        }
-        allocations
     }
 }

@@ -1,7 +1,6 @@
 //! Applies an edit to a pool. Existing allocations keep their addresses; those that violate the new policy are counted.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -9,20 +8,22 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::planted_bugs::{Bug, planted};
-use crate::record::{AllocationId, GatewayRole, Holder, Pool, PoolId, TenantId};
+use crate::record::{AllocationId, FormerDhcpRange, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{
-    cidr_end_exclusions, current_and_former_gateways, excludes_outside_former_gateway,
-    gateway_roles_within_blocks, shortest_prefix_length,
+    ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
+    excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
 };
+use crate::state::managers::{Metadata, MetadataChange};
+use crate::state::pools::{dhcp, former};
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{
     FieldProblems, check_expected_revision, check_label_counts, invalid_field_rejection,
 };
 use crate::types::{
-    ChildBlock, EventKind, Exclusion, Name, Outcome, PoolChange, PoolEdit, PoolRef, PoolSource,
-    PoolSpec, Prefix, Rejection, SPACE_DEFAULT,
+    ChildBlock, EventKind, Exclusion, ExclusionKind, Name, Outcome, PoolChange, PoolEdit, PoolRef,
+    PoolSource, PoolSpec, Prefix, Range, Rejection, SPACE_DEFAULT,
 };
 
 use super::constraints::check_family_matches_pool;
@@ -30,14 +31,23 @@ use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
 use super::network_config::{apply_dns_changes, apply_parameters_change, check_network_config};
 use super::{aliases, fields, gateways};
 
+/// What an edit says about former addresses.
+struct FormerAddressEdit {
+    /// It states all of them, as an export has them.
+    is_imported: bool,
+    /// The former DHCP ranges, with those that the edit leaves behind.
+    dhcp_ranges: Vec<FormerDhcpRange>,
+    reclaim: Vec<Range>,
+}
+
 /// A validated edit.
 struct ValidatedPoolEdit {
     id: PoolId,
-    spec: PoolSpec,
-    fields: ResolvedPoolFields,
+    /// The record, without its new revision and times.
+    after: Pool,
     /// The reservations to remove.
     reservations_to_free: Vec<AllocationId>,
-    reserved: BTreeMap<Prefix, Arc<str>>,
+    reserved: ReservedBlocks,
 }
 
 impl State {
@@ -49,13 +59,20 @@ impl State {
         let id = self.pool_find_or_reject(&edit.tenant, &edit.pool)?;
         let pool = self.tables.pool(id);
         check_expected_revision(edit.if_revision, pool.revision)?;
-        let spec = pool_spec_after_edit(pool, &edit.changes, |parent| {
+        let mut spec = pool_spec_after_edit(pool, &edit.changes, |parent| {
             self.is_child_of_referenced_pool(pool, parent)
         })?;
-        if spec != *pool.spec {
-            let edited = self.pool_edit_decide(id, spec)?;
-            if edited.spec != *self.tables.pool(id).spec {
-                self.pool_edit_commit(actor, edited);
+        let metadata: Vec<MetadataChange<'_>> =
+            edit.changes.iter().filter_map(metadata_change).collect();
+        self.edit_metadata(&mut Metadata::of_pool(&mut spec), &metadata)?;
+        check_label_counts(&spec.labels, &spec.annotations)?;
+        let former = self.former_address_edit(pool, &mut spec, &edit.changes)?;
+        if spec != *pool.spec || former.is_imported || !former.reclaim.is_empty() {
+            let edited = self.pool_edit_decide(id, spec, former)?;
+            if (&edited.after.spec, &edited.after.former_dhcp_ranges)
+                != (&pool.spec, &pool.former_dhcp_ranges)
+            {
+                self.with_rollback_on_rejection(|state| state.pool_edit_commit(actor, edited))?;
             }
             if planted(Bug::RenumberedOnEdit) {
                 self.planted_bug_renumber_claim(actor, id)?;
@@ -86,10 +103,39 @@ impl State {
         Ok(())
     }
 
+    fn former_address_edit(
+        &self,
+        pool: &Pool,
+        spec: &mut PoolSpec,
+        changes: &[PoolChange],
+    ) -> Result<FormerAddressEdit, Rejection> {
+        let (mut grace, mut reclaim) = (None, Vec::new());
+        for change in changes {
+            match change {
+                PoolChange::DhcpRanges { grace_seconds, .. } => grace = *grace_seconds,
+                PoolChange::Reclaim(ranges) => reclaim.extend(ranges),
+                _ => {}
+            }
+        }
+        let is_imported = spec.former_addresses.is_some();
+        let former = self.resolve_former_addresses(Some(pool), spec)?;
+        let dhcp_ranges = self.former_ranges_after_edit(
+            &former,
+            (&pool.spec.dhcp_ranges, &spec.dhcp_ranges),
+            grace,
+        );
+        Ok(FormerAddressEdit {
+            is_imported,
+            dhcp_ranges,
+            reclaim,
+        })
+    }
+
     fn pool_edit_decide(
         &self,
         id: PoolId,
         mut spec: PoolSpec,
+        mut former: FormerAddressEdit,
     ) -> Result<ValidatedPoolEdit, Rejection> {
         let pool = self.tables.pool(id);
         fields::validate_pool_fields(&spec)?;
@@ -106,49 +152,28 @@ impl State {
             }
             PoolSource::Child { .. } => self.resolve_edited_child_fields(pool, &spec)?,
         };
-        // An empty list frees the former gateways.
-        let is_emptied = spec.exclude.is_empty();
-        if self.is_rule_active(VersionedRule::EditKeepsGateways) {
-            gateways::preserve_gateway_addresses(pool, &mut fields);
-            self.check_gateways_unallocated(id, &spec, &fields)?;
-            let former = gateways::former_address_exclusions(pool, &spec, &fields);
-            spec.exclude.extend(former);
-            let left_out = gateways::omitted_automatic_exclusions(pool, &spec, &fields);
-            spec.exclude.extend(left_out);
-        }
-        let used = current_and_former_gateways(pool)
-            .filter(|(_, role)| !is_emptied || *role == GatewayRole::Current);
-        self.carry_over_former_gateways(id, used, &mut spec, &fields);
-        if self.is_rule_active(VersionedRule::GatewaysAreReserved) {
-            fields::validate_pool_fields(&spec)?;
-            if !self.has_single_address_claims(id) {
-                // Those that a removed CIDR leaves behind.
-                let stays = |one: &Exclusion| {
-                    excludes_outside_former_gateway(one, &pool.blocks)
-                        || !pool.spec.exclude.contains(one)
-                };
-                spec.exclude.retain(|one| {
-                    !excludes_outside_former_gateway(one, &fields.blocks) || stays(one)
-                });
-            }
-            let after = Pool {
-                spec: Arc::new(spec.clone()),
-                blocks: fields.blocks.clone(),
-                default_prefix_length: fields.bounds.default,
-                ..pool.clone()
-            };
-            self.check_gateway_reservation_access(&[id], &after)?;
-        }
+        fields.next_hops =
+            self.effective_next_hops(&edited_pool_record(pool, spec.clone(), &fields));
+        self.keep_former_addresses(id, &mut spec, &mut fields, &mut former)?;
         let cidrs: Vec<Prefix> = fields.blocks.iter().map(|block| block.cidr).collect();
         aliases::narrow_aliases_after_edit(&pool.spec, &mut spec, &cidrs);
+        let after = Pool {
+            former_dhcp_ranges: former.dhcp_ranges,
+            ..edited_pool_record(pool, spec, &fields)
+        };
+        let spec = &*after.spec;
+        self.check_gateway_reservation_access(&[id], &after)?;
+        self.check_derived_gateways(Some(pool), &after)?;
         check_network_config(&spec.network_config, fields.family)?;
-        self.pool_classes_check(pool.tenant, &spec, pool.family, Some(&pool.spec))?;
-        let excluded_blocks = self.validate_blocks_to_reserve(
-            &spec,
-            &fields,
-            &gateway_roles_within_blocks(pool, &fields.blocks),
-        )?;
-        self.check_edit_keeps_gateways(id, &spec, &fields.blocks, &excluded_blocks)?;
+        self.pool_classes_check(pool.tenant, spec, pool.family, Some(&pool.spec))?;
+        let mut excluded_blocks =
+            self.validate_blocks_to_reserve(spec, &fields, &after.gateways)?;
+        dhcp::reserve_dhcp_ranges(&after, &mut excluded_blocks)?;
+        self.check_dhcp_ranges_avoid_children(id, &after)?;
+        if !former.is_imported {
+            dhcp::check_no_new_exclusion_in_range(Some(pool), &after)?;
+        }
+        self.check_edit_keeps_gateways(id, spec, &fields.blocks, &excluded_blocks)?;
         if pool.parent.is_none() {
             for block in &fields.blocks {
                 self.check_no_other_root_overlap(pool.tenant, &pool.space, block.cidr, id)?;
@@ -160,24 +185,86 @@ impl State {
             }
         }
         if spec.reservations != pool.spec.reservations {
-            for end in cidr_end_exclusions(&spec, &fields.blocks) {
+            for end in cidr_end_exclusions(spec, &fields.blocks) {
                 self.check_end_reservation_free(id, &end)?;
             }
         }
-        let mut reserved = self.unallocated_parts_to_reserve(id, &excluded_blocks)?;
+        self.diff_edited_reservations(id, after, &excluded_blocks)
+    }
+
+    /// Adds the former addresses that an edit keeps or leaves behind, and drops those that it reclaims.
+    fn keep_former_addresses(
+        &self,
+        id: PoolId,
+        spec: &mut PoolSpec,
+        fields: &mut ResolvedPoolFields,
+        former: &mut FormerAddressEdit,
+    ) -> Result<(), Rejection> {
+        let pool = self.tables.pool(id);
+        // An empty list frees the former gateways.
+        let is_replaced = spec.exclude.is_empty() || former.is_imported;
+        if self.is_rule_active(VersionedRule::EditKeepsGateways) {
+            gateways::preserve_gateway_addresses(pool, fields);
+            self.check_gateways_unallocated(id, spec, fields)?;
+            for (address, kind) in gateways::addresses_losing_reservation(pool, spec, fields) {
+                spec.exclude
+                    .push(self.former_address_exclusion(address, kind));
+            }
+            if !former.is_imported {
+                let left_out = gateways::omitted_automatic_exclusions(pool, spec, fields);
+                spec.exclude.extend(left_out);
+            }
+        }
+        let used = current_and_former_gateways(pool)
+            .filter(|(_, role)| !is_replaced || *role == GatewayRole::Current);
+        self.carry_over_former_gateways(id, used, spec, fields);
+        for (index, range) in former.reclaim.iter().enumerate() {
+            if !former::drop_former_addresses(&mut spec.exclude, &mut former.dhcp_ranges, *range) {
+                return Err(invalid_field_rejection(
+                    &format!("reclaim[{index}]"),
+                    &format!("{range} has no former address"),
+                    String::from("addresses in status.formerAddresses"),
+                ));
+            }
+        }
+        if self.is_rule_active(VersionedRule::GatewaysAreReserved) {
+            fields::validate_pool_fields(spec)?;
+            if !self.has_hosts(id) {
+                // Those that a removed CIDR leaves behind.
+                let stays = |one: &Exclusion| {
+                    excludes_outside_former_gateway(one, &pool.blocks)
+                        || !pool.spec.exclude.iter().any(|old| is_same_entry(old, one))
+                };
+                spec.exclude.retain(|one| {
+                    !excludes_outside_former_gateway(one, &fields.blocks) || stays(one)
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the reservations that an edit adds and removes.
+    fn diff_edited_reservations(
+        &self,
+        id: PoolId,
+        after: Pool,
+        excluded_blocks: &ReservedBlocks,
+    ) -> Result<ValidatedPoolEdit, Rejection> {
+        let pool = self.tables.pool(id);
+        let mut reserved = self.unallocated_parts_to_reserve(id, excluded_blocks)?;
         let mut reservations_to_free = Vec::new();
         // A removed CIDR loses its reservations, even if another CIDR reserves the same addresses.
         let stays = |block: Prefix| {
             let cidr = pool.block_containing(block).map(|block| block.cidr);
-            fields.blocks.iter().any(|after| Some(after.cidr) == cidr)
+            cidr.is_some_and(|cidr| after.has_cidr(cidr))
         };
         for (block, allocation) in &self.pool_index(id).excluded_blocks {
             match (
                 reserved.get(block),
                 &self.tables.allocation(*allocation).holder,
             ) {
-                (Some(reason), Holder::Reservation { reason: there })
-                    if reason == there && stays(*block) =>
+                (Some(why), Holder::Reservation { reason })
+                    if why.reason == *reason && stays(*block) =>
                 {
                     reserved.remove(block);
                 }
@@ -186,8 +273,7 @@ impl State {
         }
         Ok(ValidatedPoolEdit {
             id,
-            spec,
-            fields,
+            after,
             reservations_to_free,
             reserved,
         })
@@ -209,15 +295,12 @@ impl State {
             fields::check_cidr_private("privateOnly", block.cidr, spec)?;
         }
         Ok(ResolvedPoolFields {
-            space: pool.space.clone(),
-            family: pool.family,
-            depth: pool.depth,
-            blocks: pool.blocks.clone(),
             bounds: PrefixLengthBounds::validated_from_spec(
                 spec,
                 pool.family,
                 shortest_prefix_length(pool.cidrs().into_iter()),
             )?,
+            ..ResolvedPoolFields::from(pool)
         })
     }
 
@@ -292,43 +375,42 @@ impl State {
         })
     }
 
-    fn pool_edit_commit(&mut self, actor: RequestActor<'_>, edited: ValidatedPoolEdit) {
-        let id = edited.id;
-        let revision = self.ensure_command_revision();
-        let wall_ms = self.meta.clock.wall_ms();
+    /// Fails only for a descendant's sake; the caller then rolls back.
+    fn pool_edit_commit(
+        &mut self,
+        actor: RequestActor<'_>,
+        edited: ValidatedPoolEdit,
+    ) -> Result<(), Rejection> {
+        let (id, mut after) = (edited.id, edited.after);
+        (after.revision, after.updated_at_ms) =
+            (self.ensure_command_revision(), self.meta.clock.wall_ms());
+        after.draining_since_ms = after
+            .draining_since_ms
+            .or(Some(after.updated_at_ms))
+            .filter(|_| after.spec.drain);
         for allocation in edited.reservations_to_free {
             self.allocation_remove(allocation);
         }
-        let before = self.tables.pool(id).clone();
+        let before = self.tables.pool(id);
         let (tenant, text) = (self.tables.tenant(before.tenant).text, before.text);
-        let draining_since_ms = before.draining_since_ms.or(Some(wall_ms));
-        let is_layout_changed = before.blocks != edited.fields.blocks
-            || before.spec.strategy != edited.spec.strategy
-            || before.spec.exclude != edited.spec.exclude
-            || before.spec.reservations != edited.spec.reservations
-            || before.spec.usable_only != edited.spec.usable_only
-            || before.spec.all_addresses != edited.spec.all_addresses
-            || before.spec.keep_empty_seconds != edited.spec.keep_empty_seconds
-            || before.min_prefix_length != edited.fields.bounds.min
-            || before.max_prefix_length != edited.fields.bounds.max
-            || before.default_prefix_length != edited.fields.bounds.default;
-        self.pool_replace(
-            id,
-            Pool {
-                draining_since_ms: draining_since_ms.filter(|_| edited.spec.drain),
-                spec: Arc::new(edited.spec),
-                gateways: gateway_roles_within_blocks(&before, &edited.fields.blocks),
-                blocks: edited.fields.blocks,
-                min_prefix_length: edited.fields.bounds.min,
-                max_prefix_length: edited.fields.bounds.max,
-                default_prefix_length: edited.fields.bounds.default,
-                revision,
-                updated_at_ms: wall_ms,
-                ..before
-            },
-        );
-        for (block, reason) in edited.reserved {
-            self.reserve_block(id, block, reason);
+        let (old, new) = (&before.spec, &after.spec);
+        let is_rerouted = old.network_config.routes != new.network_config.routes;
+        let had_dhcp_clients = before.leased_ranges().next().is_some();
+        let is_layout_changed = before.blocks != after.blocks
+            || old.strategy != new.strategy
+            || old.exclude != new.exclude
+            || old.reservations != new.reservations
+            || old.usable_only != new.usable_only
+            || old.all_addresses != new.all_addresses
+            || old.keep_empty_seconds != new.keep_empty_seconds
+            || old.dhcp_ranges != new.dhcp_ranges
+            || before.former_dhcp_ranges != after.former_dhcp_ranges
+            || before.min_prefix_length != after.min_prefix_length
+            || before.max_prefix_length != after.max_prefix_length
+            || before.default_prefix_length != after.default_prefix_length;
+        self.pool_replace(id, after);
+        for (block, why) in edited.reserved {
+            self.reserve_block(id, block, why.reason);
         }
         if is_layout_changed {
             self.mark_allocations_changed(id);
@@ -337,7 +419,14 @@ impl State {
             actor,
             NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, text),
         );
+        if is_rerouted {
+            self.pass_on_next_hops(actor, id)?;
+        }
         self.sync_gateway_reservations();
+        if had_dhcp_clients {
+            self.former_gateways_expire(actor, id);
+        }
+        Ok(())
     }
 }
 
@@ -394,8 +483,30 @@ fn pool_spec_after_edit(
         }
     }
     problems.into_result()?;
-    check_label_counts(&spec.labels, &spec.annotations)?;
     Ok(spec)
+}
+
+fn metadata_change(change: &PoolChange) -> Option<MetadataChange<'_>> {
+    match change {
+        PoolChange::Labels(change) => Some(MetadataChange::Labels(change)),
+        PoolChange::Annotations(change) => Some(MetadataChange::Annotations(change)),
+        PoolChange::Manager(manager) => Some(MetadataChange::Manager(*manager)),
+        _ => None,
+    }
+}
+
+/// The record of a pool with these settings.
+fn edited_pool_record(before: &Pool, spec: PoolSpec, fields: &ResolvedPoolFields) -> Pool {
+    Pool {
+        spec: Arc::new(spec),
+        gateways: gateway_roles_within_blocks(before, &fields.blocks),
+        blocks: fields.blocks.clone(),
+        min_prefix_length: fields.bounds.min,
+        max_prefix_length: fields.bounds.max,
+        default_prefix_length: fields.bounds.default,
+        next_hops: fields.next_hops.clone(),
+        ..before.clone()
+    }
 }
 
 /// The length and the block that a child was carved by.
@@ -414,4 +525,11 @@ fn child_length_and_cidr(spec: &PoolSpec) -> (Option<u8>, Option<Prefix>) {
             ..
         } => (None, Some(*cidr)),
     }
+}
+
+/// Whether two entries of `exclude` stand for the same thing. The reason of a typed one does not count.
+fn is_same_entry(one: &Exclusion, other: &Exclusion) -> bool {
+    one == other
+        || (one.kind != ExclusionKind::Untyped
+            && (one.kind, one.range()) == (other.kind, other.range()))
 }

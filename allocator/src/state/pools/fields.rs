@@ -1,17 +1,15 @@
 //! Validates a pool's fields and resolves their defaults. These functions are pure: they do not read the state.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{GatewayRolesByAddress, Pool, PoolBlock};
 use crate::state::layout;
 use crate::state::layout::{
-    DefaultClaimMode, RESERVATIONS_MAX, default_claim_mode, excludes_outside_former_gateway,
-    is_positional_gateway, shortest_prefix_length,
+    DefaultClaimMode, RESERVATIONS_MAX, ReservedBlocks, default_claim_mode,
+    excludes_outside_former_gateway, is_positional_gateway, shortest_prefix_length,
 };
 use crate::state::validation::{
     FieldProblems, count_limit_check, format_block_list, invalid_field_rejection,
@@ -30,6 +28,8 @@ pub(crate) const CIDRS_PER_POOL_MAX: usize = 256;
 pub(crate) const POOL_DEPTH_MAX: u8 = 16;
 /// Maximum number of exclusions per pool.
 pub(crate) const EXCLUSIONS_MAX: usize = 1_000;
+/// Maximum number of names that a pool has taken hosts from.
+pub(super) const TAKEN_FROM_MAX: usize = 1_000;
 
 /// A pool's fields after validation and defaults.
 pub(crate) struct ResolvedPoolFields {
@@ -38,6 +38,25 @@ pub(crate) struct ResolvedPoolFields {
     pub(crate) depth: u8,
     pub(crate) blocks: Vec<PoolBlock>,
     pub(crate) bounds: PrefixLengthBounds,
+    /// They depend on the ancestors' routes, so the caller fills them in.
+    pub(crate) next_hops: Vec<Address>,
+}
+
+impl From<&Pool> for ResolvedPoolFields {
+    fn from(pool: &Pool) -> Self {
+        Self {
+            space: pool.space.clone(),
+            family: pool.family,
+            depth: pool.depth,
+            blocks: pool.blocks.clone(),
+            bounds: PrefixLengthBounds {
+                min: pool.min_prefix_length,
+                max: pool.max_prefix_length,
+                default: pool.default_prefix_length,
+            },
+            next_hops: pool.next_hops.clone(),
+        }
+    }
 }
 
 /// The prefix lengths that claims may request.
@@ -122,15 +141,20 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
             &format_args!("at most {EXCLUSIONS_MAX}"),
         );
     }
+    if spec.taken_from.len() > TAKEN_FROM_MAX {
+        problems.add(
+            &"takenFrom",
+            "has too many entries",
+            &format_args!("at most {TAKEN_FROM_MAX}"),
+        );
+    }
     check_pool_lifecycle(&spec.lifecycle, &mut problems);
     if spec.max_retention_seconds == Some(0) {
         let allowed = format_args!("1 to {}, or absent", u32::MAX);
         problems.add(&"maxRetentionSeconds", "is 0", &allowed);
     }
     for (place, exclusion) in spec.exclude.iter().enumerate().take(EXCLUSIONS_MAX) {
-        let ordered = Family::of(exclusion.first) == Family::of(exclusion.last)
-            && address_number(exclusion.first) <= address_number(exclusion.last);
-        if !ordered {
+        if !exclusion.range().is_well_formed() {
             problems.add(
                 &format_args!("exclude[{place}]"),
                 "its last address is before its first",
@@ -206,6 +230,7 @@ pub(crate) fn resolve_root_fields(
         depth: 1,
         blocks,
         bounds,
+        next_hops: Vec::new(),
     })
 }
 
@@ -239,6 +264,7 @@ pub(crate) fn resolve_child_fields(
         depth: parent.depth.saturating_add(1),
         blocks: blocks.collect::<Result<_, _>>()?,
         bounds,
+        next_hops: Vec::new(),
     })
 }
 
@@ -387,7 +413,7 @@ pub(crate) fn validated_reserved_blocks(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
     gateways: Option<&GatewayRolesByAddress>,
-) -> Result<BTreeMap<Prefix, Arc<str>>, Rejection> {
+) -> Result<ReservedBlocks, Rejection> {
     for (place, exclusion) in spec.exclude.iter().enumerate() {
         check_family_matches_pool(
             &format!("exclude[{place}]"),

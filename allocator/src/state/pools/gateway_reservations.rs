@@ -17,7 +17,7 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{AllocationId, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::{current_and_former_gateways, reserved_block_kind};
+use crate::state::layout::current_and_former_gateways;
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
@@ -47,14 +47,19 @@ impl State {
                 };
             }
             self.pool_replace(id, pool);
-            for address in roles.into_keys() {
-                self.sync_address_reservation(id, address);
+            if self.tables.pool(id).leased_ranges().next().is_some() {
+                // A gateway may have to be cut out of a DHCP range's reservation.
+                self.sync_pool_reservations_unlimited(id);
+            } else {
+                for address in roles.into_keys() {
+                    self.sync_address_reservation(id, address);
+                }
             }
             self.mark_allocations_changed(id);
         }
     }
 
-    /// Applies the rules of state version 5 to the pools that exist.
+    /// Applies the rules of the active state version to the pools that exist.
     pub(crate) fn activate_gateway_rules(&mut self) {
         let pools: Vec<PoolId> = self.tables.pools.iter().map(|(id, _)| id).collect();
         for id in pools {
@@ -82,20 +87,12 @@ impl State {
         if is_own || is_in_child {
             return (is_own && is_in_child).then_some(GatewayRole::InChild);
         }
-        let tenants: BTreeSet<TenantId> = pool_and_ancestors(&self.tables, pool)
-            .map(|it| it.tenant)
-            .collect();
-        let users = (tenants.into_iter()).flat_map(|tenant| {
-            self.index
-                .gateways
-                .pools_using_gateway((tenant, pool.space.clone(), address))
-        });
         let mut found = None;
-        for (user, role) in users {
+        for (user, role) in self.gateway_users(pool, Prefix::single(address)) {
             if planted(Bug::GatewayFreeInChild) && pool.parent_id() == Some(user) {
                 continue;
             }
-            if user != id && self.must_respect_gateway(self.tables.pool(user), address, pool) {
+            if user != id || pool.next_hops.contains(&address) {
                 found = Some(role);
                 if role == GatewayRole::Current {
                     break;
@@ -103,6 +100,27 @@ impl State {
             }
         }
         found
+    }
+
+    /// The pools with a current or former gateway in a block of `pool`, if `pool` must respect it.
+    pub(super) fn gateway_users<'s>(
+        &'s self,
+        pool: &'s Pool,
+        block: Prefix,
+    ) -> impl Iterator<Item = (PoolId, GatewayRole)> {
+        let tenants: BTreeSet<TenantId> = pool_and_ancestors(&self.tables, pool)
+            .map(|it| it.tenant)
+            .collect();
+        let gateways = tenants.into_iter().flat_map(move |tenant| {
+            self.index
+                .gateways
+                .gateways_in_block(tenant, &pool.space, block)
+        });
+        gateways
+            .filter(|(address, user, _)| {
+                self.must_respect_gateway(self.tables.pool(*user), *address, pool)
+            })
+            .map(|(_, user, role)| (user, role))
     }
 
     /// Whether a pool of the same space must respect this gateway of `user`.
@@ -125,14 +143,18 @@ impl State {
         })
     }
 
-    /// The ancestors of a pool that have this gateway.
+    /// The ancestors of a pool that have this gateway, or a route via it.
     fn ancestors_with_gateway<'s>(
         &'s self,
         pool: &'s Pool,
         gateway: Address,
     ) -> impl Iterator<Item = &'s Pool> + Clone {
         let ancestors = pool_and_ancestors(&self.tables, pool).skip(1);
-        ancestors.filter(move |it| it.blocks.iter().any(|block| block.gateway == Some(gateway)))
+        let has_hops = self.is_rule_active(VersionedRule::NextHopsAreGateways);
+        ancestors.filter(move |it| {
+            it.blocks.iter().any(|block| block.gateway == Some(gateway))
+                || (has_hops && it.spec.network_config.next_hops().any(|hop| hop == gateway))
+        })
     }
 
     /// The existing pools that would have to reserve a gateway which `after` is the first to name.
@@ -157,8 +179,11 @@ impl State {
                 && before
                     .iter()
                     .all(|id| self.tables.pool(*id).space == after.space);
+            let is_inherited =
+                after.spec.network_config.routes.is_none() && after.next_hops.contains(&address);
             if is_its_own
                 || is_known
+                || is_inherited
                 || self.ancestors_with_gateway(after, address).next().is_some()
             {
                 continue;
@@ -193,7 +218,11 @@ impl State {
         match named.find(|(_, pool)| !tenant_may_use_pool(after, pool)) {
             None => Ok(()),
             Some((address, _)) => Err(invalid_field_rejection(
-                "gateway",
+                if after.next_hops.contains(&address) {
+                    "routes"
+                } else {
+                    "gateway"
+                },
                 &format!("{address} lies in a pool of another tenant, which is not shared"),
                 String::from("an address that the tenant may use"),
             )),
@@ -203,12 +232,12 @@ impl State {
     /// Whether an allocation is the reservation of a gateway, which a new child pool takes over.
     pub(crate) fn is_gateway_reservation(&self, id: AllocationId) -> bool {
         let allocation = self.tables.allocation(id);
-        let Holder::Reservation { reason } = &allocation.holder else {
-            return false;
-        };
+
         let (pool, block) = (self.tables.pool(allocation.pool), allocation.block);
         self.is_rule_active(VersionedRule::GatewaysAreReserved)
-            && match reserved_block_kind(pool, block, reason) {
+            && allocation.is_pool_reservation()
+            && pool.leased_range_overlapping(block).is_none()
+            && match self.reservation_kind(allocation) {
                 ReservedAs::Gateway => true,
                 ReservedAs::FormerGateway => {
                     pool.spec.exclude.iter().all(|it| it.first != block.first())
@@ -218,7 +247,7 @@ impl State {
     }
 
     /// The pools of any tenant that contain an address, below a tenant's roots and below its child pools in shared pools.
-    fn pools_containing_address(
+    pub(super) fn pools_containing_address(
         &self,
         tenant: TenantId,
         space: &Name,

@@ -5,26 +5,26 @@
 //! among its exclusions too, for as long as the pool has hosts.
 
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
+use crate::legacy;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::{
-    DefaultClaimMode, GATEWAY_REASON, SPECIAL_ADDRESS_REASONS, default_claim_mode,
-    excludes_outside_former_gateway, is_former_gateway_exclusion, is_positional_gateway,
+    DefaultClaimMode, default_claim_mode, excludes_outside_former_gateway,
+    is_former_gateway_exclusion, is_positional_gateway,
 };
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::RequestActor;
+use crate::state::store::index::gateways::root_pool_tenant;
 use crate::state::{State, layout};
-use crate::types::{Address, EventKind, Exclusion, PoolSpec, Prefix, Rejection, address_number};
+use crate::types::{
+    Address, Exclusion, Family, PoolSpec, Prefix, Rejection, ReservedAs, address_number,
+};
 
 use super::fields::ResolvedPoolFields;
 
-/// The prefix of the reason of an automatically added exclusion.
-const AUTO_EXCLUSION_REASON_PREFIX: &str = "former ";
 /// Maximum number of allocations that are examined to find a host in a block. Beyond that, it is assumed to have one.
 const HOST_SEARCH_ALLOCATIONS_MAX: usize = 1_024;
 
@@ -43,12 +43,12 @@ pub(crate) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoo
     }
 }
 
-/// Exclusions for the former gateways and unusable addresses that the edit would make allocatable.
-pub(crate) fn former_address_exclusions(
+/// The gateways and unusable addresses that the edit would make allocatable.
+pub(crate) fn addresses_losing_reservation(
     before: &Pool,
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
-) -> Vec<Exclusion> {
+) -> Vec<(Address, ReservedAs)> {
     let now = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
     let was = default_claim_mode(
         before.spec.usable_only,
@@ -84,18 +84,8 @@ pub(crate) fn former_address_exclusions(
         layout::is_range_within_blocks(&fields.blocks, number, number)
             && !excluded_blocks.keys().any(|other| other.contains(*block))
     })
-    .map(|(address, reason)| former_address_exclusion(address, &reason))
+    .map(|(address, why)| (address.first(), why.kind))
     .collect()
-}
-
-/// The exclusion of a single address that was reserved for this reason.
-pub(crate) fn former_address_exclusion(address: Prefix, reason: &str) -> Exclusion {
-    Exclusion {
-        first: address.first(),
-        last: address.last(),
-        reason: format!("{AUTO_EXCLUSION_REASON_PREFIX}{reason}").into(),
-        text: address.first().to_string().into(),
-    }
 }
 
 /// The automatically added exclusions that an edit of the list omits. They are preserved, unless the edit empties the
@@ -108,30 +98,46 @@ pub(crate) fn omitted_automatic_exclusions(
     if spec.exclude.is_empty() {
         return Vec::new();
     }
-    let is_former = |one: &&Exclusion| {
-        let reason = one.reason.strip_prefix(AUTO_EXCLUSION_REASON_PREFIX);
-        reason.is_some_and(|reason| SPECIAL_ADDRESS_REASONS.contains(&reason))
-    };
     let is_left_out = |one: &&Exclusion| {
         let mut stated = spec.exclude.iter();
         let (first, last) = (address_number(one.first), address_number(one.last));
         !stated.any(|other| (other.first, other.last) == (one.first, one.last))
             && layout::is_range_within_blocks(&fields.blocks, first, last)
     };
-    let former = before.spec.exclude.iter().filter(is_former);
-    former.filter(is_left_out).cloned().collect()
+    let left_out = before.spec.exclude.iter().filter(is_left_out);
+    // Released clients know an entry that they did not list by its reason.
+    left_out
+        .filter_map(|one| {
+            Some(Exclusion {
+                reason: legacy::former_use(one)?.reason().into(),
+                ..one.clone()
+            })
+        })
+        .collect()
 }
 
 impl State {
-    /// Whether the pool has claims of single addresses, whose holders use its subnets and gateways.
-    pub(crate) fn has_single_address_claims(&self, id: PoolId) -> bool {
-        let bits = self.tables.pool(id).family.bits();
-        self.pool_index(id).policy.has_holder_of_length(bits)
+    /// Whether the pool has claims of single addresses or DHCP clients, which use its subnets and gateways.
+    pub(crate) fn has_hosts(&self, id: PoolId) -> bool {
+        let pool = self.tables.pool(id);
+        self.pool_index(id)
+            .policy
+            .has_holder_of_length(pool.family.bits())
+            || pool.leased_ranges().next().is_some()
     }
 
     /// Whether the pool has a host in the part that two blocks have in common.
     fn has_host_in_overlap(&self, id: PoolId, own: Prefix, other: Prefix) -> bool {
         let part = if own.contains(other) { other } else { own };
+        if own.overlaps(other)
+            && self
+                .tables
+                .pool(id)
+                .leased_range_overlapping(part)
+                .is_some()
+        {
+            return true;
+        }
         let trie = self
             .pool_index(id)
             .trie_containing(part)
@@ -144,8 +150,8 @@ impl State {
                     return ControlFlow::Break(());
                 }
                 left = left.saturating_sub(1);
-                found = left == 0
-                    || (allocation.block.is_single() && allocation.is_subject_to_policy());
+                found =
+                    left == 0 || (allocation.block.is_single() && allocation.is_ordinary_holder());
                 if found {
                     ControlFlow::Break(())
                 } else {
@@ -164,17 +170,16 @@ impl State {
         spec: &mut PoolSpec,
         fields: &ResolvedPoolFields,
     ) {
-        if !self.is_rule_active(VersionedRule::GatewaysAreReserved)
-            || !self.has_single_address_claims(source)
-        {
+        if !self.is_rule_active(VersionedRule::GatewaysAreReserved) {
             return;
         }
         let before = self.tables.pool(source);
         let has_host = |old: &&PoolBlock| {
-            fields
-                .blocks
-                .iter()
-                .any(|new| self.has_host_in_overlap(source, old.cidr, new.cidr))
+            self.has_hosts(source)
+                && fields
+                    .blocks
+                    .iter()
+                    .any(|new| self.has_host_in_overlap(source, old.cidr, new.cidr))
         };
         let subnets: Vec<Prefix> = before
             .blocks
@@ -187,7 +192,8 @@ impl State {
             let is_used = subnets
                 .iter()
                 .any(|it| role == GatewayRole::Former || it.contains_address(address));
-            let stays = is_of_hosts && fields.blocks.iter().any(|it| it.gateway == Some(address));
+            let stays = fields.next_hops.contains(&address)
+                || (is_of_hosts && fields.blocks.iter().any(|it| it.gateway == Some(address)));
             // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. It takes the
             // place of a former gateway only if an operator has put it there.
             let is_in_child = self.child_pool_containing(source, address).is_some();
@@ -196,51 +202,58 @@ impl State {
                     && (is_former_gateway_exclusion(it)
                         || (role == GatewayRole::Former && !is_in_child))
             });
-            if is_used && !stays && !is_listed {
-                spec.exclude.push(former_address_exclusion(
-                    Prefix::single(address),
-                    GATEWAY_REASON,
-                ));
+            // Like a gateway, a next hop in the pool stays reserved even without hosts. Unlike one, it may lie outside their subnet.
+            let is_own = is_of_hosts
+                && !is_in_child
+                && fields
+                    .blocks
+                    .iter()
+                    .any(|it| it.cidr.contains_address(address));
+            let is_kept_hop = before.next_hops.contains(&address)
+                && (is_own || (!subnets.is_empty() && self.is_in_space_of(before, address)));
+            if (is_used || is_kept_hop) && !stays && !is_listed {
+                spec.exclude
+                    .push(self.former_address_exclusion(address, ReservedAs::Gateway));
             }
         }
+    }
+
+    /// Whether an address has the pool's family, and lies in any pool of its space.
+    fn is_in_space_of(&self, pool: &Pool, address: Address) -> bool {
+        let mut tenants = [pool.tenant, root_pool_tenant(&self.tables, pool)].into_iter();
+        Family::of(address) == pool.family
+            && tenants.any(|tenant| {
+                !self
+                    .pools_containing_address(tenant, &pool.space, address)
+                    .is_empty()
+            })
     }
 
     /// Drops the former gateways outside a pool whose last host has gone. The hosts of a closed pool have yet to be recovered.
     pub(crate) fn former_gateways_expire(&mut self, actor: RequestActor<'_>, id: PoolId) {
         let pool = self.tables.pool(id);
         let is_outside = |one: &Exclusion| excludes_outside_former_gateway(one, &pool.blocks);
-        if self.has_single_address_claims(id)
-            || pool.is_closed()
-            || !pool.spec.exclude.iter().any(is_outside)
-        {
+        if self.has_hosts(id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {
             return;
         }
         let mut after = pool.clone();
         Arc::make_mut(&mut after.spec)
             .exclude
             .retain(|one| !is_outside(one));
-        (after.revision, after.updated_at_ms) =
-            (self.ensure_command_revision(), self.meta.clock.wall_ms());
-        let new_event = NewEvent::for_tenant_or_pool(
-            EventKind::PoolChanged,
-            self.tables.tenant(after.tenant).text,
-            after.text,
-        );
-        self.pool_replace(id, after);
-        self.event_push(actor, new_event);
+        self.pool_change_commit(actor, id, after);
         self.sync_gateway_reservations();
     }
 
-    /// Checks that no allocated address becomes a gateway through a rule. An explicit gateway may be allocated, since
-    /// the router may hold it.
+    /// Before state version 6: checks that no address that is allocated in the pool itself becomes a gateway through a rule.
     pub(crate) fn check_gateways_unallocated(
         &self,
         id: PoolId,
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Result<(), Rejection> {
-        if default_claim_mode(spec.usable_only, fields.bounds.default, fields.family)
-            == DefaultClaimMode::None
+        if self.is_rule_active(VersionedRule::GatewaysAvoidHolders)
+            || default_claim_mode(spec.usable_only, fields.bounds.default, fields.family)
+                == DefaultClaimMode::None
         {
             return Ok(());
         }

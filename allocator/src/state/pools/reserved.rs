@@ -10,7 +10,7 @@ use core::ops::ControlFlow;
 use crate::record::{Allocation, AllocationId, GatewayRolesByAddress, Holder, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::RESERVATIONS_MAX;
+use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_blocks};
 use crate::state::validation::count_limit_check;
 use crate::types::prefix_set::subtract_blocks;
 use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
@@ -24,7 +24,7 @@ impl State {
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
         gateways: &GatewayRolesByAddress,
-    ) -> Result<BTreeMap<Prefix, Arc<str>>, Rejection> {
+    ) -> Result<ReservedBlocks, Rejection> {
         fields::validated_reserved_blocks(
             spec,
             fields,
@@ -36,12 +36,20 @@ impl State {
     pub(crate) fn unallocated_parts_to_reserve(
         &self,
         id: PoolId,
-        excluded_blocks: &BTreeMap<Prefix, Arc<str>>,
-    ) -> Result<BTreeMap<Prefix, Arc<str>>, Rejection> {
-        let index = self.pool_index(id);
-        let nodes = &self.index.nodes;
+        excluded_blocks: &ReservedBlocks,
+    ) -> Result<ReservedBlocks, Rejection> {
         // Other pools' gateways do not count towards the limit.
         let limit = RESERVATIONS_MAX.saturating_add(self.tables.pool(id).gateways.len());
+        self.unallocated_parts_up_to(id, excluded_blocks, limit)
+    }
+
+    fn unallocated_parts_up_to(
+        &self,
+        id: PoolId,
+        excluded_blocks: &ReservedBlocks,
+        limit: usize,
+    ) -> Result<ReservedBlocks, Rejection> {
+        let (index, nodes) = (self.pool_index(id), &self.index.nodes);
         let held = index.allocated_blocks_overlapping(
             nodes,
             &self.tables,
@@ -52,7 +60,7 @@ impl State {
         let mut reservations = BTreeMap::new();
         for (block, reason) in excluded_blocks {
             let _end = visit_unallocated_parts(*block, &held, &mut |part| {
-                reservations.insert(part, Arc::clone(reason));
+                reservations.insert(part, reason.clone());
                 // This many are rejected, so there is no need to find more.
                 if reservations.len() > limit {
                     return ControlFlow::Break(());
@@ -76,11 +84,45 @@ impl State {
         }
         let parts: Vec<(Prefix, Arc<str>)> = policy
             .excluded_parts_of(block)
-            .map(|(part, reason)| (part, Arc::clone(reason)))
+            .map(|(part, why)| (part, Arc::clone(&why.reason)))
             .collect();
         self.allocation_remove(id);
         for (part, reason) in parts {
             self.reserve_block(pool, part, reason);
+        }
+    }
+
+    /// Makes a pool's reservations those that its policy calls for, around its holders. Fails if they would be too many.
+    pub(crate) fn sync_pool_reservations(&mut self, id: PoolId) -> Result<(), Rejection> {
+        let wanted =
+            self.unallocated_parts_to_reserve(id, &pool_reserved_blocks(self.tables.pool(id)))?;
+        self.replace_reservations(id, wanted);
+        Ok(())
+    }
+
+    /// Like [`Self::sync_pool_reservations`], for a change that cannot be refused.
+    pub(super) fn sync_pool_reservations_unlimited(&mut self, id: PoolId) {
+        let wanted =
+            self.unallocated_parts_up_to(id, self.pool_index(id).policy.blocks(), usize::MAX);
+        self.replace_reservations(id, wanted.expect("there is no limit"));
+    }
+
+    fn replace_reservations(&mut self, id: PoolId, mut missing: ReservedBlocks) {
+        let mut stale = Vec::new();
+        for (block, allocation) in &self.pool_index(id).excluded_blocks {
+            let holder = &self.tables.allocation(*allocation).holder;
+            let wanted = missing.get(block).map(|why| &why.reason);
+            if matches!(holder, Holder::Reservation { reason } if wanted == Some(reason)) {
+                missing.remove(block);
+            } else {
+                stale.push(*allocation);
+            }
+        }
+        for allocation in stale {
+            self.allocation_remove(allocation);
+        }
+        for (block, why) in missing {
+            self.reserve_block(id, block, why.reason);
         }
     }
 
@@ -90,9 +132,8 @@ impl State {
         let index = self.pool_index(pool);
         let wanted = index
             .policy
-            .excluded_parts_of(single)
-            .next()
-            .map(|(_, reason)| Arc::clone(reason));
+            .reserved(single)
+            .map(|why| Arc::clone(&why.reason));
         let holder = index
             .trie_containing(single)
             .and_then(|trie| trie.covering_allocation(&self.index.nodes, single));

@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use crate::free::CidrTrie;
 use crate::free::StepBudget;
 use crate::record::{Holder, PoolId};
+use crate::state::State;
 use crate::state::validation::invalid_field_rejection;
-use crate::state::{State, layout};
 use crate::types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
 use crate::types::prefix_set::subnets;
 use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
@@ -97,11 +97,7 @@ impl State {
                 Holder::Child { .. } => break CellContent::ForeignPool(block),
                 Holder::Reservation { reason } => {
                     let reason = reason.clone();
-                    let reserved_as = layout::reserved_block_kind(
-                        self.tables.pool(allocation.pool),
-                        block,
-                        &reason,
-                    );
+                    let reserved_as = self.reservation_kind(allocation);
                     break CellContent::Excluded {
                         block,
                         reason,

@@ -10,7 +10,7 @@ use crate::record::{
     TenantId,
 };
 use crate::state::State;
-use crate::types::{EventKind, Outcome, Rejection, Swept};
+use crate::types::{EventKind, Rejection, Swept};
 
 use super::tables::RecordSwap;
 
@@ -152,10 +152,10 @@ impl State {
     }
 
     /// Rolls back the writes of an attempt that is rejected.
-    pub(crate) fn with_rollback_on_rejection(
+    pub(crate) fn with_rollback_on_rejection<T>(
         &mut self,
-        attempt: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
-    ) -> Result<Outcome, Rejection> {
+        attempt: impl FnOnce(&mut Self) -> Result<T, Rejection>,
+    ) -> Result<T, Rejection> {
         let savepoint = self.savepoint();
         let result = attempt(self);
         match result {

@@ -262,8 +262,7 @@ impl State {
         self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &allocation);
         let before = self.tables.allocations.replace(id, allocation, self.epoch);
         self.subtract_from_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &before);
-        self.index
-            .allocation_change_end(&self.tables, id, self.tables.allocation(id));
+        self.index.allocation_change_end(&self.tables, id, &before);
         self.record_undo(UndoEntry::AllocationReplaced(id, before));
     }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::record::{GatewayRole, GatewayRolesByAddress, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::current_and_former_gateways;
+
 use crate::state::store::index::gateways::{GatewayIndex, pool_and_ancestors, root_pool_tenant};
 use crate::state::store::index::usage::AddOrRemove;
 use crate::types::Prefix;
@@ -16,6 +16,15 @@ use crate::types::Prefix;
 use super::{VerifyFailure, check_invariant};
 
 impl State {
+    /// Invariant 22: each pool has the next hops of its effective routes.
+    pub(crate) fn verify_next_hops(&self) -> Result<(), VerifyFailure> {
+        self.tables.pools.iter().try_for_each(|(_, pool)| {
+            check_invariant(pool.next_hops == self.effective_next_hops(pool), 22, || {
+                format!("the next hops of pool {}", pool.spec.name)
+            })
+        })
+    }
+
     /// Invariant 22, and 7 for the index of gateways.
     pub(crate) fn verify_gateways(&self) -> Result<(), VerifyFailure> {
         let mut index = GatewayIndex::default();
@@ -59,13 +68,13 @@ impl State {
                     let is_in_child = near.is_some_and(|((parent, cidr), _)| {
                         *parent == id && cidr.contains_address(*address)
                     });
-                    let is_own = current_and_former_gateways(pool)
-                        .any(|it| it == (*address, GatewayRole::Current));
+                    let is_own = pool.defaults_to_single_address()
+                        && pool.blocks.iter().any(|it| it.gateway == Some(*address));
                     if is_own && is_in_child {
                         expected.insert(*address, GatewayRole::InChild);
                     } else if !is_own
                         && !is_in_child
-                        && *user != id
+                        && (*user != id || pool.next_hops.contains(address))
                         && self.must_respect_gateway(self.tables.pool(*user), *address, pool)
                     {
                         let known = expected.entry(*address).or_insert(*role);

@@ -1,8 +1,10 @@
 //! The consistency check of the state: recomputes counters, indexes and the digest from the records, and compares them.
 
 mod classes;
+mod dhcp;
 mod gateways;
 mod lifecycle;
+mod marks;
 mod owners;
 mod plans;
 mod pools;
@@ -83,6 +85,9 @@ impl State {
         self.verify_strategies(&allocations)?;
         self.verify_excluded_reservations(&allocations)?;
         self.verify_gateways()?;
+        self.verify_next_hops()?;
+        self.verify_dhcp_ranges()?;
+        self.verify_marks()?;
         self.verify_network_configs()?;
         self.verify_tenant_usage()?;
         self.verify_indexes()?;

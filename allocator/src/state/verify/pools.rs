@@ -39,16 +39,14 @@ impl State {
                         reservations.insert(block, *allocation_id);
                         let is_valid = excluded_blocks
                             .iter()
-                            .any(|(whole, cause)| whole.contains(block) && cause == reason);
+                            .any(|(whole, cause)| whole.contains(block) && cause.reason == *reason);
                         check_invariant(is_valid, 15, || {
                             format!("{block} is reserved in pool {name}")
                         })?;
                         held = add_counts(held, block.size());
                     }
                     Holder::Claim(_) | Holder::Child { .. } => {
-                        if allocation.is_subject_to_policy() {
-                            policy.add_or_remove_holder(block, AddOrRemove::Add);
-                        }
+                        policy.add_or_remove_holder(allocation, AddOrRemove::Add);
                         for part in excluded_blocks.keys().filter(|part| part.overlaps(block)) {
                             let shared = if part.contains(block) { block } else { *part };
                             held = add_counts(held, shared.size());

@@ -286,7 +286,10 @@ fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
         ..labeled_owned_claim_spec("pod.1.4")
     };
     for (spec, manager) in [
-        (labeled_owned_claim_spec("cni.0123"), "CNI plugin"),
+        (
+            labeled_owned_claim_spec(&format!("cni.{:040x}", 1)),
+            "CNI plugin",
+        ),
         (pod, "Kubernetes"),
         (annotated("k", "ipamd/namespace", "default"), "Kubernetes"),
         (
@@ -311,6 +314,9 @@ fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
         }))
     };
     harness.assert_rejected(with_marker("test/2", "x"), "plan_blocked");
-    harness.assert_rejected(with_marker("prod/1", "cni.x"), "invalid_field name");
+    harness.assert_rejected(
+        with_marker("prod/1", &format!("cni.{:040x}", 2)),
+        "invalid_field name",
+    );
     harness.ok(with_marker("prod/1", "x"));
 }

@@ -14,6 +14,7 @@ fn invalid_pool_lifecycle_is_rejected() {
             max_grace_seconds: Some(10),
             allow_retain: Some(true),
             max_ttl_seconds: Some(1),
+            return_by_name: false,
         },
     );
     assert_rejection_table(

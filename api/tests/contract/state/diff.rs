@@ -18,7 +18,7 @@ struct ResourceFieldSamples {
     base: Value,
     /// The values of each mutable field. A document may also lack the field.
     samples: Value,
-    /// The other fields.
+    /// The other fields, and those that need a particular address.
     immutable: &'static str,
     create: fn(&mut ApiHarness, &Value) -> (u16, Value),
     edit: fn(&mut ApiHarness, &Value) -> (u16, Value),
@@ -44,6 +44,7 @@ fn pool_field_samples() -> ResourceFieldSamples {
         "reservations": [{ "leading": 2 }, { "trailing": 1, "unitPrefixLength": 30 }],
         "graceSeconds": [0, 60], "maxGraceSeconds": [60, 90], "maxTtlSeconds": [600], "maxRetentionSeconds": [600],
         "reclaimPolicy": ["Delete", "Retain"], "allowRetain": [true],
+        "dhcpRanges": [[], ["10.0.0.100-10.0.0.109"], ["10.0.0.104/29", "10.0.0.120/30"]],
     });
     for (field, kind) in PoolCreate::field_types() {
         if kind.as_deref() == Some("boolean") && samples[&field].is_null() {
@@ -67,13 +68,29 @@ fn claim_field_samples() -> ResourceFieldSamples {
         samples: with_metadata_samples(
             json!({ "ttlSeconds": [60, 90], "graceSeconds": [0, 30], "reclaimPolicy": ["Delete", "Retain"] }),
         ),
-        immutable: "pool poolSelector class scope target purpose prefixLength cidr within family owner",
+        immutable: "pool poolSelector class scope target purpose prefixLength cidr within family owner router inDhcpRange",
         create: |api, claim| {
             api.pool_create(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "maxGraceSeconds": 60, "allowRetain": true }));
             api.claim_create(claim)
         },
         edit: ApiHarness::claim_edit,
     }
+}
+
+/// A claim at an address that is both a gateway and in a DHCP range, so that either placement fits it.
+fn placed_claim_field_samples() -> ResourceFieldSamples {
+    let mut resource = claim_field_samples();
+    resource.base["cidr"] = json!("10.0.0.1/32");
+    resource.samples["router"] = json!([false, true]);
+    resource.samples["inDhcpRange"] = json!([false, true]);
+    resource.create = |api, claim| {
+        api.pool_create(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "maxGraceSeconds": 60, "allowRetain": true }));
+        api.pool_edit(&json!({ "gateway": "first", "dhcpRanges": ["10.0.0.0/25"] }));
+        let mut exported = claim.clone();
+        exported["exported"] = json!({ "phase": "Allocated" });
+        api.claim_create(&exported)
+    };
+    resource
 }
 
 fn class_field_samples() -> ResourceFieldSamples {
@@ -159,6 +176,7 @@ fn patch_turns_one_random_document_into_the_other() {
     for resource in [
         pool_field_samples(),
         claim_field_samples(),
+        placed_claim_field_samples(),
         class_field_samples(),
         tenant_field_samples(),
     ] {

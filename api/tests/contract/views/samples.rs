@@ -96,6 +96,7 @@ pub(crate) fn sample_root_pool() -> PoolView {
                 last: "10.0.0.255".parse().unwrap(),
                 reason: "infrastructure".into(),
                 text: "10.0.0.0/24".into(),
+                kind: allocator::command::ExclusionKind::Untyped,
             }],
             gateway: Some(Gateway::First),
             network_config: sample_network_config(),
@@ -151,6 +152,8 @@ pub(crate) fn sample_root_pool() -> PoolView {
         content_revision: 9,
         created_at_ms: 1_772_366_400_000,
         updated_at_ms: 1_772_366_400_000,
+        former_addresses: None,
+        leasable_ranges: Vec::new(),
     }
 }
 
@@ -208,6 +211,8 @@ pub(crate) fn sample_claim() -> ClaimView {
         grown_from: None,
         abridged: false,
         origin: None,
+        moved: None,
+        taken_in: None,
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn check_golden_file<T: Record>() {
     );
     let mut missing = Vec::new();
     for (case, sample) in samples::generate_samples::<T>() {
-        if cases.contains_key(&case) {
+        if cases.contains_key(&case) || is_unwritten_default(&case, &sample) {
             continue;
         }
         let bytes = encode(&sample).expect("a sample is small");
@@ -57,6 +57,16 @@ pub(crate) fn check_golden_file<T: Record>() {
     for (now, recorded) in lines.iter().zip(recorded.lines()) {
         assert_eq!(now, recorded, "the same bytes decode to another value");
     }
+}
+
+/// Whether a case is the default variant of a versioned field, which has no bytes. Declare that variant last, so that the case of
+/// the field has another.
+fn is_unwritten_default<T: Record>(case: &str, sample: &T) -> bool {
+    let json = serde_json::to_string(sample).expect("records have a JSON form");
+    let variant = case
+        .split_once("::")
+        .map(|(_, it)| it.trim_end_matches('\''));
+    variant.is_some_and(|it| !it.contains('.') && !json.contains(&format!("\"{it}\"")))
 }
 
 fn golden_file_path(type_name: &str) -> PathBuf {

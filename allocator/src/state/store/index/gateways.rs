@@ -9,7 +9,7 @@ use core::iter;
 use crate::record::{GatewayRole, Pool, PoolId, TenantId};
 use crate::state::layout::current_and_former_gateways;
 use crate::state::store::tables::Tables;
-use crate::types::{Address, Name};
+use crate::types::{Address, Name, Prefix};
 
 use super::usage::AddOrRemove;
 
@@ -56,6 +56,9 @@ impl GatewayIndex {
             .map(|(address, _)| address)
             .collect();
         addresses.extend(pool.gateways.keys());
+        addresses.extend(
+            pool_and_ancestors(tables, pool).flat_map(|it| it.spec.network_config.next_hops()),
+        );
         for block in &pool.blocks {
             // An ancestor's gateway decides where the same gateway of a descendant applies.
             addresses.extend(
@@ -63,11 +66,8 @@ impl GatewayIndex {
                     .filter_map(|it| it.block_containing(block.cidr)?.gateway),
             );
             for tenant in &tenants {
-                let key = |address, id| ((*tenant, pool.space.clone(), address), id);
-                let inside = self
-                    .pools_by_gateway
-                    .range(key(block.cidr.first(), 0)..=key(block.cidr.last(), PoolId::MAX));
-                addresses.extend(inside.map(|(((.., address), _), _)| *address));
+                let inside = self.gateways_in_block(*tenant, &pool.space, block.cidr);
+                addresses.extend(inside.map(|(address, ..)| address));
             }
         }
         for tenant in tenants {
@@ -78,15 +78,18 @@ impl GatewayIndex {
         }
     }
 
-    /// The pools that use an address as their gateway, or did.
-    pub(crate) fn pools_using_gateway(
+    /// The gateways in a block of a tenant's space, each with a pool that uses it, or did.
+    pub(crate) fn gateways_in_block(
         &self,
-        address: TenantSpaceAddress,
-    ) -> impl Iterator<Item = (PoolId, GatewayRole)> {
-        let users = self
+        tenant: TenantId,
+        space: &Name,
+        block: Prefix,
+    ) -> impl Iterator<Item = (Address, PoolId, GatewayRole)> {
+        let key = |address, id| ((tenant, space.clone(), address), id);
+        let inside = self
             .pools_by_gateway
-            .range((address.clone(), 0)..=(address, PoolId::MAX));
-        users.map(|((_, id), role)| (*id, *role))
+            .range(key(block.first(), 0)..=key(block.last(), PoolId::MAX));
+        inside.map(|(((.., address), user), role)| (*address, *user, *role))
     }
 }
 

@@ -194,13 +194,22 @@ impl LifecycleIndex {
         tenant: TenantId,
         name: &Name,
     ) -> Option<AllocationId> {
+        self.grace_blocks_by_claim_name(tables, tenant, name).next()
+    }
+
+    /// The blocks that were released under a claim name, the most recent first.
+    pub(crate) fn grace_blocks_by_claim_name<'a>(
+        &'a self,
+        tables: &'a Tables,
+        tenant: TenantId,
+        name: &'a Name,
+    ) -> impl Iterator<Item = AllocationId> {
         let first = IndexKey::from_text(u64::from(tenant), name.as_str());
-        let id = self
-            .names
-            .iter_after(first, tables.kept_name_keys())
-            .next()?;
-        let found = grace_block_name_key(tables.allocation(id));
-        ((found.head, found.text) == (first.head, first.text)).then_some(id)
+        let kept = self.names.iter_after(first, tables.kept_name_keys());
+        kept.take(GRACE_BLOCKS_EXAMINED_MAX).take_while(move |id| {
+            let found = grace_block_name_key(tables.allocation(*id));
+            (found.head, found.text) == (first.head, first.text)
+        })
     }
 
     /// The allocation with the earliest deadline.

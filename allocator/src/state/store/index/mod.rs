@@ -79,6 +79,8 @@ pub(crate) struct StateIndexes {
     pub(crate) selectors: SelectorIndex,
     /// Empty child pools by the time of their automatic deletion.
     pub(crate) empty_pools: BTreeSet<(u64, PoolId)>,
+    /// Pools by the time at which their next former DHCP range is freed.
+    pub(crate) dhcp_deadlines: BTreeSet<(u64, PoolId)>,
 }
 
 impl StateIndexes {
@@ -157,6 +159,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Add);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Add);
         self.selectors.add(id, pool);
+        self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Add);
         self.classes.pool_add(id, pool)?;
         if pool.parent.is_none() {
             for block in &pool.blocks {
@@ -194,6 +197,15 @@ impl StateIndexes {
             .add_or_remove_pool(tables, (id, pool), root, step);
     }
 
+    fn add_or_remove_dhcp_deadline(&mut self, id: PoolId, pool: &Pool, step: AddOrRemove) {
+        if let Some(due_ms) = pool.next_reclaim_ms() {
+            match step {
+                AddOrRemove::Add => self.dhcp_deadlines.insert((due_ms, id)),
+                AddOrRemove::Remove => self.dhcp_deadlines.remove(&(due_ms, id)),
+            };
+        }
+    }
+
     fn pool_index_drop(&mut self, id: PoolId) {
         let index = self.pools.get_mut(id_to_index(id)).and_then(Option::take);
         let available = index.map(|index| (index.available_address_count(), index.total));
@@ -218,6 +230,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Remove);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Remove);
         self.selectors.remove(id, pool);
+        self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Remove);
         self.classes.pool_remove(pool);
         if pool.parent.is_none() {
             for block in &pool.blocks {
@@ -270,17 +283,23 @@ impl StateIndexes {
         self.aliases
             .add_or_remove_pool(id, before, AddOrRemove::Remove);
         self.aliases.add_or_remove_pool(id, after, AddOrRemove::Add);
+        self.add_or_remove_dhcp_deadline(id, before, AddOrRemove::Remove);
+        self.add_or_remove_dhcp_deadline(id, after, AddOrRemove::Add);
         let (old, new) = (&before.spec, &after.spec);
         if (
             &before.blocks,
             before.defaults_to_single_address(),
             &old.exclude,
             &old.shared_with,
+            &old.network_config.routes,
+            &before.next_hops,
         ) != (
             &after.blocks,
             after.defaults_to_single_address(),
             &new.exclude,
             &new.shared_with,
+            &new.network_config.routes,
+            &after.next_hops,
         ) {
             self.add_or_remove_gateways(tables, id, before, AddOrRemove::Remove);
             self.add_or_remove_gateways(tables, id, after, AddOrRemove::Add);
@@ -290,7 +309,7 @@ impl StateIndexes {
 
     /// Updates a pool's tries and policy. The CIDRs that it lost hold nothing.
     fn update_pool_tries_and_policy(&mut self, tables: &Tables, id: PoolId, after: &Pool) {
-        let excluded_blocks = layout::pool_reserved_blocks(after);
+        let new = policy::PolicyViolationIndex::new(layout::pool_reserved_blocks(after));
         let Some(index) = self
             .pools
             .get_mut(id_to_index(id))
@@ -302,13 +321,11 @@ impl StateIndexes {
         let holders = index.allocated_blocks_overlapping(
             &self.nodes,
             tables,
-            excluded_blocks.keys(),
+            new.blocks().keys(),
             usize::MAX,
-            Allocation::is_subject_to_policy,
+            |it| it.is_ordinary_holder() && new.excludes(it.block, it.marks().placement),
         );
-        index
-            .policy
-            .set_excluded(excluded_blocks, holders.into_iter());
+        index.policy.set_excluded(new, holders.into_iter());
     }
 
     /// The root CIDR of a (tenant, space) that overlaps a block. Root CIDRs are disjoint, so only the neighbours need
@@ -381,9 +398,7 @@ impl StateIndexes {
         }
         index.update_cidr_utilization(allocation.block, step);
         index.usage.add_or_remove_allocation(allocation, step);
-        if allocation.is_subject_to_policy() {
-            index.policy.add_or_remove_holder(allocation.block, step);
-        }
+        index.policy.add_or_remove_holder(allocation, step);
         match &allocation.holder {
             Holder::Claim(claim) => {
                 let key = (claim.tenant, allocation.block, id);
@@ -440,14 +455,23 @@ impl StateIndexes {
         &mut self,
         tables: &Tables,
         id: AllocationId,
-        allocation: &Allocation,
+        before: &Allocation,
     ) {
+        let allocation = tables.allocation(id);
         self.claim_add(tables, id, allocation)
             .expect("the change was validated");
         if let Some(index) = self.pool_mut(allocation.pool) {
             index
                 .usage
                 .add_or_remove_allocation(allocation, AddOrRemove::Add);
+            if before.marks().placement != allocation.marks().placement {
+                index
+                    .policy
+                    .add_or_remove_holder(before, AddOrRemove::Remove);
+                index
+                    .policy
+                    .add_or_remove_holder(allocation, AddOrRemove::Add);
+            }
         }
     }
 

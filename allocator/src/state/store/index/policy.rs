@@ -1,10 +1,12 @@
 //! Counts the allocations that violate a pool's current prefix length limits or exclusions, for example after an edit.
 
 use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
+
 use core::ops::Bound;
 
-use crate::types::Prefix;
+use crate::record::Allocation;
+use crate::state::layout::{Reserved, ReservedBlocks};
+use crate::types::{Placement, Prefix};
 
 use super::usage::AddOrRemove;
 
@@ -13,32 +15,48 @@ use super::usage::AddOrRemove;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PolicyViolationIndex {
     /// The pool's excluded blocks, which are disjoint, with their reasons.
-    blocks: BTreeMap<Prefix, Arc<str>>,
+    blocks: ReservedBlocks,
     /// Holders by length.
     holders_by_length: BTreeMap<u8, u64>,
     /// The holders that overlap an excluded block, by length.
     excluded_blocks: BTreeMap<u8, u64>,
+    /// The number of routers and of fixed hosts in DHCP ranges.
+    placed_holders: u64,
 }
 
 impl PolicyViolationIndex {
     /// Without holders.
-    pub(crate) fn new(excluded_blocks: BTreeMap<Prefix, Arc<str>>) -> Self {
+    pub(crate) fn new(excluded_blocks: ReservedBlocks) -> Self {
         Self {
             blocks: excluded_blocks,
             ..Self::default()
         }
     }
 
-    /// Replaces the excluded blocks. `holders` are the allocations that overlap the new ones.
-    pub(crate) fn set_excluded(
-        &mut self,
-        excluded_blocks: BTreeMap<Prefix, Arc<str>>,
-        holders: impl Iterator<Item = Prefix>,
-    ) {
-        self.blocks = excluded_blocks;
+    /// Takes over the excluded blocks of `new`. `holders` are the allocations that conflict with them.
+    pub(crate) fn set_excluded(&mut self, new: Self, holders: impl Iterator<Item = Prefix>) {
+        self.blocks = new.blocks;
         self.excluded_blocks.clear();
         for block in holders {
             update_length_count(&mut self.excluded_blocks, block, AddOrRemove::Add);
+        }
+    }
+
+    pub(crate) fn blocks(&self) -> &ReservedBlocks {
+        &self.blocks
+    }
+
+    /// Why the first excluded part of a block is excluded.
+    pub(crate) fn reserved(&self, block: Prefix) -> Option<&Reserved> {
+        self.excluded_parts_of(block).next().map(|(_, why)| why)
+    }
+
+    /// Whether the pool excludes a part of the block from a holder with this placement.
+    pub(crate) fn excludes(&self, block: Prefix, placement: Placement) -> bool {
+        match placement {
+            Placement::Ordinary => self.overlaps_excluded(block),
+            Placement::Router => false,
+            Placement::InDhcpRange => self.reserved(block).is_some_and(|why| !why.is_for_dhcp()),
         }
     }
 
@@ -51,7 +69,7 @@ impl PolicyViolationIndex {
     pub(crate) fn excluded_parts_of(
         &self,
         block: Prefix,
-    ) -> impl Iterator<Item = (Prefix, &Arc<str>)> {
+    ) -> impl Iterator<Item = (Prefix, &Reserved)> {
         // Of those that begin at or before the first address only the last one can reach into the block.
         let (first, last) = (Prefix::single(block.first()), Prefix::single(block.last()));
         let near = self.blocks.range(..=first).next_back();
@@ -68,15 +86,26 @@ impl PolicyViolationIndex {
             })
     }
 
+    pub(crate) fn placed_holder_count(&self) -> u64 {
+        self.placed_holders
+    }
+
     /// Whether a holder has a block of this length.
     pub(crate) fn has_holder_of_length(&self, length: u8) -> bool {
         self.holders_by_length.contains_key(&length)
     }
 
-    /// Adds or removes a holder.
-    pub(crate) fn add_or_remove_holder(&mut self, block: Prefix, step: AddOrRemove) {
+    /// Adds or removes an allocation. Only an ordinary holder can violate the policy.
+    pub(crate) fn add_or_remove_holder(&mut self, allocation: &Allocation, step: AddOrRemove) {
+        if allocation.marks().placement != Placement::Ordinary {
+            step.apply_to_counter(&mut self.placed_holders, 1);
+        }
+        if !allocation.is_ordinary_holder() {
+            return;
+        }
+        let block = allocation.block;
         update_length_count(&mut self.holders_by_length, block, step);
-        if self.overlaps_excluded(block) {
+        if self.excludes(block, allocation.marks().placement) {
             update_length_count(&mut self.excluded_blocks, block, step);
         }
     }

@@ -74,6 +74,7 @@ impl StateIndexes {
                 (Some(before), Some(pool)) => {
                     if (&before.blocks, &before.spec.exclude, &before.gateways)
                         != (&pool.blocks, &pool.spec.exclude, &pool.gateways)
+                        || !before.leased_ranges().eq(pool.leased_ranges())
                     {
                         self.update_pool_tries_and_policy(tables, *id, pool);
                     }

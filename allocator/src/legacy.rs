@@ -1,0 +1,152 @@
+//! The labels, annotations, names and reasons that have a meaning, because released clients and exports have no typed fields.
+//!
+//! No other text decides anything in the state machine, except through a selector.
+//!
+//! 1. A client declares itself the [`Manager`] of an object by a *legacy key*, or by the CNI plugin's form of name. Setting
+//!    such a key, or removing it by name, is an explicit request. Replacing all labels or annotations leaves the keys in place.
+//! 2. The keys stay among the labels and annotations, so responses and selectors see them.
+//! 3. The *marks* of moved blocks, taken-in hosts and former addresses are still written as text for released clients. From
+//!    state version 6 on, that text is read only at the activation and from old exports.
+
+use crate::types::{ClaimSpec, Exclusion, ExclusionKind, FormerUse, Labels, Manager, PoolSpec};
+
+/// The label with the CNI network of a pool.
+pub const CNI_NETWORK_LABEL: &str = "cni.network";
+/// The start of the CNI plugin's claim names. [`is_cni_claim_name`] has the exact forms.
+pub const CNI_CLAIM_PREFIX: &str = "cni.";
+/// The name of the claim with which the CNI plugin probes a pool.
+pub const CNI_PROBE_CLAIM: &str = "cni.probe";
+/// The label of the claims that `ipam-kube` creates for running pods.
+pub const POD_IP_LABEL: &str = "from-pod-ip";
+/// The annotation with the namespace of an `IPClaim`.
+pub const NAMESPACE_ANNOTATION: &str = "ipamd/namespace";
+/// The annotation with the fields of a Kubernetes object's `spec`, as they were written.
+pub const SPEC_ANNOTATION: &str = "ipamd/spec";
+/// The annotation with a Kubernetes object's owner references, managed fields and long annotations.
+pub const METADATA_ANNOTATION: &str = "ipamd/metadata";
+/// The annotation by which a Terraform resource recognizes its object: `WORKSPACE/RANDOM`.
+pub const TERRAFORM_MARKER_ANNOTATION: &str = "terraform.ipamd/marker";
+/// The annotation that names the next owner while a Terraform resource hands its claim over.
+pub const TERRAFORM_NEXT_OWNER_ANNOTATION: &str = "terraform.ipamd/next-owner";
+
+/// The mark of a block that its claim has moved from, with its value.
+pub const MOVED_ANNOTATION: (&str, &str) = ("ipamd/moved", "true");
+/// The mark of a pool that has taken in claims. Its value is the pool that they came from.
+pub const TAKEN_FROM_ANNOTATION: &str = "ipamd/taken-from";
+
+/// The legacy keys of claims.
+pub const CLAIM_KEYS: LegacyKeys = LegacyKeys {
+    labels: &[(POD_IP_LABEL, Some(Manager::Kubernetes))],
+    annotations: &[
+        (NAMESPACE_ANNOTATION, Some(Manager::Kubernetes)),
+        (TERRAFORM_MARKER_ANNOTATION, Some(Manager::Terraform)),
+        (TERRAFORM_NEXT_OWNER_ANNOTATION, None),
+        (SPEC_ANNOTATION, None),
+        (METADATA_ANNOTATION, None),
+    ],
+};
+
+/// The legacy keys of pools.
+pub const POOL_KEYS: LegacyKeys = LegacyKeys {
+    labels: &[(CNI_NETWORK_LABEL, Some(Manager::Cni))],
+    annotations: &[
+        (TERRAFORM_MARKER_ANNOTATION, Some(Manager::Terraform)),
+        (SPEC_ANNOTATION, None),
+        (METADATA_ANNOTATION, None),
+    ],
+};
+
+/// The number of hexadecimal digits in the name of a pod's claim.
+const CNI_CLAIM_DIGITS: usize = 40;
+
+/// A key, and the manager that it declares. A key without one only holds a client's own records.
+pub type LegacyKey = (&'static str, Option<Manager>);
+
+/// The legacy keys of one kind of object. If an object declares several managers, the first one counts.
+#[derive(Debug, Clone, Copy)]
+pub struct LegacyKeys {
+    /// The labels.
+    pub labels: &'static [LegacyKey],
+    /// The annotations.
+    pub annotations: &'static [LegacyKey],
+}
+
+impl LegacyKeys {
+    /// The manager that an object with these keys declares.
+    pub fn declared_manager(
+        self,
+        has_label: impl Fn(&str) -> bool,
+        has_annotation: impl Fn(&str) -> bool,
+    ) -> Option<Manager> {
+        let labels = self.labels.iter().filter(|(key, _)| has_label(key));
+        let annotations = self
+            .annotations
+            .iter()
+            .filter(|(key, _)| has_annotation(key));
+        labels.chain(annotations).find_map(|(_, manager)| *manager)
+    }
+
+    /// The manager that these labels and annotations declare.
+    pub fn manager_in(self, labels: &Labels, annotations: &Labels) -> Option<Manager> {
+        self.declared_manager(
+            |key| labels.contains_key(key),
+            |key| annotations.contains_key(key),
+        )
+    }
+}
+
+/// The manager that a pool or its request names, or else the one that it declares.
+pub fn pool_manager(spec: &PoolSpec) -> Option<Manager> {
+    spec.manager
+        .or_else(|| POOL_KEYS.manager_in(&spec.labels, &spec.annotations))
+}
+
+/// The manager that a claim or its request names, or else the one that it declares.
+pub fn claim_manager(spec: &ClaimSpec) -> Option<Manager> {
+    spec.manager.or_else(|| {
+        declared_claim_manager(
+            spec.name.as_str(),
+            |key| spec.labels.contains_key(key),
+            |key| spec.annotations.contains_key(key),
+        )
+    })
+}
+
+/// The manager that a claim's name or keys declare.
+pub fn declared_claim_manager(
+    name: &str,
+    has_label: impl Fn(&str) -> bool,
+    has_annotation: impl Fn(&str) -> bool,
+) -> Option<Manager> {
+    if is_cni_claim_name(name) {
+        return Some(Manager::Cni);
+    }
+    CLAIM_KEYS.declared_manager(has_label, has_annotation)
+}
+
+/// Whether the CNI plugin gives this name to a claim: `cni.` and 40 hexadecimal digits in lower case, or [`CNI_PROBE_CLAIM`].
+pub fn is_cni_claim_name(name: &str) -> bool {
+    let is_digest = |rest: &str| {
+        rest.len() == CNI_CLAIM_DIGITS
+            && rest
+                .bytes()
+                .all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+    };
+    name == CNI_PROBE_CLAIM || name.strip_prefix(CNI_CLAIM_PREFIX).is_some_and(is_digest)
+}
+
+/// What an exclusion with this reason stood for before state version 6.
+pub fn former_use_of_reason(reason: &str) -> Option<FormerUse> {
+    FormerUse::ALL
+        .into_iter()
+        .find(|was| *was != FormerUse::DhcpRange && was.reason() == reason)
+}
+
+/// What the address of a stored exclusion was, in any state version.
+pub fn former_use(exclusion: &Exclusion) -> Option<FormerUse> {
+    match exclusion.kind {
+        ExclusionKind::Untyped => former_use_of_reason(&exclusion.reason),
+        ExclusionKind::Former(was) => Some(was),
+        ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
+    }
+}

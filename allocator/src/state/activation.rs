@@ -1,0 +1,78 @@
+//! Converts the stored records when a state version is activated, by a log entry or by a restore.
+//!
+//! No claim or pool gets a new revision or an event, because nothing changes for its holder.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::legacy;
+use crate::record::{AllocationId, ClaimMarks, Holder, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::pools::former::type_exclusions_by_reason;
+
+impl State {
+    /// Converts the records of the version `from` to the active version.
+    pub(super) fn convert_records(&mut self, from: u32) {
+        let active = self.meta.version;
+        let is_new =
+            |rule: VersionedRule| from < rule.since_version() && rule.since_version() <= active;
+
+        if is_new(VersionedRule::MarksAreTyped) {
+            let mut pools: Vec<PoolId> = self.tables.pools.iter().map(|(id, _)| id).collect();
+            // A pool inherits names from its converted ancestors.
+            pools.sort_by_key(|id| self.tables.pool(*id).depth);
+            for id in pools {
+                self.convert_pool_marks(id);
+            }
+            let allocations: Vec<AllocationId> =
+                self.tables.allocations.iter().map(|(id, _)| id).collect();
+            for id in allocations {
+                self.convert_claim_marks(id);
+            }
+        }
+        if is_new(VersionedRule::GatewaysAreReserved) || is_new(VersionedRule::NextHopsAreGateways)
+        {
+            self.activate_gateway_rules();
+        }
+    }
+
+    fn convert_pool_marks(&mut self, id: PoolId) {
+        let before = self.tables.pool(id);
+        let mut pool = before.clone();
+        pool.next_hops = self.effective_next_hops(before);
+        let spec = Arc::make_mut(&mut pool.spec);
+        spec.manager = legacy::pool_manager(spec);
+        spec.taken_from = self.annotated_taken_from(before);
+        type_exclusions_by_reason(&mut spec.exclude);
+        if pool != *before {
+            self.pool_replace(id, pool);
+        }
+    }
+
+    fn convert_claim_marks(&mut self, id: AllocationId) {
+        let before = self.tables.allocation(id);
+        let Some(claim) = before.claim() else {
+            return;
+        };
+        let marks = ClaimMarks {
+            manager: claim.declared_manager(),
+            // Nothing says which of the pool's claims came later.
+            taken_in: !self.tables.pool(before.pool).spec.taken_from.is_empty(),
+            ..claim.asked.marks
+        };
+        let (key, value) = legacy::MOVED_ANNOTATION;
+        let moved = before.grace_period().is_some() && claim.annotation(key) == Some(value);
+        if marks == claim.asked.marks && !moved {
+            return;
+        }
+        let mut after = before.clone();
+        if let Holder::Claim(claim) = &mut after.holder {
+            claim.asked.marks = marks;
+        }
+        if moved {
+            after.mark_as_moved();
+        }
+        self.allocation_replace(id, after);
+    }
+}

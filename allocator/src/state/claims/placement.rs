@@ -1,0 +1,103 @@
+//! Lets a router or a fixed host in a DHCP range hold an address that its pool reserves.
+//!
+//! The claim takes the place of the reservation, which returns when the claim ends.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::record::{AllocationId, PoolId};
+use crate::state::State;
+use crate::state::layout::RESERVATIONS_MAX;
+use crate::state::validation::{count_limit_check, invalid_field_rejection};
+use crate::types::{ClaimSpec, Placement, Prefix, Rejection, len_to_u64};
+
+impl State {
+    /// Checks that a block of the pool is what a claim's placement says.
+    pub(super) fn check_placement(
+        &self,
+        spec: &ClaimSpec,
+        id: PoolId,
+        block: Prefix,
+    ) -> Result<(), Rejection> {
+        let (pool, address) = (self.tables.pool(id), block.first());
+        let (problem, allowed) = match spec.placement {
+            Placement::Ordinary => return Ok(()),
+            _ if spec.tenant != pool.spec.tenant => (
+                String::from("the pool belongs to another tenant"),
+                "a pool of the tenant",
+            ),
+            Placement::Router if !self.is_current_gateway(id, address) => (
+                format!("{address} is no gateway or next hop"),
+                "the gateway or a next hop of a pool of single addresses",
+            ),
+            Placement::Router if self.has_foreign_gateway(id, block) => (
+                format!("{address} is the gateway of another tenant"),
+                "a gateway of the tenant",
+            ),
+            Placement::InDhcpRange if pool.leased_range_overlapping(block).is_none() => (
+                format!("{address} lies in no DHCP range of the pool"),
+                "an address of a current or former range",
+            ),
+            Placement::Router | Placement::InDhcpRange => return Ok(()),
+        };
+        Err(invalid_field_rejection(
+            placement_field(spec.placement),
+            &problem,
+            String::from(allowed),
+        ))
+    }
+
+    /// Checks that a claim can get the exact block that it names.
+    pub(super) fn check_block_obtainable_with_placement(
+        &self,
+        spec: &ClaimSpec,
+        pool: PoolId,
+        cidr: Prefix,
+    ) -> Result<(), Rejection> {
+        if spec.placement == Placement::Ordinary {
+            return self.check_exact_block_obtainable(pool, cidr, |_| false);
+        }
+        let index = self.pool_index(pool);
+        let gives_way = |id: AllocationId| {
+            self.tables.allocation(id).is_pool_reservation()
+                && !index.policy.excludes(cidr, spec.placement)
+                && !self.has_foreign_gateway(pool, cidr)
+        };
+        self.check_exact_block_obtainable(pool, cidr, gives_way)?;
+        self.check_placement(spec, pool, cidr)?;
+        // The claim divides a reservation, and a pool with too many of those or of holders in them could not be edited.
+        let parts = len_to_u64(
+            index
+                .excluded_blocks
+                .len()
+                .saturating_add(cidr.length().into()),
+        );
+        count_limit_check(
+            "reserved blocks",
+            parts.saturating_add(index.policy.placed_holder_count()),
+            len_to_u64(RESERVATIONS_MAX),
+        )
+    }
+}
+
+/// Checks that a claim with a placement is for one exact address.
+pub(super) fn validate_placement(spec: &ClaimSpec, block: Option<Prefix>) -> Result<(), Rejection> {
+    let is_host = block.is_some_and(Prefix::is_single) && !spec.reservation && !spec.is_range();
+    if spec.placement == Placement::Ordinary || is_host {
+        return Ok(());
+    }
+    Err(invalid_field_rejection(
+        placement_field(spec.placement),
+        "the claim is a reservation, or is not for one exact address",
+        String::from("only with a single address as cidr"),
+    ))
+}
+
+/// The field of the API that sets a placement.
+pub(super) fn placement_field(placement: Placement) -> &'static str {
+    if placement == Placement::Router {
+        "router"
+    } else {
+        "inDhcpRange"
+    }
+}

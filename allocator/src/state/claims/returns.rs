@@ -1,0 +1,224 @@
+//! Gives a block in its grace period back to its previous holder.
+//!
+//! The holder is the claim's owner or, without one, its name. Among an owner's blocks, a claim gets the one of its own name first,
+//! and in a pool that returns by name no other.
+
+use alloc::sync::Arc;
+
+use crate::legacy;
+use crate::record::{
+    Allocation, AllocationId, Claim, Holder, PoolId, PreviousAllocationTimes, TenantId,
+};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::store::RequestActor;
+use crate::state::store::index::lifecycle::LifecycleIndex;
+use crate::state::store::keys::GracePeriodHolder;
+use crate::types::{ClaimSpec, EventKind, Owner, Phase, Placement, Prefix, address_number};
+
+use super::decision::BlockRequest;
+
+impl State {
+    /// The block that a claim of this name and owner has released, in whichever pool the request may use.
+    pub(super) fn own_grace_block(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> Option<AllocationId> {
+        self.grace_blocks_of_claim(spec, tenant).find(|id| {
+            let kept = self.tables.allocation(*id);
+            let is_requested = self
+                .claim_candidate_pools(spec)
+                .is_ok_and(|pools| pools.contains(&kept.pool))
+                || self.is_taken_in_block_requested(kept, spec, tenant)
+                || self.is_merged_block_requested(kept, spec, tenant);
+            is_requested && self.is_returned_by_its_pool(*id, spec, tenant)
+        })
+    }
+
+    /// Whether the claim would get this block in its grace period, if it were served from the block's pool.
+    pub(super) fn is_returned_by_its_pool(
+        &self,
+        id: AllocationId,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> bool {
+        let pool = self.tables.allocation(id).pool;
+        self.check_claim_against_pool(spec, pool)
+            .is_ok_and(|wanted| {
+                self.find_reusable_grace_block(tenant, pool, spec, &wanted) == Some(id)
+            })
+    }
+
+    /// The blocks in a grace period with the claim's name and owner. A claim without an owner has no others to prefer them to.
+    fn grace_blocks_of_claim<'s>(
+        &'s self,
+        spec: &'s ClaimSpec,
+        tenant: TenantId,
+    ) -> impl Iterator<Item = AllocationId> {
+        let index = &self.index.lifecycle;
+        let has_any = spec.owner.is_some()
+            && !index.grace_blocks.is_empty()
+            && self.is_rule_active(VersionedRule::OwnBlockReturnsFirst);
+        let named =
+            has_any.then(|| index.grace_blocks_by_claim_name(&self.tables, tenant, &spec.name));
+        named.into_iter().flatten().filter(|id| {
+            self.tables.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref()
+        })
+    }
+
+    /// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
+    /// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not returned, nor is
+    /// one that a claim has moved from.
+    pub(crate) fn find_reusable_grace_block(
+        &self,
+        tenant: TenantId,
+        pool: PoolId,
+        spec: &ClaimSpec,
+        wanted: &BlockRequest,
+    ) -> Option<AllocationId> {
+        // Reservations have no grace period.
+        if spec.reservation {
+            return None;
+        }
+        let index = self.pool_index(pool);
+        let is_returnable = |block: Prefix| {
+            let trie = index.trie_containing(block);
+            let kept = trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, block));
+            !index.policy.excludes(block, spec.placement)
+                && !kept
+                    .is_some_and(|id| self.is_old_block_of_moved_claim(self.tables.allocation(id)))
+        };
+        let is_acceptable = |block: Prefix| {
+            let (first, last) = (address_number(block.first()), address_number(block.last()));
+            wanted
+                .spans
+                .iter()
+                .any(|span| span.first <= first && last <= span.last)
+                && is_returnable(block)
+        };
+        let grace_holder = GracePeriodHolder {
+            tenant,
+            pool,
+            is_owner: spec.owner.is_some(),
+            text: spec
+                .owner
+                .as_ref()
+                .map_or_else(|| spec.name.as_str(), Owner::as_str),
+        };
+        let is_by_name =
+            spec.owner.is_some() && self.tables.pool(pool).spec.lifecycle.return_by_name;
+        let Some(cidr) = spec.cidr else {
+            let (kept, tables) = (&self.index.lifecycle, &self.tables);
+            // A block may have grown beyond the addresses of the alias that its holder names.
+            let may_have_grown = |block: Prefix| {
+                let (first, last) = (address_number(block.first()), address_number(block.last()));
+                let mut spans = wanted.spans.iter();
+                is_acceptable(block)
+                    || (spec.within.is_empty()
+                        && spans.any(|span| span.first <= last && first <= span.last)
+                        && is_returnable(block))
+            };
+            let own = self.grace_blocks_of_claim(spec, tenant).find(|id| {
+                let own = tables.allocation(*id);
+                let has_grown = own.length_before_growth().is_some();
+                own.pool == pool
+                    && own.has_had_length(wanted.length)
+                    && (is_acceptable(own.block) || (has_grown && may_have_grown(own.block)))
+            });
+            if own.is_some() || is_by_name {
+                return own;
+            }
+            return kept
+                .grace_block_for_holder(tables, &grace_holder, wanted.length, is_acceptable)
+                .or_else(|| {
+                    kept.grown_grace_block_for_holder(
+                        tables,
+                        &grace_holder,
+                        wanted.length,
+                        may_have_grown,
+                    )
+                });
+        };
+        let trie = index.trie_containing(cidr)?;
+        let id = trie.overlapping_allocation(&self.index.nodes, cidr)?;
+        let allocation = self.tables.allocation(id);
+        (allocation.has_had_block(cidr)
+            && is_acceptable(cidr)
+            && !index.policy.excludes(allocation.block, spec.placement)
+            && (spec.placement == Placement::Ordinary
+                || (allocation.block == cidr && self.check_placement(spec, pool, cidr).is_ok()))
+            && (!is_by_name
+                || allocation
+                    .claim()
+                    .is_some_and(|claim| claim.name == spec.name))
+            && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
+        .then_some(id)
+    }
+
+    /// Whether a claim has moved from this block, which its host may still use.
+    pub(crate) fn is_old_block_of_moved_claim(&self, kept: &Allocation) -> bool {
+        if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            return kept.grace_period().is_some_and(|it| it.moved);
+        }
+        self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+            && kept.grace_period().is_some()
+            && kept
+                .claim()
+                .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
+    }
+
+    /// Returns a block in its grace period to its previous holder, as a new allocation.
+    pub(crate) fn grace_block_reuse_commit(
+        &mut self,
+        actor: RequestActor<'_>,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+        id: AllocationId,
+    ) -> AllocationId {
+        let revision = self.ensure_command_revision();
+        let generation = self.issue_generation();
+        let kept = self.tables.allocation(id);
+        let pool = kept.pool;
+        let claim = kept
+            .claim()
+            .expect("only a claim's block has a grace period");
+        let before = claim
+            .lifecycle
+            .as_ref()
+            .and_then(|lifecycle| lifecycle.returned);
+        let past = PreviousAllocationTimes {
+            first_allocated_at_ms: before
+                .map_or(kept.allocated_at_ms, |past| past.first_allocated_at_ms),
+            released_at_ms: kept
+                .grace_period()
+                .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
+        };
+        let mut claim = self.build_claim_record(tenant, pool, spec, Some(past));
+        let names_own_pool = spec.pool().is_some_and(|it| {
+            self.is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant)
+        });
+        claim.asked.marks.taken_in =
+            !names_own_pool && !self.tables.pool(pool).spec.taken_from.is_empty();
+        if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle)
+        {
+            Arc::make_mut(lifecycle).grown_from = Some(length);
+            claim.asked.prefix_length = (!claim.asked.cidr).then_some(kept.block.length());
+        }
+        let allocation = Allocation {
+            phase: Phase::Allocated,
+            returned: true,
+            generation,
+            revision,
+            allocated_at_ms: self.meta.clock.wall_ms(),
+            holder: Holder::Claim(claim),
+            ..kept.clone()
+        };
+        let ended = self.build_ended_allocation(id, EventKind::Returned);
+        self.push_ended_allocation(ended);
+        self.allocation_replace(id, allocation);
+        self.mark_allocations_changed(pool);
+        self.event_push(actor, self.build_claim_event(EventKind::Returned, id, true));
+        id
+    }
+}

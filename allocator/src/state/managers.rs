@@ -1,0 +1,132 @@
+//! Changes the manager of a claim or pool, only on an explicit request, and keeps it in agreement with the
+//! [legacy keys](crate::legacy) (invariant 24).
+
+use alloc::format;
+
+use crate::legacy::{self, LegacyKey, LegacyKeys};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection};
+
+/// A change of an edit that can affect the manager.
+#[derive(Clone, Copy)]
+pub(super) enum MetadataChange<'a> {
+    Labels(&'a LabelsChange),
+    Annotations(&'a LabelsChange),
+    Manager(Option<Manager>),
+}
+
+/// The manager of a claim or pool, with the fields that can declare one.
+pub(super) struct Metadata<'a> {
+    keys: LegacyKeys,
+    /// The manager that its name declares.
+    by_name: Option<Manager>,
+    manager: &'a mut Option<Manager>,
+    labels: &'a mut Labels,
+    annotations: &'a mut Labels,
+}
+
+impl<'a> Metadata<'a> {
+    pub(super) fn of_claim(spec: &'a mut ClaimSpec) -> Self {
+        Self {
+            keys: legacy::CLAIM_KEYS,
+            by_name: legacy::is_cni_claim_name(spec.name.as_str()).then_some(Manager::Cni),
+            manager: &mut spec.manager,
+            labels: &mut spec.labels,
+            annotations: &mut spec.annotations,
+        }
+    }
+
+    pub(super) fn of_pool(spec: &'a mut PoolSpec) -> Self {
+        Self {
+            keys: legacy::POOL_KEYS,
+            by_name: None,
+            manager: &mut spec.manager,
+            labels: &mut spec.labels,
+            annotations: &mut spec.annotations,
+        }
+    }
+
+    fn declared_manager(&self) -> Option<Manager> {
+        self.by_name
+            .or_else(|| self.keys.manager_in(self.labels, self.annotations))
+    }
+}
+
+impl State {
+    /// The manager of a new claim. None is stored before state version 6.
+    pub(super) fn manager_to_store(&self, spec: &ClaimSpec) -> Option<Manager> {
+        legacy::claim_manager(spec).filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
+    }
+
+    /// Applies the changes of one edit.
+    pub(super) fn edit_metadata(
+        &self,
+        object: &mut Metadata<'_>,
+        changes: &[MetadataChange<'_>],
+    ) -> Result<(), Rejection> {
+        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
+        let keys = if is_typed {
+            object.keys
+        } else {
+            LegacyKeys {
+                labels: &[],
+                annotations: &[],
+            }
+        };
+        let was_declared = object.declared_manager().is_some();
+        let stated = changes.iter().rev().find_map(|change| match change {
+            MetadataChange::Manager(manager) => Some(*manager),
+            MetadataChange::Labels(_) | MetadataChange::Annotations(_) => None,
+        });
+        if let Some(manager) = stated.filter(|it| it != object.manager) {
+            remove_other_managers_keys(object.labels, keys.labels, manager);
+            remove_other_managers_keys(object.annotations, keys.annotations, manager);
+        }
+        for change in changes {
+            match change {
+                MetadataChange::Labels(change) => {
+                    apply_keeping_keys(change, object.labels, keys.labels);
+                }
+                MetadataChange::Annotations(change) => {
+                    apply_keeping_keys(change, object.annotations, keys.annotations);
+                }
+                MetadataChange::Manager(_) => {}
+            }
+        }
+        let declared = object.declared_manager();
+        if let Some(manager) = stated {
+            check_manager_agrees(manager, declared)?;
+            *object.manager = manager;
+        } else if is_typed && (was_declared || declared.is_some()) {
+            *object.manager = declared;
+        }
+        Ok(())
+    }
+}
+
+/// Checks that the manager which a request states is the one that the object declares, if it declares any.
+pub(super) fn check_manager_agrees(
+    stated: Option<Manager>,
+    declared: Option<Manager>,
+) -> Result<(), Rejection> {
+    match declared.filter(|_| stated != declared).map(Manager::as_str) {
+        None => Ok(()),
+        Some(declared) => Err(invalid_field_rejection(
+            "manager",
+            &format!("the name, a label or an annotation declares the manager {declared}"),
+            format!("{declared} or absent"),
+        )),
+    }
+}
+
+fn remove_other_managers_keys(labels: &mut Labels, keys: &[LegacyKey], manager: Option<Manager>) {
+    for (key, _) in keys.iter().filter(|(_, of)| of.is_some() && *of != manager) {
+        labels.remove(*key);
+    }
+}
+
+fn apply_keeping_keys(change: &LabelsChange, labels: &mut Labels, keys: &[LegacyKey]) {
+    change.apply_keeping(labels, |key| keys.iter().any(|(kept, _)| *kept == key));
+}

@@ -1,0 +1,257 @@
+//! Decides which of a pool's exclusions are former addresses, and frees former addresses.
+//!
+//! 1. Only ipamd and an import mark an exclusion as a former address. The mark stays with the address, whatever reason an edit
+//!    gives it, until the address is reclaimed or the list is emptied.
+//! 2. An export of 0.4.0 or earlier has only the reasons. They are read from a new pool with `resolvedCidrs`, and from the new
+//!    entries of a closed pool, which is how `ipamctl cluster recover` of 0.4.0 sends them.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::legacy;
+use crate::record::{FormerDhcpRange, Pool, PoolId, seconds_to_ms};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::store::{NewEvent, RequestActor};
+use crate::state::validation::{count_limit_check, invalid_field_rejection};
+use crate::types::{
+    Address, DhcpRange, EventKind, Exclusion, ExclusionKind, FormerAddresses, FormerUse, PoolSpec,
+    Range, Rejection, ReservedAs, len_to_u64,
+};
+
+use super::dhcp::{check_dhcp_ranges, former_ranges_without};
+use super::fields::EXCLUSIONS_MAX;
+
+impl State {
+    /// The exclusion of a gateway or unusable address that the pool has reserved so far.
+    pub(crate) fn former_address_exclusion(
+        &self,
+        address: Address,
+        reserved_as: ReservedAs,
+    ) -> Exclusion {
+        let was = match reserved_as {
+            ReservedAs::NetworkAddress => FormerUse::NetworkAddress,
+            ReservedAs::BroadcastAddress => FormerUse::BroadcastAddress,
+            ReservedAs::AnycastAddress => FormerUse::AnycastAddress,
+            _ => FormerUse::Gateway,
+        };
+        Exclusion {
+            kind: self.exclusion_kind_to_store(ExclusionKind::Former(was)),
+            ..former_exclusion(address, was)
+        }
+    }
+
+    /// No kind is stored before state version 6.
+    pub(crate) fn exclusion_kind_to_store(&self, kind: ExclusionKind) -> ExclusionKind {
+        if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            kind
+        } else {
+            ExclusionKind::Untyped
+        }
+    }
+
+    /// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of `spec`,
+    /// and returns the pool's former DHCP ranges.
+    pub(super) fn resolve_former_addresses(
+        &self,
+        before: Option<&Pool>,
+        spec: &mut PoolSpec,
+    ) -> Result<Vec<FormerDhcpRange>, Rejection> {
+        if !self.is_rule_active(VersionedRule::MarksAreTyped) {
+            return Ok(Vec::new());
+        }
+        match (spec.former_addresses.take(), before) {
+            (Some(stated), _) => return self.import_former_addresses(&stated, &mut spec.exclude),
+            (None, Some(before)) => keep_exclusion_kinds(before, &mut spec.exclude),
+            (None, None) if spec.exported.is_empty() => {
+                type_exclusions_as_listed(&mut spec.exclude);
+            }
+            (None, None) => type_exclusions_by_reason(&mut spec.exclude),
+        }
+        Ok(before
+            .map(|it| it.former_dhcp_ranges.clone())
+            .unwrap_or_default())
+    }
+
+    fn import_former_addresses(
+        &self,
+        stated: &[FormerAddresses],
+        exclude: &mut Vec<Exclusion>,
+    ) -> Result<Vec<FormerDhcpRange>, Rejection> {
+        let most = EXCLUSIONS_MAX.saturating_add(DhcpRange::PER_POOL_MAX);
+        count_limit_check(
+            "formerAddresses",
+            len_to_u64(stated.len()),
+            len_to_u64(most),
+        )?;
+        type_exclusions_as_listed(exclude);
+        let (now_ms, wall_ms) = (self.meta.clock.now_ms(), self.meta.clock.wall_ms());
+        let mut leased = Vec::new();
+        for (index, one) in stated.iter().enumerate() {
+            if one.was == FormerUse::DhcpRange {
+                let left_ms = one
+                    .reclaim_at_ms
+                    .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
+                leased.push(FormerDhcpRange {
+                    range: one.range,
+                    reclaim_ms: left_ms.map(|left| now_ms.saturating_add(left)),
+                });
+            } else if one.range.first != one.range.last || one.reclaim_at_ms.is_some() {
+                return Err(invalid_field_rejection(
+                    &format!("formerAddresses[{index}]"),
+                    "only a DHCP range has several addresses or an end",
+                    String::from("one address, without reclaimAt"),
+                ));
+            }
+        }
+        for one in stated
+            .iter()
+            .rev()
+            .filter(|it| it.was != FormerUse::DhcpRange)
+        {
+            if !mark_last_listed(exclude, one.range, one.was) {
+                exclude.push(former_exclusion(one.range.first, one.was));
+            }
+        }
+        leased.sort_unstable();
+        Ok(leased)
+    }
+
+    /// Frees the former addresses in a block that the pool reserves.
+    pub(crate) fn reclaim_former_addresses(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: PoolId,
+        range: Range,
+    ) -> Result<(), Rejection> {
+        let mut after = self.tables.pool(id).clone();
+        drop_former_addresses(
+            &mut Arc::make_mut(&mut after.spec).exclude,
+            &mut after.former_dhcp_ranges,
+            range,
+        );
+        check_dhcp_ranges(&after)?;
+        self.commit_freed_addresses(actor, id, after);
+        Ok(())
+    }
+
+    /// Frees the former DHCP ranges of a pool whose deadline is this one.
+    pub(crate) fn expire_former_dhcp_ranges(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: PoolId,
+        due_ms: u64,
+    ) {
+        let mut after = self.tables.pool(id).clone();
+        after
+            .former_dhcp_ranges
+            .retain(|it| it.reclaim_ms != Some(due_ms));
+        self.commit_freed_addresses(actor, id, after);
+    }
+
+    fn commit_freed_addresses(&mut self, actor: RequestActor<'_>, id: PoolId, after: Pool) {
+        self.commit_former_addresses(actor, id, after);
+        self.sync_gateway_reservations();
+        self.former_gateways_expire(actor, id);
+    }
+
+    /// Replaces a pool with one that has other former addresses. The caller settles the gateways.
+    pub(super) fn commit_former_addresses(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: PoolId,
+        after: Pool,
+    ) {
+        self.pool_change_commit(actor, id, after);
+        self.sync_pool_reservations_unlimited(id);
+        self.mark_allocations_changed(id);
+    }
+
+    /// Replaces a pool, with a new revision and an event.
+    pub(super) fn pool_change_commit(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: PoolId,
+        mut after: Pool,
+    ) {
+        (after.revision, after.updated_at_ms) =
+            (self.ensure_command_revision(), self.meta.clock.wall_ms());
+        let tenant = self.tables.tenant(after.tenant).text;
+        let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, after.text);
+        self.pool_replace(id, after);
+        self.event_push(actor, new_event);
+    }
+}
+
+/// Removes the former addresses in a range; `false` if there are none.
+pub(super) fn drop_former_addresses(
+    exclude: &mut Vec<Exclusion>,
+    leased: &mut Vec<FormerDhcpRange>,
+    range: Range,
+) -> bool {
+    let is_dropped =
+        |it: &Exclusion| matches!(it.kind, ExclusionKind::Former(_)) && range.overlaps(it.range());
+    let is_found =
+        exclude.iter().any(is_dropped) || leased.iter().any(|it| it.range.overlaps(range));
+    exclude.retain(|it| !is_dropped(it));
+    *leased = former_ranges_without(leased, &[range]);
+    is_found
+}
+
+/// Gives exclusions from before state version 6 the kinds that their reasons stood for.
+pub(crate) fn type_exclusions_by_reason(exclude: &mut [Exclusion]) {
+    for one in exclude {
+        one.kind = kind_by_reason(one);
+    }
+}
+
+fn kind_by_reason(one: &Exclusion) -> ExclusionKind {
+    let was = legacy::former_use_of_reason(&one.reason).filter(|_| one.first == one.last);
+    was.map_or(ExclusionKind::Listed, ExclusionKind::Former)
+}
+
+fn type_exclusions_as_listed(exclude: &mut [Exclusion]) {
+    for one in exclude {
+        one.kind = ExclusionKind::Listed;
+    }
+}
+
+/// Gives the entries of an edited list the kinds that their addresses had.
+fn keep_exclusion_kinds(before: &Pool, exclude: &mut [Exclusion]) {
+    // From the end, where ipamd adds its own: a list that is sent back keeps its kinds, even if it has an address twice.
+    let mut known: Vec<&Exclusion> = before.spec.exclude.iter().collect();
+    for one in exclude.iter_mut().rev() {
+        one.kind = match known.iter().rposition(|it| it.range() == one.range()) {
+            Some(index) => known.remove(index).kind,
+            None if before.is_closed() => kind_by_reason(one),
+            None => ExclusionKind::Listed,
+        };
+    }
+    for omitted in known {
+        if let ExclusionKind::Former(was) = omitted.kind {
+            mark_last_listed(exclude, omitted.range(), was);
+        }
+    }
+}
+
+/// Marks the last ordinary entry for an address as a former address; `false` if there is none.
+fn mark_last_listed(exclude: &mut [Exclusion], range: Range, was: FormerUse) -> bool {
+    let listed = exclude
+        .iter_mut()
+        .rfind(|it| it.kind == ExclusionKind::Listed && it.range() == range);
+    listed
+        .map(|it| it.kind = ExclusionKind::Former(was))
+        .is_some()
+}
+
+fn former_exclusion(address: Address, was: FormerUse) -> Exclusion {
+    Exclusion {
+        first: address,
+        last: address,
+        reason: was.reason().into(),
+        text: address.to_string().into(),
+        kind: ExclusionKind::Former(was),
+    }
+}

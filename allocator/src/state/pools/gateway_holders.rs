@@ -1,0 +1,132 @@
+//! Keeps gateways and holders apart.
+//!
+//! 1. A gateway that ipamd derives or moves lands on no ordinary claim and in no DHCP range, in any pool that must respect it.
+//!    An address that the user names may, since its holder may be the router.
+//! 2. Nobody takes the place of another tenant's gateway, unless that tenant's pool lies in one of their own.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+
+use crate::record::{AllocationId, GatewayRole, Pool, PoolId, TenantId};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::layout::{Reserved, current_gateways, is_positional_gateway};
+use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{Address, AllocationView, Prefix, Rejection};
+
+impl State {
+    /// Checks the gateways that the rules `first` and `last` give to a new or edited pool.
+    pub(super) fn check_derived_gateways(
+        &self,
+        before: Option<&Pool>,
+        after: &Pool,
+    ) -> Result<(), Rejection> {
+        if !self.is_rule_active(VersionedRule::GatewaysAvoidHolders)
+            || !after.defaults_to_single_address()
+        {
+            return Ok(());
+        }
+        let derived = after
+            .blocks
+            .iter()
+            .filter(|it| is_positional_gateway(it.rule))
+            .filter_map(|it| it.gateway);
+        for gateway in derived.filter(|new| {
+            !before
+                .into_iter()
+                .flat_map(current_gateways)
+                .any(|old| old == *new)
+        }) {
+            let Some(held) = self.holder_under_new_gateway(after, gateway) else {
+                continue;
+            };
+            return Err(match self.allocation_view_for(after.tenant, held) {
+                Some(held) => Rejection::AddressTaken {
+                    cidr: Prefix::single(gateway),
+                    held: Box::new(held),
+                },
+                None => invalid_field_rejection(
+                    "gateway",
+                    &format!("{gateway} is in use in a pool of another tenant"),
+                    String::from("a free address"),
+                ),
+            });
+        }
+        Ok(())
+    }
+
+    /// The allocation that a new gateway of `user` must not land on, in any pool of its space.
+    pub(crate) fn holder_under_new_gateway(
+        &self,
+        user: &Pool,
+        gateway: Address,
+    ) -> Option<AllocationId> {
+        let tenants = [user.tenant, root_pool_tenant(&self.tables, user)].into_iter();
+        let pools =
+            tenants.flat_map(|tenant| self.pools_containing_address(tenant, &user.space, gateway));
+        pools
+            .filter(|id| self.must_respect_gateway(user, gateway, self.tables.pool(*id)))
+            .find_map(|id| self.holder_in_way_of_gateway(id, gateway))
+    }
+
+    /// The pool's ordinary claim or DHCP range at an address, unless that is a gateway already.
+    pub(crate) fn holder_in_way_of_gateway(
+        &self,
+        pool: PoolId,
+        address: Address,
+    ) -> Option<AllocationId> {
+        let single = Prefix::single(address);
+        let id = self.allocation_covering(pool, single)?;
+        let held = self.tables.allocation(id);
+        let is_in_use = match held.claim() {
+            Some(_) => held.is_ordinary_holder(),
+            None => self
+                .pool_index(pool)
+                .policy
+                .reserved(single)
+                .is_some_and(Reserved::is_for_dhcp),
+        };
+        // A reservation in a range, such as the labelled one that the range replaces, does not stop its leases.
+        let is_leased = !held.is_subject_to_policy()
+            && held.claim().is_some()
+            && self
+                .tables
+                .pool(pool)
+                .leased_range_overlapping(single)
+                .is_some();
+        ((is_in_use || is_leased) && !self.is_current_gateway(pool, address)).then_some(id)
+    }
+
+    /// Whether an address of the pool is a gateway or next hop, of this pool or another.
+    pub(crate) fn is_current_gateway(&self, id: PoolId, address: Address) -> bool {
+        let pool = self.tables.pool(id);
+        pool.gateways.get(&address) == Some(&GatewayRole::Current)
+            || current_gateways(pool).any(|it| it == address)
+    }
+
+    /// Whether a block of the pool has a gateway of another tenant, whose pool lies in none of this tenant's.
+    pub(crate) fn has_foreign_gateway(&self, id: PoolId, block: Prefix) -> bool {
+        let pool = self.tables.pool(id);
+        let is_foreign = |user: PoolId| {
+            pool_and_ancestors(&self.tables, self.tables.pool(user))
+                .all(|it| it.tenant != pool.tenant)
+        };
+        self.is_rule_active(VersionedRule::GatewaysAvoidHolders)
+            && self
+                .gateway_users(pool, block)
+                .any(|(user, _)| is_foreign(user))
+    }
+
+    /// The view of an allocation, unless its pool is private to another tenant than `viewer`.
+    pub(crate) fn allocation_view_for(
+        &self,
+        viewer: TenantId,
+        id: AllocationId,
+    ) -> Option<AllocationView> {
+        let pool = self.tables.pool(self.tables.allocation(id).pool);
+        (pool.tenant == viewer || pool.spec.shared_with.allows(self.tenant_name(viewer)))
+            .then(|| self.allocation_view(id))
+    }
+}

@@ -1,0 +1,105 @@
+//! Keeps each pool's list of next hops equal to those of its effective routes, so that the index of gateways has them.
+//!
+//! Routes are inherited on each read. The next hops are copied instead, because they decide what is reserved; an edit rewrites
+//! only the descendants whose next hops it changes.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::record::{GatewayRole, Pool, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::store::RequestActor;
+use crate::types::{Address, PoolSpec, Rejection, Route};
+
+use super::fields::{ResolvedPoolFields, validate_pool_fields};
+
+impl State {
+    /// The next hops that a pool must list, by the routes that it and its stored ancestors have.
+    pub(crate) fn effective_next_hops(&self, pool: &Pool) -> Vec<Address> {
+        let routes = self.effective_network_config(pool).routes;
+        self.next_hops_of_routes(
+            routes
+                .as_deref()
+                .filter(|_| pool.defaults_to_single_address()),
+        )
+    }
+
+    /// The next hops of the routes of a pool of single addresses, in order of address.
+    pub(crate) fn next_hops_of_routes(&self, routes: Option<&[Route]>) -> Vec<Address> {
+        let routes = routes.filter(|_| self.is_rule_active(VersionedRule::NextHopsAreGateways));
+        let hops: BTreeSet<Address> = routes
+            .into_iter()
+            .flatten()
+            .filter_map(|route| route.gw)
+            .collect();
+        hops.into_iter()
+            .filter(|hop| !hop.is_unspecified())
+            .collect()
+    }
+
+    /// Gives the descendants that inherit an edited pool's routes their next hops. Fails if one would have too many exclusions.
+    pub(super) fn pass_on_next_hops(
+        &mut self,
+        actor: RequestActor<'_>,
+        edited: PoolId,
+    ) -> Result<(), Rejection> {
+        let mut parents = Vec::from([edited]);
+        while let Some(parent) = parents.pop() {
+            let children = self.pool_index(parent).usage.child_pools.keys().copied();
+            let heirs: Vec<PoolId> = children
+                .filter(|id| self.tables.pool(*id).spec.network_config.routes.is_none())
+                .collect();
+            for id in &heirs {
+                self.inherit_next_hops(actor, *id)?;
+            }
+            parents.extend(heirs);
+        }
+        Ok(())
+    }
+
+    fn inherit_next_hops(&mut self, actor: RequestActor<'_>, id: PoolId) -> Result<(), Rejection> {
+        let before = self.tables.pool(id);
+        let fields = ResolvedPoolFields {
+            next_hops: self.effective_next_hops(before),
+            ..ResolvedPoolFields::from(before)
+        };
+        if fields.next_hops == before.next_hops {
+            return Ok(());
+        }
+        let mut spec = PoolSpec::clone(&before.spec);
+        self.carry_over_former_next_hops(id, &mut spec, &fields)?;
+        let after = Pool {
+            next_hops: fields.next_hops,
+            spec: Arc::new(spec),
+            ..before.clone()
+        };
+        if after.spec == before.spec {
+            self.pool_replace(id, after);
+        } else {
+            self.commit_former_addresses(actor, id, after);
+        }
+        Ok(())
+    }
+
+    /// Excludes the next hops that a pool loses, if nothing else about it changes.
+    pub(crate) fn carry_over_former_next_hops(
+        &self,
+        id: PoolId,
+        spec: &mut PoolSpec,
+        fields: &ResolvedPoolFields,
+    ) -> Result<(), Rejection> {
+        let hops = &self.tables.pool(id).next_hops;
+        if *hops == fields.next_hops {
+            return Ok(());
+        }
+        self.carry_over_former_gateways(
+            id,
+            hops.iter().map(|hop| (*hop, GatewayRole::Current)),
+            spec,
+            fields,
+        );
+        validate_pool_fields(spec)
+    }
+}

@@ -1,0 +1,141 @@
+//! An inclusive range of addresses, and its arithmetic.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::prefix::{Address, Family, Prefix, address_number, address_of_number};
+
+/// An inclusive range of addresses of one family.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Range {
+    /// The first address.
+    pub first: Address,
+    /// The last address, not below the first.
+    pub last: Address,
+}
+
+impl Range {
+    /// The range of one address.
+    pub fn single(address: Address) -> Self {
+        Self {
+            first: address,
+            last: address,
+        }
+    }
+
+    /// The addresses that both ranges have. Ranges of different families have none.
+    pub fn intersection(self, other: Self) -> Option<Self> {
+        let (first, last) = (self.first.max(other.first), self.last.min(other.last));
+        (first <= last).then_some(Self { first, last })
+    }
+
+    /// Whether the ranges have an address in common.
+    pub fn overlaps(self, other: Self) -> bool {
+        self.intersection(other).is_some()
+    }
+
+    /// The parts that lie in none of the holes, by address.
+    pub fn without(self, holes: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut holes: Vec<Self> = holes
+            .into_iter()
+            .filter_map(|it| it.intersection(self))
+            .collect();
+        holes.sort_unstable();
+        let (mut parts, mut first) = (Vec::new(), self.first);
+        for hole in holes {
+            let before = offset_address(hole.first, -1).filter(|last| first <= *last);
+            parts.extend(before.map(|last| Self { first, last }));
+            match offset_address(hole.last, 1).filter(|next| *next <= self.last) {
+                Some(next) => first = first.max(next),
+                None => return parts,
+            }
+        }
+        parts.push(Self { first, ..self });
+        parts
+    }
+
+    /// The same addresses as the fewest ranges, by address.
+    pub fn coalesce(ranges: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut ranges: Vec<Self> = ranges.into_iter().collect();
+        ranges.sort_unstable();
+        ranges.dedup_by(|next, before| {
+            let touches = next.first <= before.last || before.is_followed_by(*next);
+            if touches {
+                before.last = before.last.max(next.last);
+            }
+            touches
+        });
+        ranges
+    }
+
+    /// Whether `next` begins at the address after this range.
+    pub(crate) fn is_followed_by(self, next: Self) -> bool {
+        offset_address(self.last, 1) == Some(next.first)
+    }
+
+    /// Whether both ends have one family, and are in order.
+    pub(crate) fn is_well_formed(self) -> bool {
+        Family::of(self.first) == Family::of(self.last) && self.first <= self.last
+    }
+}
+
+impl From<Prefix> for Range {
+    fn from(prefix: Prefix) -> Self {
+        Self {
+            first: prefix.first(),
+            last: prefix.last(),
+        }
+    }
+}
+
+/// An address, a CIDR, or `first-last`.
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.first == self.last {
+            return self.first.fmt(f);
+        }
+        let cidr = (0..Family::of(self.first).bits())
+            .filter_map(|length| Prefix::new(self.first, length).ok())
+            .find(|cidr| cidr.last() == self.last);
+        match cidr {
+            Some(cidr) => cidr.fmt(f),
+            None => write!(f, "{}-{}", self.first, self.last),
+        }
+    }
+}
+
+fn offset_address(address: Address, by: i128) -> Option<Address> {
+    address_of_number(
+        Family::of(address),
+        address_number(address).checked_add_signed(by)?,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holes_and_joins_agree_with_a_list_of_addresses_at_both_ends_of_the_family() {
+        for base in [0, u32::MAX - 4] {
+            let addresses = (base..=base + 4).map(|it| Address::V4(it.into()));
+            let pairs = addresses
+                .clone()
+                .flat_map(|first| addresses.clone().map(move |last| Range { first, last }));
+            let ranges: Vec<Range> = pairs.filter(|it| it.is_well_formed()).collect();
+            for whole in &ranges {
+                for holes in ranges
+                    .iter()
+                    .flat_map(|one| ranges.iter().map(|other| [*one, *other]))
+                {
+                    let left = addresses.clone().map(Range::single).filter(|it| {
+                        whole.overlaps(*it) && !holes.iter().any(|hole| hole.overlaps(*it))
+                    });
+                    assert_eq!(whole.without(holes), Range::coalesce(left));
+                }
+            }
+        }
+    }
+}

@@ -1,4 +1,5 @@
-"""Random histories with the real Terraform. A record outside ipamd checks that no configured claim loses its block.
+"""Random histories with the real Terraform. A record outside ipamd checks that no configured claim loses its block, and
+that no DHCP range loses an address that the configuration has not removed.
 
 HISTORIES=FIRST-LAST selects the seeds. Terraform runs its steps in parallel, so a seed does not repeat a history exactly.
 """
@@ -11,7 +12,7 @@ import random
 import re
 import signal
 import subprocess
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from urllib.error import HTTPError
 
 import pytest
@@ -29,6 +30,11 @@ def late(expression):
     return f"=[{expression}][terraform_data.clock.output.tick * 0]"
 
 
+def addresses_in(ranges: list[str]) -> set[int]:
+    ends = [[ip_network(end) for end in one.split("-")] for one in ranges]
+    return {number for one in ends for number in range(int(one[0][0]), int(one[-1][-1]) + 1)}
+
+
 class History:
     def __init__(self, tofu, tenant, seed):
         self.tofu, self.tenant, self.random = tofu, tenant, random.Random(seed)
@@ -39,10 +45,12 @@ class History:
             "ipamd_pool.a": {"name": "a", "parent": "@ipamd_pool.site", "cidr": "10.8.2.0/24", "gateway": "first"},
             "ipamd_pool.b": {"name": "b", "parent": "@ipamd_pool.site", "prefix_length": 24},
             "ipamd_pool.c": {"name": "c", "cidrs": ["10.9.0.0/24"], "gateway": "last"},
-            "ipamd_pool.d": {"name": "d", "cidrs": ["10.9.2.0/24"]},
+            "ipamd_pool.d": {"name": "d", "cidrs": ["10.9.2.0/24"], "dhcp_ranges": ["10.9.2.100-10.9.2.139"]},
         }
         # The block, generation and owner with which each claim was last seen.
         self.record = {}
+        # The addresses that must stay in a DHCP range, and those that an edit may remove from one.
+        self.leased, self.removable = set(), set()
         self.late = self.random.sample(["tenant", "pool", "parent", "name", "prefix_length", "cidrs", "cidr"], 3)
         for _ in range(6):
             self.add_claim()
@@ -91,6 +99,11 @@ class History:
             assert now == before or is_successor, f"{name} had {before}, and has {now}"
             self.record[name] = now
         self.record = {name: held for name, held in self.record.items() if name in claims}
+        pools = self.tenant.request("GET", "pools")["items"]
+        leased = addresses_in([one for pool in pools for one in pool.get("dhcpRanges", [])])
+        lost = self.leased - self.removable - leased
+        assert not lost, f"{ip_address(min(lost))} has left its DHCP range"
+        self.leased = leased
 
     def apply(self, *flags):
         """Returns the errors."""
@@ -109,6 +122,7 @@ class History:
         for _ in range(12):
             errors = self.apply()
             if not errors:
+                self.removable = set()
                 return
             if any(error["summary"] == UNKNOWN_NAME for error in errors):
                 self.apply("-target=terraform_data.clock")
@@ -163,9 +177,33 @@ class History:
         name = f"vm-{next(self.serial)}"
         self.config[f"ipamd_claim.{name}"] = {"name": name, "pool": source, "prefix_length": self.random.choice([28, 30, 32])}
 
+    def add_placed_claim(self, flag: str) -> None:
+        """Adds a claim for a gateway, or for the first address of a DHCP range."""
+        places = []
+        for pool in self.tenant.request("GET", "pools")["items"]:
+            gateways = [one["gateway"] for one in pool["status"]["cidrs"] if "gateway" in one]
+            leasable = [re.split("[-/]", one)[0] for one in pool["status"].get("leasableRanges", [])]
+            places += [{"pool": pool["name"], "cidr": f"{one}/32"} for one in (gateways if flag == "router" else leasable)]
+        if places:
+            name = f"vm-{next(self.serial)}"
+            self.config[f"ipamd_claim.{name}"] = {"name": name, flag: True} | self.random.choice(places)
+
+    def random_range(self, pool: dict) -> str:
+        cidr = ip_network(pool["status"]["allocatedCIDRs"][0])
+        first = self.random.randrange(cidr.num_addresses)
+        return f"{cidr[first]}-{cidr[min(first + self.random.randint(1, 40), cidr.num_addresses - 1)]}"
+
+    def change_ranges(self, attributes: dict) -> None:
+        for pool in self.tenant.request("GET", "pools")["items"]:
+            if pool["name"] == attributes.get("name"):
+                self.removable |= addresses_in(pool.get("dhcpRanges", []))
+                attributes["dhcp_ranges"] = [self.random_range(pool) for _ in range(self.random.randint(0, 2))]
+                attributes["dhcp_grace_seconds"] = self.random.choice([None, 0, 3600])
+
     def change_config(self):
         (claim_address, claim), (_, pool) = self.pick("claim"), self.pick("pool")
-        kind = self.random.choice(["add", "add", "remove", "label", "owner", "grow", "rename pool", "resize pool"])
+        of_claims = ["add", "add", "remove", "label", "owner", "grow", "router", "fixed host"]
+        kind = self.random.choice([*of_claims, "rename pool", "resize pool", "ranges", "ranges", "return by name"])
         self.note(f"edit: {kind}", f"{claim_address} {pool.get('name')}")
         if kind == "add" or not claim:
             self.add_claim()
@@ -175,8 +213,16 @@ class History:
             claim["labels"] = {"step": str(next(self.serial))}
         elif kind == "owner":
             claim["owner"] = f"host-{next(self.serial)}"
+        elif kind == "grow" and "cidr" in claim:
+            claim.update({flag: not claim[flag] for flag in claim.keys() & {"router", "in_dhcp_range"}})
         elif kind == "grow":
             claim["prefix_length"] -= 1
+        elif kind in ("router", "fixed host"):
+            self.add_placed_claim("router" if kind == "router" else "in_dhcp_range")
+        elif kind == "ranges":
+            self.change_ranges(pool)
+        elif kind == "return by name":
+            pool["return_by_name"] = not pool.get("return_by_name")
         elif kind == "rename pool" and pool:
             pool["name"] = f"p{next(self.serial)}"
         elif "prefix_length" in pool:
@@ -199,6 +245,10 @@ class History:
         if self.random.random() < 0.2:
             self.note("refresh only")
             self.apply("-refresh-only")
+            # The next apply undoes the operator's changes to the configured ranges.
+            for label, state in self.tofu.instances("pool"):
+                if "dhcp_ranges" in self.config.get(f"ipamd_pool.{label}", {}):
+                    self.removable |= addresses_in(state["dhcp_ranges"])
         self.tick += self.random.random() < 0.3
         self.settle()
 
@@ -223,11 +273,13 @@ class History:
             "unalias": (f"aliases/{self.random.choice(aliases or ['none'])}", None),
             "grow": (f"claims/{claim}/grow", {"prefixLength": held.prefixlen - 1, "generation": generation}),
             "handover": (f"claims/{claim}/handover", {"owner": new, "generation": generation}),
+            "add range": (path, {"dhcpRanges": [*pool.get("dhcpRanges", []), self.random_range(pool)]}),
+            "take in": (f"pools/{new}/insert", {"cidrs": [str(self.random.choice([*cidr.subnets()]))], "parent": pool["name"]}),
         }
-        kind = self.random.choices([*operations], [3, 2, 12, 3, 2, 2, 3, 1, 1])[0]
+        kind = self.random.choices([*operations], [3, 2, 12, 3, 2, 2, 3, 1, 1, 3, 2])[0]
         path, body = operations[kind]
         try:
-            self.tenant.request("DELETE" if body is None else "POST", path, body)
+            self.tenant.request({"unalias": "DELETE", "add range": "PATCH"}.get(kind, "POST"), path, body)
         except HTTPError as error:
             assert error.code < 500
             return False

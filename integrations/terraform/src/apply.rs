@@ -1,19 +1,22 @@
 //! Creates, updates and destroys objects. Each write to an existing object follows a read that checks its marker.
 
+use allocator::command::FormerUse;
+use allocator::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use api::diff::keep_automatic_exclusions;
 use api::problem::Code;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
-use crate::convert::{self, differing_attributes};
+use crate::convert::{self, differing_attributes, parse_cidr_or_address};
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::existing::{require_adoptable, require_existing_matches_plan};
 use crate::marker::{self, ObjectOwnership};
-use crate::refresh::{unconfigured_lease_warning, without_gateway_pinning};
+use crate::refresh::{unconfigured_lease_warning, without_automatic_changes};
 use crate::remote::RemoteObject;
 use crate::reshape::{self, ReshapeStep};
+use crate::schema::AttributeRole;
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
-use crate::value::is_unknown;
+use crate::value::{is_unknown, list_items};
 
 /// How often to read and write again after a concurrent change or a lost response.
 const WRITE_ATTEMPTS_MAX: u32 = 10;
@@ -66,7 +69,7 @@ pub(crate) async fn create_resource(
             .into());
         }
     }
-    request["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION] = planned["marker"].clone();
+    request["annotations"][TERRAFORM_MARKER_ANNOTATION] = planned["marker"].clone();
     let mut attempt = 1;
     let object = loop {
         match create_or_take_over(session, &remote, planned, &request, replaces, warnings).await {
@@ -121,7 +124,11 @@ async fn create_or_take_over(
         return Ok(None);
     };
     remote.refuse_former_pool_name(&existing)?;
-    let current = remote.to_attributes(&without_gateway_pinning(&existing, &Value::Null));
+    let current = remote.to_attributes(&without_automatic_changes(
+        remote.kind,
+        &existing,
+        &Value::Null,
+    ));
     if current["marker"] == planned["marker"] {
         return Ok(Some(existing));
     }
@@ -130,7 +137,7 @@ async fn create_or_take_over(
     }
     require_existing_matches_plan(remote, planned, &current, is_match)?;
     let mut patch = build_object_patch(remote.kind, &current, planned, &existing);
-    patch["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION] = planned["marker"].clone();
+    patch["annotations"][TERRAFORM_MARKER_ANNOTATION] = planned["marker"].clone();
     let edited = none_if_retryable(remote.edit(&existing, &patch).await)?;
     if edited.is_some() {
         let detail = format!(
@@ -164,18 +171,26 @@ pub(crate) async fn update_resource(
     }
     for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(&mut remote, known).await?;
-        let current = remote.to_attributes(&without_gateway_pinning(&object, prior));
+        let current = remote.to_attributes(&without_automatic_changes(remote.kind, &object, prior));
         // A resize also adjusts exclusions, the subnet and the gateway.
-        let before = if steps.is_empty() { prior } else { &current };
-        let mut patch = build_object_patch(kind, before, planned, &object);
+        let mut before = if steps.is_empty() { prior } else { &current }.clone();
+        // An operator may have changed these since the plan.
+        for kept in kind
+            .attributes()
+            .iter()
+            .filter(|one| one.role == AttributeRole::KeptSetting)
+        {
+            before[&kept.name] = prior[&kept.name].clone();
+        }
+        let mut patch = build_object_patch(kind, &before, planned, &object);
         if !object["parent"].is_null() && planned["cidr_settings"] == prior["cidr_settings"] {
             // Only a resize changes the CIDRs of a child pool.
             patch
                 .as_object_mut()
                 .and_then(|fields| fields.remove("cidrs"));
         }
-        if !object["annotations"][marker::NEXT_OWNER_ANNOTATION].is_null() {
-            patch["annotations"][marker::NEXT_OWNER_ANNOTATION] = Value::Null;
+        if !object["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION].is_null() {
+            patch["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION] = Value::Null;
         }
         if patch == json!({}) {
             return Ok(fill_unknown_values(planned, &current));
@@ -214,7 +229,7 @@ async fn apply_reshape_step(
     for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(remote, known).await?;
         if let ReshapeStep::Handover(owner) = step {
-            let patch = json!({ "annotations": { marker::NEXT_OWNER_ANNOTATION: marker::truncate_next_owner(owner) } });
+            let patch = json!({ "annotations": { TERRAFORM_NEXT_OWNER_ANNOTATION: marker::truncate_next_owner(owner) } });
             if none_if_retryable(remote.edit(&object, &patch).await)?.is_none() {
                 continue;
             }
@@ -275,20 +290,65 @@ pub(crate) async fn destroy_resource(
                 );
                 return Err(Diagnostic::new("Blocks are in their grace period", detail).into());
             }
-            // The next read shows whether the pool is gone.
-            none_if_retryable(remote.delete_cascade(&object).await)?;
-        } else if none_if_retryable(remote.delete(&object).await)?.is_some() {
-            return Ok(());
+        } else {
+            match none_if_retryable(remote.delete(&object).await) {
+                Ok(Some(())) => return Ok(()),
+                Ok(None) => continue,
+                Err(refusal) => require_only_unprotected_ranges(&remote, prior, refusal)?,
+            }
         }
+        // The next read shows whether the pool is gone.
+        none_if_retryable(remote.delete_cascade(&object).await)?;
     }
     Err(retries_exhausted_error(&remote))
+}
+
+/// Passes a refused deletion on, unless only DHCP ranges are in the way and the state says that their leases need no protection.
+fn require_only_unprotected_ranges(
+    remote: &RemoteObject<'_>,
+    state: &Value,
+    refusal: ProviderError,
+) -> Result<(), ProviderError> {
+    let Some(range) = refusal
+        .problem()
+        .and_then(|problem| problem.facts.get("dhcpRange")?.as_str())
+    else {
+        return Err(refusal);
+    };
+    if state["dhcp_grace_seconds"] == 0 || state["skip_grace_on_destroy"] == true {
+        return Ok(());
+    }
+    let detail = format!(
+        "The pool {} has no claims, but DHCP clients may still lease {range}. Once none does, set dhcp_grace_seconds = 0 and \
+         first apply that with -target for this pool.",
+        remote.id()
+    );
+    Err(Diagnostic::new("The pool has a current or former DHCP range", detail).into())
 }
 
 /// The patch from `before` to `after` for the existing `object`.
 fn build_object_patch(kind: ResourceKind, before: &Value, after: &Value, object: &Value) -> Value {
     let mut patch = convert::build_merge_patch(kind, before, after);
     keep_automatic_exclusions(object, &mut patch);
+    let freed = former_addresses_leaving_exclude(before, after, object);
+    if !freed.is_empty() {
+        patch.insert("reclaim".to_owned(), freed.into());
+    }
     patch.into()
+}
+
+/// A configuration frees a former gateway by listing it in `exclude`, and then removing it.
+fn former_addresses_leaving_exclude(before: &Value, after: &Value, pool: &Value) -> Vec<Value> {
+    let lists = |resource: &Value, address: &Value| {
+        let wanted = parse_cidr_or_address(address);
+        list_items(&resource["exclude"])
+            .any(|entry| wanted.is_some() && parse_cidr_or_address(entry) == wanted)
+    };
+    list_items(&pool["status"]["formerAddresses"])
+        .filter(|former| former["was"] != FormerUse::DhcpRange.as_str())
+        .map(|former| former["addresses"].clone())
+        .filter(|address| lists(before, address) && !lists(after, address))
+        .collect()
 }
 
 /// `None` for a fenced write that should be tried again, after another read.

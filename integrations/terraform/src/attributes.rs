@@ -2,12 +2,13 @@
 
 use std::sync::LazyLock;
 
+use allocator::legacy::{self, LegacyKeys};
 use api::diff::Fields;
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
 use serde_json::{Value, json};
 
 use crate::schema::AttributeRole::{
-    AllocationHint, Output, Placement, ProviderOnly, Resolved, Setting,
+    AllocationHint, KeptSetting, Output, Placement, ProviderOnly, Resolved, Setting,
 };
 use crate::schema::{Attribute, AttributeRole, AttributeType};
 
@@ -42,6 +43,8 @@ const POOL_FIELDS: &[(AttributeRole, &str)] = &[
         "graceSeconds reclaimPolicy maxGraceSeconds allowRetain maxRetentionSeconds maxTtlSeconds",
     ),
     (Setting, "keepEmptySeconds labels annotations description"),
+    (Setting, "returnByName"),
+    (KeptSetting, "dhcpRanges"),
 ];
 
 const CLAIM_FIELDS: &[(AttributeRole, &str)] = &[
@@ -51,6 +54,7 @@ const CLAIM_FIELDS: &[(AttributeRole, &str)] = &[
         "poolSelector nodeBlock within preferred class scope target",
     ),
     (Setting, "ttlSeconds graceSeconds reclaimPolicy"),
+    (KeptSetting, "router inDhcpRange"),
     (Setting, "labels annotations description"),
 ];
 
@@ -80,6 +84,15 @@ impl ResourceKind {
             Self::Tenant => TenantCreate::FIELDS,
             Self::Pool => PoolCreate::FIELDS,
             Self::Claim => ClaimCreate::FIELDS,
+        }
+    }
+
+    /// The labels and annotations by which other programs know its objects.
+    pub(crate) fn legacy_keys(self) -> Option<LegacyKeys> {
+        match self {
+            Self::Tenant => None,
+            Self::Pool => Some(legacy::POOL_KEYS),
+            Self::Claim => Some(legacy::CLAIM_KEYS),
         }
     }
 
@@ -122,8 +135,17 @@ fn pool_attributes() -> Vec<Attribute> {
             "skip_grace_on_destroy",
             AttributeType::Bool,
             ProviderOnly,
-            "Destroy the pool even if released blocks are in their grace period. Claims still prevent that.",
+            "Destroy the pool even if released blocks are in their grace period, or if it has DHCP ranges. Claims still prevent that.",
         ),
+        Attribute {
+            field: "dhcpGraceSeconds".to_owned(),
+            ..Attribute::new(
+                "dhcp_grace_seconds",
+                AttributeType::Number,
+                ProviderOnly,
+                "How long the addresses that leave `dhcp_ranges` stay reserved. By default, until they are reclaimed. With 0, ranges do not prevent a destroy.",
+            )
+        },
         Attribute::of_field("PoolStatus", "allocatedCIDRs", Output),
         Attribute {
             name: "networks".to_owned(),
@@ -184,7 +206,7 @@ fn common_attributes(schema: &str, fields: &[(AttributeRole, &str)]) -> Vec<Attr
     ];
     for (role, fields) in fields {
         attributes.extend(fields.split(' ').map(|field| Attribute {
-            default: if *role == Setting {
+            default: if matches!(role, Setting | KeptSetting) {
                 field_default(field)
             } else {
                 Value::Null
@@ -199,8 +221,9 @@ fn common_attributes(schema: &str, fields: &[(AttributeRole, &str)]) -> Vec<Attr
 fn field_default(field: &str) -> Value {
     match field {
         "labels" | "annotations" | "scope" => json!({}),
-        "sharedWith" | "exclude" | "classes" => json!([]),
-        "usableOnly" | "privateOnly" | "drain" | "sparse" | "allAddresses" => json!(false),
+        "sharedWith" | "exclude" | "classes" | "dhcpRanges" => json!([]),
+        "usableOnly" | "privateOnly" | "drain" | "sparse" | "allAddresses" | "returnByName"
+        | "router" | "inDhcpRange" => json!(false),
         "description" => json!(""),
         "strategy" => json!(allocator::command::Strategy::default()),
         "priority" => json!(allocator::command::PRIORITY_DEFAULT),
@@ -231,6 +254,12 @@ mod tests {
     const FIELDS_WITHOUT_ATTRIBUTE: &[(&str, &str)] = &[
         ("resolvedCidrs", "only an import sets it"),
         ("exported", "only an import sets it"),
+        ("formerAddresses", "only an import sets it"),
+        ("takenFrom", "only an import sets it"),
+        ("takenIn", "only an import sets it"),
+        ("moved", "only an import sets it"),
+        ("manager", "the marker declares it"),
+        ("reclaim", "it is an action, not a setting"),
         (
             "carvedFor",
             "ipamd sets it when a claim of a class carves the pool",

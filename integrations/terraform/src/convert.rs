@@ -1,6 +1,7 @@
 //! Converts between a resource's attributes and the API's documents, and compares values as ipamd does.
 
 use allocator::command::Command;
+use allocator::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::Problem;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::host;
-use crate::marker;
 use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::value::{JsonObject, is_fully_known, list_items, map_entries};
 
@@ -132,8 +132,8 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
     let annotations = resource["annotations"].as_object_mut();
     resource["marker"] = annotations
         .and_then(|all| {
-            all.remove(marker::NEXT_OWNER_ANNOTATION);
-            all.remove(marker::OWNERSHIP_MARKER_ANNOTATION)
+            all.remove(TERRAFORM_NEXT_OWNER_ANNOTATION);
+            all.remove(TERRAFORM_MARKER_ANNOTATION)
         })
         .into();
     if kind == ResourceKind::Tenant {
@@ -327,12 +327,13 @@ fn are_field_values_equivalent(
 pub(crate) fn build_merge_patch(kind: ResourceKind, before: &Value, after: &Value) -> JsonObject {
     let changed = differing_attributes(kind, before, after);
     let is_changed = |field: &str| {
-        let mut settings = changed
-            .iter()
-            .filter(|one| one.role == AttributeRole::Setting);
+        let mut settings = changed.iter().filter(|one| match one.role {
+            AttributeRole::KeptSetting => is_fully_known(&after[&one.name]),
+            role => role == AttributeRole::Setting,
+        });
         settings.any(|one| one.field == field)
     };
-    let [before, after] = [before, after].map(|resource| {
+    let [old, new] = [before, after].map(|resource| {
         let mut request = attributes_to_request(kind, resource);
         host::add_host_labels(&mut request, resource);
         let fields = map_entries(&request).filter(|(field, _)| is_changed(field));
@@ -340,7 +341,12 @@ pub(crate) fn build_merge_patch(kind: ResourceKind, before: &Value, after: &Valu
             .map(|(field, value)| (field.clone(), value.clone()))
             .collect()
     });
-    kind.fields().patch(&before, &after)
+    let mut patch = kind.fields().patch(&old, &new);
+    let grace = &after["dhcp_grace_seconds"];
+    if patch.contains_key("dhcpRanges") && grace.is_number() {
+        patch.insert("dhcpGraceSeconds".to_owned(), grace.clone());
+    }
+    patch
 }
 
 #[cfg(test)]

@@ -251,7 +251,7 @@ impl InPlaceChange<'_> {
         }
     }
 
-    /// Refuses to undo a resize, move or rename that the refresh has found, and lists the values that match the pool.
+    /// Refuses to undo a change of the address plan that the refresh has found, and lists the values that match the pool.
     fn refuse_undoing_drift(&self) -> Result<(), Diagnostic> {
         if self.refreshed.before.is_null() {
             return Ok(());
@@ -273,8 +273,9 @@ impl InPlaceChange<'_> {
             .map(|one| format!("  {} = {}", one.name, self.prior[&one.name]))
             .collect();
         let detail = format!(
-            "The pool {} was resized, moved, merged or renamed, and its claims have kept their blocks. Update this resource to \
-             match:\n{}\n\nTo undo the change instead, run `tofu apply -refresh-only`, and apply again.",
+            "The pool {} was resized, moved, merged or renamed, or has other DHCP ranges. Its claims have kept their blocks. \
+             Update this resource to match:\n{}\n\nTo undo the change instead, run \
+             `tofu apply -refresh-only`, and apply again.",
             self.remote.id(),
             lines.join("\n")
         );

@@ -8,15 +8,9 @@
 //!    resource's destroy then finds another marker, and leaves the block alone.
 //! 3. A plan refuses two resources with one name, and a resource whose object no longer belongs to it.
 
+use allocator::legacy::TERRAFORM_NEXT_OWNER_ANNOTATION;
 use allocator::name::{LABEL_VALUE_BYTES_MAX, Name};
 use serde_json::Value;
-
-/// The annotation that holds the marker.
-pub(crate) const OWNERSHIP_MARKER_ANNOTATION: &str = "terraform.ipamd/marker";
-
-/// The annotation that names the next owner while a resource hands its claim over. After an interrupted apply, it tells that
-/// handover from one outside Terraform.
-pub(crate) const NEXT_OWNER_ANNOTATION: &str = "terraform.ipamd/next-owner";
 
 /// The length of the random part of a marker or a generated name.
 pub(crate) const RANDOM_SUFFIX_DIGITS: usize = 16;
@@ -52,7 +46,8 @@ pub(crate) fn generated_owner(workspace: &str, name: &str) -> String {
     format!("terraform/{workspace}/{name}")
 }
 
-/// As much of an owner as fits into [`NEXT_OWNER_ANNOTATION`].
+/// As much of an owner as fits into [`TERRAFORM_NEXT_OWNER_ANNOTATION`]. After an interrupted apply, that annotation tells
+/// a resource's own handover from one outside Terraform.
 pub(crate) fn truncate_next_owner(owner: &str) -> &str {
     owner.get(..LABEL_VALUE_BYTES_MAX).unwrap_or(owner)
 }
@@ -79,7 +74,7 @@ pub(crate) fn determine_ownership(
         // After a handover outside Terraform, another holder uses the block.
         let owner = current["owner"].as_str().map(truncate_next_owner);
         if same("owner")
-            || owner.is_some_and(|it| object["annotations"][NEXT_OWNER_ANNOTATION] == it)
+            || owner.is_some_and(|it| object["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION] == it)
         {
             ObjectOwnership::Own
         } else {

@@ -1,5 +1,6 @@
 //! Validates a resource's configuration, and plans its change: an update in place, or a replacement if the block must change.
 
+use allocator::legacy::TERRAFORM_MARKER_ANNOTATION;
 use api::Problem;
 use serde_json::{Value, json};
 
@@ -49,13 +50,10 @@ pub(crate) fn validate_config_offline(
     if config["tenant"].is_string() {
         parse_name_attribute("tenant", &config["tenant"])?;
     }
-    if !config["annotations"][marker::OWNERSHIP_MARKER_ANNOTATION].is_null() {
+    if !config["annotations"][TERRAFORM_MARKER_ANNOTATION].is_null() {
         return Err(invalid_attribute_error(
             "annotations",
-            format!(
-                "The provider sets {} itself.",
-                marker::OWNERSHIP_MARKER_ANNOTATION
-            ),
+            format!("The provider sets {TERRAFORM_MARKER_ANNOTATION} itself."),
         )
         .into());
     }
@@ -81,6 +79,7 @@ pub(crate) fn validate_config_offline(
         }
     }
     crate::host::validate_host_attributes(config)?;
+    validate_dhcp_grace(&config["dhcp_grace_seconds"])?;
     let mut request = convert::build_create_request(kind, config);
     if request["name"].is_null() {
         request["name"] = json!("unknown");
@@ -99,6 +98,18 @@ pub(crate) fn validate_config_offline(
     } else {
         Err(Problem::invalid_fields(&fields).into())
     }
+}
+
+/// No create request has this value, so the server's parser does not check it.
+fn validate_dhcp_grace(seconds: &Value) -> Result<(), Diagnostic> {
+    if !is_fully_known(seconds) || serde_json::from_value::<Option<u32>>(seconds.clone()).is_ok() {
+        return Ok(());
+    }
+    let detail = format!(
+        "dhcp_grace_seconds is {seconds}; allowed: a whole number from 0 to {}.",
+        u32::MAX
+    );
+    Err(invalid_attribute_error("dhcp_grace_seconds", detail))
 }
 
 /// The valid keys of the first object in a value that sets none of them.
@@ -135,18 +146,7 @@ pub(crate) async fn plan_resource(
                       \"network-${terraform.workspace}\". The provider needs it to tell this state's objects from those of others.";
         return Err(Diagnostic::new("The provider has no workspace", detail).into());
     }
-    let mut state = config.clone();
-    for attribute in kind.attributes() {
-        let name = &attribute.name;
-        if attribute.role != AttributeRole::Output && !config[name].is_null() {
-            continue;
-        }
-        state[name] = match attribute.role {
-            AttributeRole::Output | AttributeRole::Resolved if prior.is_null() => unknown_value(),
-            AttributeRole::Output | AttributeRole::Resolved => prior[name].clone(),
-            _ => attribute.default.clone(),
-        };
-    }
+    let mut state = with_unconfigured_values(kind, prior, config);
     if kind != ResourceKind::Tenant {
         state["tenant"] = planned_tenant(session, prior, config)?;
     }
@@ -201,6 +201,37 @@ pub(crate) async fn plan_resource(
     Ok(ResourcePlan { state, replace })
 }
 
+/// The configuration, with a value for each attribute that it omits.
+fn with_unconfigured_values(kind: ResourceKind, prior: &Value, config: &Value) -> Value {
+    let mut state = config.clone();
+    for attribute in kind.attributes() {
+        let name = &attribute.name;
+        if attribute.role != AttributeRole::Output && !config[name].is_null() {
+            continue;
+        }
+        state[name] = match attribute.role {
+            AttributeRole::Output | AttributeRole::Resolved | AttributeRole::KeptSetting
+                if prior.is_null() =>
+            {
+                unknown_value()
+            }
+            AttributeRole::Output | AttributeRole::Resolved | AttributeRole::KeptSetting => {
+                prior[name].clone()
+            }
+            _ => attribute.default.clone(),
+        };
+    }
+    // A claim has at most one of these, so setting one clears the other.
+    for (set, other) in [("router", "in_dhcp_range"), ("in_dhcp_range", "router")] {
+        if config[other].is_null() && prior[other] == true && !config[set].is_null() {
+            state[other] = config[set]
+                .as_bool()
+                .map_or_else(unknown_value, |is_set| json!(!is_set));
+        }
+    }
+    state
+}
+
 /// An existing resource changes its tenant only if the configuration names another one.
 fn planned_tenant(
     session: &ProviderSession,
@@ -245,7 +276,10 @@ fn attributes_forcing_replace(
                         .as_str()
                         .is_some_and(|prefix| name.starts_with(prefix))
             }
-            AttributeRole::Setting | AttributeRole::ProviderOnly | AttributeRole::Output => false,
+            AttributeRole::Setting
+            | AttributeRole::KeptSetting
+            | AttributeRole::ProviderOnly
+            | AttributeRole::Output => false,
         }
     };
     changed

@@ -12,7 +12,7 @@ pub(crate) struct ResourcePrivateState {
     /// for resources that were removed from the configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Diagnostic>,
-    /// From a refresh: the former state of a pool that was resized, moved or renamed outside Terraform.
+    /// From a refresh: the former state of a pool whose blocks, place, name or DHCP ranges were changed outside Terraform.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) before: Value,
     /// From a refresh: the pool that has a claim's block, if the state names another.

@@ -1,5 +1,6 @@
 //! Reads an object into the state, for a refresh or an import.
 
+use allocator::legacy::{TAKEN_FROM_ANNOTATION, TERRAFORM_MARKER_ANNOTATION};
 use api::diff::is_automatic_exclusion;
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ pub(crate) async fn refresh_state(
         private.lost = Some(lost_ownership_error(kind, state, &object, relation));
         return Ok((state.clone(), private));
     }
-    let mut current = remote.to_attributes(&without_gateway_pinning(&object, state));
+    let mut current = remote.to_attributes(&without_automatic_changes(remote.kind, &object, state));
     crate::host::move_labels_to_attributes(&mut current, state);
     warnings.extend(unconfigured_lease_warning(&object));
     let changed = differing_attributes(kind, state, &current);
@@ -113,7 +114,11 @@ pub(crate) async fn import_resource(
     let remote = RemoteObject::from_attributes(session, kind, &names)?;
     let object = remote.fetch().await?;
     remote.refuse_former_pool_name(&object)?;
-    let mut state = remote.to_attributes(&without_gateway_pinning(&object, &Value::Null));
+    let mut state = remote.to_attributes(&without_automatic_changes(
+        remote.kind,
+        &object,
+        &Value::Null,
+    ));
     if let Some(workspace) =
         marker::creator_workspace(&state).filter(|other| session.workspace != *other)
     {
@@ -149,8 +154,36 @@ pub(crate) fn unconfigured_lease_warning(claim: &Value) -> Option<Diagnostic> {
     Some(Diagnostic::new("The claim has a lease", detail))
 }
 
+/// An object without what ipamd or its manager has added, unless the state lists it. An apply therefore leaves that alone.
+pub(crate) fn without_automatic_changes(
+    kind: ResourceKind,
+    object: &Value,
+    state: &Value,
+) -> Value {
+    let mut object = without_gateway_pinning(object, state);
+    let Some(keys) = kind.legacy_keys() else {
+        return object;
+    };
+    let labels = keys.labels.iter().map(|(key, _)| ("labels", *key));
+    let annotations = keys
+        .annotations
+        .iter()
+        .map(|(key, _)| *key)
+        .filter(|key| *key != TERRAFORM_MARKER_ANNOTATION)
+        // Before state version 6, only this annotation records that a pool has taken in hosts.
+        .chain((kind == ResourceKind::Pool).then_some(TAKEN_FROM_ANNOTATION));
+    for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
+        if let Some(all) = object.get_mut(field).and_then(Value::as_object_mut)
+            && state[field][key].is_null()
+        {
+            all.remove(key);
+        }
+    }
+    object
+}
+
 /// A pool without the changes that ipamd makes to keep gateways in place when the pool grows. They are not drift.
-pub(crate) fn without_gateway_pinning(object: &Value, state: &Value) -> Value {
+fn without_gateway_pinning(object: &Value, state: &Value) -> Value {
     let mut object = object.clone();
     if let Some(exclude) = object.get_mut("exclude").and_then(Value::as_array_mut) {
         exclude.retain(|one| {

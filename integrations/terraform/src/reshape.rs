@@ -10,9 +10,16 @@ use crate::attributes::ResourceKind;
 use crate::convert::{parse_cidr_or_address, tenant_qualified_name};
 use crate::value::{is_fully_known, list_items};
 
-/// The attributes of a pool that these changes concern.
-pub(crate) const POOL_PLACEMENT_ATTRIBUTES: [&str; 6] =
-    ["name", "parent", "space", "cidrs", "cidr", "prefix_length"];
+/// The attributes of a pool that a change of the address plan concerns. A merge or an insert moves DHCP ranges.
+pub(crate) const POOL_PLACEMENT_ATTRIBUTES: [&str; 7] = [
+    "name",
+    "parent",
+    "space",
+    "cidrs",
+    "cidr",
+    "prefix_length",
+    "dhcp_ranges",
+];
 
 /// One request that reshapes an object. Repeating it changes nothing.
 #[derive(Debug, Clone)]

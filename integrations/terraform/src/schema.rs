@@ -29,13 +29,15 @@ pub(crate) enum AttributeType {
 pub(crate) enum AttributeRole {
     /// It can be edited in place.
     Setting,
+    /// It can be edited in place. If it is not configured, it keeps the value that an operator has set.
+    KeptSetting,
     /// It places the object. If it is not configured, it shows what ipamd has chosen.
     Resolved,
     /// It places the object, and is null if it is not configured.
     Placement,
     /// It guided the choice of a block. A refresh leaves it as configured.
     AllocationHint,
-    /// It is not sent to ipamd.
+    /// ipamd does not store it.
     ProviderOnly,
     /// It cannot be configured.
     Output,

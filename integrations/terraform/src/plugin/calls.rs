@@ -120,7 +120,16 @@ fn upgrade_resource_state(
     let stored = call.raw_state.unwrap_or_default().json;
     let stored: Value = serde_json::from_slice(&stored)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let state = AttributeType::Object(kind.attributes().to_vec()).conform_value_to_type(&stored);
+    let mut state =
+        AttributeType::Object(kind.attributes().to_vec()).conform_value_to_type(&stored);
+    // A plan without a refresh would otherwise show each new attribute as a change.
+    for new in kind
+        .attributes()
+        .iter()
+        .filter(|one| stored.get(&one.name).is_none())
+    {
+        state[&new.name] = new.default.clone();
+    }
     provider.record_prior_state_identity(kind, &state);
     Ok(StateResponse {
         state: Some(encode_dynamic_value(&state)),

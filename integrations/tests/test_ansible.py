@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import yaml
-from conftest import ROOT
+from conftest import ROOT, Tenant
 
 
 class Ansible:
@@ -114,6 +114,53 @@ def test_an_empty_exclude_keeps_a_former_gateway(ansible, tenant):
 
 
 @pytest.mark.long
+def test_a_reason_does_not_decide_what_is_a_former_gateway(ansible: Ansible, tenant: Tenant) -> None:
+    tenant.request("PATCH", "pools/lan", {"gateway": "last"})
+    tenant.request("PATCH", "pools/lan", {"exclude": ["10.0.0.1/32", {"addresses": "10.0.0.9", "reason": "former gateway"}]})
+    assert ansible.changes([("pool", {"name": "lan", "exclude": []})] * 2) == [True, False]
+    assert tenant.request("GET", "pools/lan")["exclude"] == ["10.0.0.1/32"]
+
+
+def test_an_older_server_marks_a_former_gateway_by_its_reason(ansible: Ansible, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(ansible.directory)
+    module = runpy.run_path(str(ROOT / "integrations/ansible/plugins/modules/pool.py"))
+    former = {"addresses": "10.0.0.1", "reason": "former gateway"}
+    assert module["automatic_exclusions"]({"exclude": ["10.0.0.9", former], "status": {}}) == [former]
+
+
+def test_ranges_routers_and_fixed_hosts_converge(ansible: Ansible, tenant: Tenant) -> None:
+    tenant.request("POST", "claims", {"name": "early", "pool": "lan", "cidr": "10.0.0.101"})
+    tenant.request("PATCH", "pools/lan", {"dhcpRanges": ["10.0.0.100-10.0.0.199"]})
+    tasks = [
+        ("pool", {"name": "new", "cidrs": ["10.8.0.0/24"], "dhcp_ranges": ["10.8.0.64/26"], "dhcp_grace_seconds": 60}),
+        ("pool", {"name": "lan", "dhcp_ranges": ["10.0.0.100-10.0.0.149"], "dhcp_grace_seconds": 3600, "return_by_name": True}),
+        ("claim", {"name": "router", "pool": "lan", "cidr": "10.0.0.1/16", "router": True}),
+        ("claim", {"name": "early", "pool": "lan", "in_dhcp_range": True}),
+    ]
+    revision = tenant.revision()
+    assert all(ansible.changes(tasks, "--check"))
+    assert tenant.revision() == revision
+    assert ansible.changes(tasks * 2) == [True] * 4 + [False] * 4
+    lan = tenant.request("GET", "pools/lan")
+    (former,) = lan["status"]["formerAddresses"]
+    assert lan["returnByName"] and former["addresses"] == "10.0.0.150-10.0.0.199" and "reclaimAt" in former
+    assert tenant.request("GET", "claims/router")["router"] and tenant.request("GET", "claims/early")["inDhcpRange"]
+
+
+@pytest.mark.long
+def test_a_pool_with_ranges_is_deleted_only_without_a_grace_period(ansible: Ansible, tenant: Tenant) -> None:
+    for ranges in ["10.0.1.0/24"], ["10.0.2.0/24"]:
+        tenant.request("PATCH", "pools/lan", {"dhcpRanges": ranges})
+    absent, no_grace = {"name": "lan", "state": "absent"}, {"name": "lan", "dhcp_grace_seconds": 0}
+    revision = tenant.revision()
+    protected, useless = ansible.play([("pool", absent), ("pool", no_grace)])
+    assert "set dhcp_grace_seconds to 0" in protected["msg"] and "without dhcp_ranges" in useless["msg"]
+    assert ansible.changes([("pool", absent | no_grace)], "--check") == [True]
+    assert tenant.revision() == revision
+    assert ansible.changes([("pool", absent | no_grace)] * 2) == [True, False]
+
+
+@pytest.mark.long
 def test_pools_are_resized_under_their_claims(ansible, tenant):
     tenant.request("POST", "pools", {"name": "child", "parent": "lan", "cidr": "10.0.4.0/24"})
     tenant.request("POST", "claims", {"name": "web", "pool": "child"})
@@ -189,6 +236,9 @@ def test_a_module_has_a_documented_option_for_every_field_of_the_api(kind, ansib
     fields = {re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", field) for field in schema["properties"]}
     # Only `ipamctl` sets these, in a recovery or an import.
     fields -= {"recovery", "aliases", "carved_for", "grown_from", "resolved_cidrs", "exported"}
+    fields -= {"former_addresses", "taken_from", "taken_in", "moved"}
+    # A task is no manager, and could not repeat a reclaim.
+    fields -= {"manager", "reclaim"}
     # These two options are stored as labels.
     fields |= {"dns_name", "mac"} if kind == "claim" else set()
     assert fields == {"name", *module["OPTIONS"]}

@@ -27,6 +27,8 @@ COMMON_OPTIONS: Document = {
 }
 # Maps with the user's own keys and string values.
 STRING_MAPS = ("labels", "annotations", "parameters", "match_labels", "scope")
+# Fields that are sent only if they differ, with their defaults. Even unchanged, they need state version 6 or an operator.
+SENT_IF_CHANGED: Document = {"dhcpRanges": [], "returnByName": False, "router": False, "inDhcpRange": False}
 ATTEMPTS_MAX = 10
 
 
@@ -65,11 +67,20 @@ class Task:
         answer: Document = self.client.request(method, path, body, query, seen["status"]["revision"] if seen else None)
         return answer
 
+    def changes(self, current: Document) -> Document:
+        """The fields to send for an object, which is empty if it is new."""
+        same = {field for field, default in SENT_IF_CHANGED.items() if self.fields.get(field) == current.get(field, default)}
+        fields = {field: value for field, value in self.fields.items() if field not in same}
+        # It concerns only the addresses that leave a range.
+        if "dhcpRanges" not in fields or not current:
+            fields.pop("dhcpGraceSeconds", None)
+        return fields
+
     def create_request(self) -> Document:
         """In an edit, a null value removes a key. A new object just lacks it."""
         fields = {
             field: {key: one for key, one in value.items() if one is not None} if field in STRING_MAPS else value
-            for field, value in self.fields.items()
+            for field, value in self.changes({}).items()
         }
         return {"name": self.name, **fields}
 

@@ -57,6 +57,8 @@ options:
   ttl_seconds: {type: int, description: The duration of a lease. Running the task again does not renew it.}
   grace_seconds: {type: int, description: How long the block is kept for its holder after a release.}
   reclaim_policy: {type: str, description: "What happens after the grace period, V(Delete) or V(Retain)."}
+  router: {type: bool, description: "The holder is the router at O(cidr), which is a gateway or next hop."}
+  in_dhcp_range: {type: bool, description: "The holder is a fixed host at O(cidr) in a DHCP range. No other client leases it."}
   dns_name: {type: str, description: "The host's fully qualified name, stored as the label C(dns-name). Empty to remove it."}
   mac: {type: str, description: "The host's MAC address in any usual notation, stored as the label C(mac). Empty to remove it."}
   labels: {type: dict, description: "Labels to set. Other labels stay, and a null value removes one."}
@@ -134,6 +136,8 @@ OPTIONS = {
     "ttl_seconds": {"type": "int"},
     "grace_seconds": {"type": "int"},
     "reclaim_policy": {"type": "str"},
+    "router": {"type": "bool"},
+    "in_dhcp_range": {"type": "bool"},
     "dns_name": {"type": "str"},
     "mac": {"type": "str"},
     "labels": {"type": "dict"},
@@ -141,6 +145,7 @@ OPTIONS = {
     "description": {"type": "str"},
 }
 EDITABLE = ("ttlSeconds", "graceSeconds", "reclaimPolicy", "labels", "annotations", "description")
+PLACEMENT_FIELDS = ("router", "inDhcpRange")
 
 
 def prepare(task: Task) -> None:
@@ -165,8 +170,8 @@ def remove_mask(task: Task) -> None:
 
 def edit(task: Task, claim: Document) -> Document:
     check_match(task, claim)
-    # A repeated claim ignores these fields, so they need an edit.
-    patch = {field: value for field, value in task.fields.items() if field in EDITABLE}
+    # A repeated claim does not change these fields, so they need an edit.
+    patch = {field: value for field, value in task.changes(claim).items() if field in EDITABLE + PLACEMENT_FIELDS}
     edited: Document = task.write("PATCH", task.path, patch, seen=claim) if patch else claim
     return edited
 
@@ -181,7 +186,7 @@ def check_match(task: Task, claim: Document) -> None:
     if task.fields.get("owner") != claim.get("owner"):
         owner = f"the owner {claim['owner']}" if "owner" in claim else "no owner"
         raise IpamdError(f"The claim {task.name} has {owner}, and the option owner must match that.", {"code": "claim_mismatch"})
-    request = {field: value for field, value in task.create_request().items() if field not in EDITABLE}
+    request = {field: value for field, value in task.create_request().items() if field not in EDITABLE + PLACEMENT_FIELDS}
     if not request.keys() & {"pool", "poolSelector", "nodeBlock", "class", "scope", "target"}:
         request["pool"] = claim["status"]["pool"]
     task.client.request("POST", task.collection, request, {"dryRun": "true"})

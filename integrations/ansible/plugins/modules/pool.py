@@ -69,6 +69,16 @@ options:
   dns: {type: dict, description: "C(nameservers), C(domain), C(search) and C(options) for holders."}
   mtu: {type: int, description: The MTU for holders.}
   parameters: {type: dict, description: "Key-value pairs for holders, like O(labels)."}
+  dhcp_ranges:
+    description: All ranges that a DHCP server leases from, each C(FIRST-LAST) or a CIDR. An empty list removes them.
+    type: list
+    elements: str
+  dhcp_grace_seconds:
+    description:
+      - How long the addresses that leave O(dhcp_ranges) stay reserved. By default, until they are reclaimed.
+      - With O(state=absent), V(0) deletes an empty pool even if it has current or former ranges.
+    type: int
+  return_by_name: {type: bool, description: Return a block in its grace period only to a claim of the same name and owner.}
   grace_seconds: {type: int, description: How long a released block is kept for its holder.}
   reclaim_policy: {type: str, description: "What happens after the grace period, V(Delete) or V(Retain)."}
   max_grace_seconds: {type: int, description: The longest grace period that a claim may set.}
@@ -100,7 +110,7 @@ from ipaddress import ip_network
 from typing import Any
 
 from ansible_collections.ipamd.ipam.plugins.module_utils.api import IpamdError
-from ansible_collections.ipamd.ipam.plugins.module_utils.task import Task, run
+from ansible_collections.ipamd.ipam.plugins.module_utils.task import SENT_IF_CHANGED, Task, run
 
 Document = dict[str, Any]
 
@@ -148,6 +158,9 @@ OPTIONS = {
     "dns": {"type": "dict"},
     "mtu": {"type": "int"},
     "parameters": {"type": "dict"},
+    "dhcp_ranges": {"type": "list", "elements": "str"},
+    "dhcp_grace_seconds": {"type": "int"},
+    "return_by_name": {"type": "bool"},
     "grace_seconds": {"type": "int"},
     "reclaim_policy": {"type": "str"},
     "max_grace_seconds": {"type": "int"},
@@ -160,6 +173,7 @@ OPTIONS = {
     "description": {"type": "str"},
 }
 SIZE_FIELDS = ("cidrs", "cidr", "prefixLength")
+# Before state version 6, only these reasons mark a former address.
 AUTOMATIC_REASONS = (
     "former gateway",
     "former network address",
@@ -168,8 +182,13 @@ AUTOMATIC_REASONS = (
 )
 
 
+def prepare(task: Task) -> None:
+    if task.module.params["state"] == "present" and "dhcpGraceSeconds" in task.fields and "dhcpRanges" not in task.fields:
+        raise IpamdError("dhcp_grace_seconds has no effect without dhcp_ranges")
+
+
 def edit(task: Task, pool: Document) -> Document:
-    patch = dict(task.fields)
+    patch = task.changes(pool)
     # Even an unchanged `drain: false` would open a pool that is closed after a restore.
     if patch.get("drain") is False and not pool.get("drain"):
         del patch["drain"]
@@ -185,7 +204,8 @@ def edit(task: Task, pool: Document) -> Document:
         if task.module.check_mode:
             # The edit may be valid only after the resize, so it has no dry run.
             cidrs = [one["cidr"] for shown in after if shown["name"] == task.name for one in shown["cidrs"]]
-            return {**pool, **task.create_request(), "status": {**pool["status"], "allocatedCIDRs": cidrs}}
+            settings = {field: value for field, value in patch.items() if field in SENT_IF_CHANGED}
+            return {**pool, **task.create_request(), **settings, "status": {**pool["status"], "allocatedCIDRs": cidrs}}
         pool = task.client.request("GET", task.path)
     if "exclude" in patch:
         keep_automatic_exclusions(pool, patch)
@@ -195,14 +215,33 @@ def edit(task: Task, pool: Document) -> Document:
 
 def keep_automatic_exclusions(pool: Document, patch: Document) -> None:
     """The exclusions that ipamd has added are no difference, and an empty list would free them."""
-    stated = [one.get("addresses") if isinstance(one, dict) else one for one in patch["exclude"]]
+    stated = [addresses_of(one) for one in patch["exclude"]]
     current = pool.get("exclude", [])
-    details = [one for one in current if isinstance(one, dict)]
-    automatic = [one for one in details if one.get("reason") in AUTOMATIC_REASONS and one["addresses"] not in stated]
+    automatic = [one for one in automatic_exclusions(pool) if addresses_of(one) not in stated]
     if patch["exclude"] == [one for one in current if one not in automatic]:
         del patch["exclude"]
     elif not stated:
         patch["exclude"] = automatic
+
+
+def automatic_exclusions(pool: Document) -> list[Any]:
+    """The entries of `exclude` that are former addresses."""
+    entries = pool.get("exclude", [])
+    if "formerAddresses" not in pool["status"]:
+        return [one for one in entries if isinstance(one, dict) and one.get("reason") in AUTOMATIC_REASONS]
+    # If an address is listed twice, the last entry is ipamd's.
+    last = {bounds(addresses_of(one)): one for one in entries}
+    return [last[bounds(one["addresses"])] for one in pool["status"]["formerAddresses"] if one["was"] != "DhcpRange"]
+
+
+def addresses_of(exclusion: Any) -> Any:
+    return exclusion.get("addresses") if isinstance(exclusion, dict) else exclusion
+
+
+def bounds(addresses: str) -> tuple[str, str]:
+    """The first and last address of an address, a CIDR or `FIRST-LAST`. ipamd shows an exclusion as it was written."""
+    ends = [ip_network(end.strip()) for end in addresses.split("-")]
+    return str(ends[0][0]), str(ends[-1][-1])
 
 
 def has_details(cidrs: Any) -> bool:
@@ -232,7 +271,19 @@ def resize_request(fields: Document, pool: Document) -> Document | None:
 
 
 def delete(task: Task, pool: Document) -> None:
-    task.write("DELETE", task.path, seen=pool)
+    try:
+        task.write("DELETE", task.path, seen=pool)
+    except IpamdError as error:
+        # ipamd names a range only if the pool is empty otherwise.
+        if "dhcpRange" not in error.problem:
+            raise
+        if task.fields.get("dhcpGraceSeconds") != 0:
+            leased = f"DHCP clients may still lease {error.problem['dhcpRange']} in the pool {task.name}"
+            raise IpamdError(f"{leased}. Once none does, set dhcp_grace_seconds to 0.", error.problem) from error
+        former = [one["addresses"] for one in pool["status"]["formerAddresses"] if one["was"] == "DhcpRange"]
+        freed = task.write("PATCH", task.path, {"dhcpRanges": [], "dhcpGraceSeconds": 0, "reclaim": former}, seen=pool)
+        if not task.module.check_mode:
+            task.write("DELETE", task.path, seen=freed)
 
 
 def results(status: Document) -> Document:
@@ -240,4 +291,4 @@ def results(status: Document) -> Document:
 
 
 if __name__ == "__main__":
-    run("pool", OPTIONS, edit, delete, results)
+    run("pool", OPTIONS, edit, delete, results, prepare)

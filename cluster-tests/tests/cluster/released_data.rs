@@ -131,9 +131,16 @@ async fn data_of_0_3_0_gives_the_same_responses_and_digests() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_0_4_0_gives_the_same_responses_and_digests() -> Result<()> {
+    let data = ReleasedData("0.4.0");
+    check_released_data(data, &data.json("tokens.json")?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_of_released_versions_are_restored_without_loss() -> Result<()> {
     check_released_backup(ReleasedData("0.2.0"), 71).await?;
-    check_released_backup(ReleasedData("0.3.0"), 96).await
+    check_released_backup(ReleasedData("0.3.0"), 96).await?;
+    check_released_backup(ReleasedData("0.4.0"), 109).await
 }
 
 async fn check_released_backup(data: ReleasedData, revision: u64) -> Result<()> {

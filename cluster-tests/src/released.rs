@@ -7,9 +7,13 @@ use anyhow::{Context, Result, ensure};
 use serde::de::DeserializeOwned;
 
 /// The version of the previous release.
-pub const PREVIOUS_VERSION: &str = "0.3.0";
+pub const PREVIOUS_VERSION: &str = "0.4.0";
 /// The releases whose binaries tests use, with their commits. `.ci/released` has the same list.
-const RELEASE_COMMITS: [(&str, &str); 2] = [("0.2.0", "d53fd60"), (PREVIOUS_VERSION, "e362d70")];
+const RELEASE_COMMITS: [(&str, &str); 3] = [
+    ("0.2.0", "d53fd60"),
+    ("0.3.0", "e362d70"),
+    (PREVIOUS_VERSION, "320dfa1"),
+];
 
 /// The binaries of a release.
 #[derive(Debug, Clone)]

@@ -35,7 +35,8 @@ def test_terraform_stores_one_notation_and_repairs_drift(tofu: Workspace, tenant
     tofu.assert_settled()
 
 
-def test_terraform_keeps_labels_of_the_previous_release_and_moves_them_in_place(tofu: Workspace, tenant: Tenant) -> None:
+@pytest.mark.long
+def test_terraform_keeps_labels_of_0_3_0_and_moves_them_in_place(tofu: Workspace, tenant: Tenant) -> None:
     current = (tofu.directory / "cli.tfrc").read_text()
     released = subprocess.run([ROOT / ".ci/released", "0.3.0"], check=True, stdout=subprocess.PIPE, text=True)
     tofu.use_provider(released.stdout.strip())

@@ -211,7 +211,7 @@ def test_a_plan_after_a_handover_makes_one_statement(tofu, tenant):
 
 
 @pytest.mark.long
-def test_a_state_of_the_previous_release_plans_no_change(tofu, tenant):
+def test_a_state_of_0_3_0_plans_no_change(tofu, tenant):
     tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
     tenant.request("POST", "pools", {"name": "old", "cidrs": ["10.7.0.0/24"], "labels": {"site": "a"}})
     current = (tofu.directory / "cli.tfrc").read_text()

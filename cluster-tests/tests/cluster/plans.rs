@@ -51,7 +51,12 @@ fn run_plan_change(cluster: &TestCluster, line: &str, (pool, space): (&str, &str
 }
 
 /// Calls the plugin, and returns the pod's address without its mask.
-fn call_cni_plugin(plugin: &Path, command: &str, pod: &str, config: &Value) -> Result<String> {
+pub(super) fn call_cni_plugin(
+    plugin: &Path,
+    command: &str,
+    pod: &str,
+    config: &Value,
+) -> Result<String> {
     let mut child = Command::new(plugin)
         .envs([("CNI_COMMAND", command), ("CNI_CONTAINERID", pod)])
         .envs([
@@ -138,7 +143,7 @@ async fn cni_and_cli_keep_working_after_each_address_plan_change() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
 async fn previous_release_clients_keep_working_after_each_address_plan_change() -> Result<()> {
     let released = ReleasedBinaries::find(PREVIOUS_VERSION)?;
     check_clients_across_plan_changes(&released.ipamctl(), &released.ipam_cni()).await

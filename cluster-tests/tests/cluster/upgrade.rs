@@ -1,7 +1,9 @@
 //! Tests of a rolling upgrade from the previous release: mixed versions, rollback, and activation of the new state
 //! version.
 
-use std::path::{Path, PathBuf};
+mod released_clients;
+
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -16,12 +18,14 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::{NamedTempFile, TempDir};
 
+use released_clients::ReleasedClients;
+
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const CLAIMS_PER_SECOND: u32 = 200;
 const CURRENT_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
 async fn rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
     let cluster = TestCluster::unstarted(3, &[], None)?;
     upgrade_under_load(
@@ -34,7 +38,7 @@ async fn rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
 async fn rolling_upgrade_and_rollback_work_with_access_control() -> Result<()> {
     let directory = TempDir::with_prefix("ipam-upgrade-")?;
     let file = directory.path().join("token");
@@ -59,8 +63,15 @@ async fn with_0_2_0_rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released)"]
-async fn upgrade_reserves_free_gateways_and_keeps_held_ones() -> Result<()> {
+#[ignore = "needs the binaries of 0.3.0 (.ci/released 0.3.0)"]
+async fn with_0_3_0_rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
+    let cluster = TestCluster::unstarted(3, &[], None)?;
+    upgrade_under_load(cluster, "0.3.0", None, &[[2, 3, 1]]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.3.0 (.ci/released 0.3.0)"]
+async fn with_0_3_0_upgrade_reserves_free_gateways_and_keeps_held_ones() -> Result<()> {
     let mut cluster = TestCluster::unstarted(3, &[], None)?;
     for id in cluster.ids() {
         cluster.set_binary(id, Some(ReleasedBinaries::find("0.3.0")?.ipamd()));
@@ -122,6 +133,9 @@ async fn upgrade_under_load(
     let pool = json!({ "name": "p", "cidrs": ["10.64.0.0/12"] });
     let tenant = Tenant::with_pool(&mut cluster.connection(1), "upgrade", &pool).await?;
 
+    let mut clients = ReleasedClients::begin(&released, &cluster, token)?;
+    let has_older_state = cluster.status(1).await?["stateVersion"] != allocator::rules::NEWEST;
+
     let nodes = cluster.addresses();
     let load = SteadyLoad::begin_with_token(&nodes, "upgrade", "p", CLAIMS_PER_SECOND, token)?;
     for order in orders {
@@ -130,7 +144,10 @@ async fn upgrade_under_load(
     }
     replace_node_binaries(&mut cluster, &[1], None).await?;
     check_mixed_cluster(&cluster, version, token).await?;
-    cluster_status_output(&released.ipamctl(), &cluster, token)?;
+    if has_older_state {
+        check_new_state_is_refused(&cluster, version).await?;
+    }
+    clients.check_and_replace_claims()?;
     replace_node_binaries(&mut cluster, &[2, 3], None).await?;
     wait_for_versions(&cluster, [CURRENT_VERSION; 3]).await?;
 
@@ -138,6 +155,9 @@ async fn upgrade_under_load(
     let done = connection.post("/v1/cluster/upgrade", &json!({})).await?;
     let done = done.expect(200)?;
     ensure!(done["stateVersion"] == allocator::rules::NEWEST, "{done}");
+    // First the claims from before the activation, and then those from after it.
+    clients.check_and_replace_claims()?;
+    clients.check_and_replace_claims()?;
     cluster.require_same_digest().await?;
 
     let LoadResult {
@@ -151,7 +171,10 @@ async fn upgrade_under_load(
     ));
 
     check_log_replay(&mut cluster).await?;
-    check_downgrade_fails(&mut cluster, old).await
+    if has_older_state {
+        check_downgrade_fails(&mut cluster, old).await?;
+    }
+    Ok(())
 }
 
 /// Replaces the binaries of these nodes, one after the other.
@@ -181,12 +204,8 @@ async fn wait_for_versions(cluster: &TestCluster, expected: [&str; 3]) -> Result
 }
 
 /// The output of `ipamctl cluster status` at node 1.
-fn cluster_status_output(
-    ipamctl: &Path,
-    cluster: &TestCluster,
-    token: Option<&str>,
-) -> Result<String> {
-    let mut command = Command::new(ipamctl);
+fn cluster_status_output(cluster: &TestCluster, token: Option<&str>) -> Result<String> {
+    let mut command = Command::new(binary::ipamctl_path()?);
     command.args(["--endpoint", &format!("http://{}", cluster.address(1))]);
     let file = NamedTempFile::new()?;
     if let Some(token) = token {
@@ -200,7 +219,7 @@ fn cluster_status_output(
 
 async fn check_mixed_cluster(cluster: &TestCluster, old: &str, token: Option<&str>) -> Result<()> {
     wait_for_versions(cluster, [CURRENT_VERSION, old, old]).await?;
-    let shown = cluster_status_output(&binary::ipamctl_path()?, cluster, token)?;
+    let shown = cluster_status_output(cluster, token)?;
     for (id, version) in [("1 ", CURRENT_VERSION), ("2 ", old)] {
         let mut lines = shown.lines();
         ensure!(
@@ -208,6 +227,11 @@ async fn check_mixed_cluster(cluster: &TestCluster, old: &str, token: Option<&st
             "{shown}"
         );
     }
+    Ok(())
+}
+
+/// Checks that a mixed cluster neither activates the new state version nor accepts its features.
+async fn check_new_state_is_refused(cluster: &TestCluster, old: &str) -> Result<()> {
     let mut connection = cluster.connection(1);
     let refused = connection.post("/v1/cluster/upgrade", &json!({})).await?;
     let problem = refused.expect(409)?;
@@ -216,9 +240,14 @@ async fn check_mixed_cluster(cluster: &TestCluster, old: &str, token: Option<&st
     if old == "0.2.0" {
         return super::plans::expect_plan_changes_refused(&mut connection, "upgrade").await;
     }
-    let pool = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "allAddresses": true });
-    let claim = json!({ "name": "c", "pool": "p", "cidr": "10.79.0.1", "exported": { "phase": "Allocated" } });
-    for (list, body) in [("pools", pool), ("claims", claim)] {
+    let ranges = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "dhcpRanges": ["10.0.0.128/26"] });
+    let mut requests = vec![("pools", ranges)];
+    if old == "0.3.0" {
+        let pool = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "allAddresses": true });
+        let claim = json!({ "name": "c", "pool": "p", "cidr": "10.79.0.1", "exported": { "phase": "Allocated" } });
+        requests.extend([("pools", pool), ("claims", claim)]);
+    }
+    for (list, body) in requests {
         let problem = connection
             .post(&format!("/v1/tenants/upgrade/{list}"), &body)
             .await?
@@ -253,10 +282,11 @@ async fn check_log_replay(cluster: &mut TestCluster) -> Result<()> {
 
 /// Checks that the previous release refuses an upgraded data directory.
 async fn check_downgrade_fails(cluster: &mut TestCluster, old: Option<PathBuf>) -> Result<()> {
+    let format = allocator::rules::NEWEST + 1;
     let identity = cluster.data_dir(1).join("identity");
     wait::until("the directory has the new format", WAIT_TIMEOUT, || async {
         let text = std::fs::read_to_string(&identity).ok()?;
-        text.contains("format 6\n").then_some(())
+        text.contains(&format!("format {format}\n")).then_some(())
     })
     .await?;
     cluster.stop(1).await?;
@@ -268,7 +298,7 @@ async fn check_downgrade_fails(cluster: &mut TestCluster, old: Option<PathBuf>) 
     ensure!(
         process
             .output()
-            .contains("has format 6, but this program knows formats 2 to ")
+            .contains(&format!("has format {format}, but this "))
     );
     Ok(())
 }

@@ -33,7 +33,7 @@ HERE = Path(__file__).resolve().parent
 WORKSPACE = HERE.parents[2]
 BUILT = Path(os.environ.get("IPAM_TESTS_RELEASED") or WORKSPACE / "target" / "released")
 # Where the tests of the workspace look for the programs of the release before, too.
-RELEASED = [WORKSPACE.parent / "shared" / "released" / "e362d70", BUILT / "0.3.0"]
+RELEASED = [WORKSPACE.parent / "shared" / "released" / "320dfa1", BUILT / "0.4.0"]
 BEFORE = next(filter(Path.exists, RELEASED), RELEASED[-1])
 
 # Each suite has a cluster of its own: the flags of up.sh, the class, the cases that always run, and the others.
@@ -212,7 +212,7 @@ def parse():
         default=WORKSPACE / "target" / "release",
         help="folder with ipamd, ipamctl, ipam-cni and ipam-kube [default: target/release of the workspace]",
     )
-    parser.add_argument("--before", help="folder with the binaries of 0.3.0; with --kubeconfig the name of its image")
+    parser.add_argument("--before", help="folder with the binaries of 0.4.0; with --kubeconfig the name of its image")
     parser.add_argument("--tools", type=path, help="install Kubernetes and Helm there, and keep them for the next run")
     parser.add_argument("--pause", action="store_true", help="keep the cluster running after a failure")
     parser.add_argument("--compose", action="store_true", help="containers of ../../compose.yaml by Docker, no pods")

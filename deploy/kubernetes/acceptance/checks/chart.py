@@ -23,7 +23,7 @@ from .installation import (
 )
 from .requests import Endpoint, NotPossible
 
-PREVIOUS = "0.3.0"
+PREVIOUS = "0.4.0"
 ROLLOUT = ("rollout", "status", "statefulset/ipamd", f"--timeout={2 * PATIENCE}s")
 
 

@@ -7,23 +7,18 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::Strategy;
+use allocator::command::{FormerUse, Range, Strategy};
+use allocator::legacy::{self, LegacyKey};
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::prefix::Family;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use crate::parse::address_range;
+
 /// A request, a response or a merge patch, as JSON.
 pub type Document = Map<String, Value>;
-
-/// The reasons of the exclusions that the server adds to a pool.
-const AUTOMATIC_EXCLUSION_REASONS: [&str; 4] = [
-    "former gateway",
-    "former network address",
-    "former broadcast address",
-    "former subnet-router anycast address",
-];
 
 /// The fields of a resource, such as `PoolCreate::FIELDS`. Other members of a document are compared and replaced as a whole.
 #[derive(Debug, Clone, Copy)]
@@ -195,12 +190,13 @@ pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
         _ => return,
     };
     let is_stated = |one: &Value| {
-        let mut addresses = stated.iter().map(|it| it.get("addresses").unwrap_or(it));
-        addresses.any(|addresses| *addresses == one["addresses"])
+        stated
+            .iter()
+            .any(|it| range_of_entry(it) == range_of_entry(one))
     };
     let all = pool["exclude"].as_array().into_iter().flatten().cloned();
     let (automatic, configured): (Vec<Value>, Vec<Value>) =
-        all.partition(|one| is_automatic_exclusion(one) && !is_stated(one));
+        all.partition(|one| is_automatic_exclusion(pool, one) && !is_stated(one));
     if configured == stated {
         patch.remove("exclude");
     } else if stated.is_empty() {
@@ -209,10 +205,43 @@ pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
     }
 }
 
-/// Whether the server has added this entry of `exclude`, for a former gateway, network or broadcast address.
-pub fn is_automatic_exclusion(exclusion: &Value) -> bool {
-    let reason = exclusion["reason"].as_str();
-    reason.is_some_and(|reason| AUTOMATIC_EXCLUSION_REASONS.contains(&reason))
+/// Whether the server has added this entry of the pool's `exclude`, for a former gateway, network or broadcast address.
+pub fn is_automatic_exclusion(pool: &Value, exclusion: &Value) -> bool {
+    let Some(former) = pool["status"]["formerAddresses"].as_array() else {
+        // Before state version 6, only the reason marks it.
+        return exclusion["reason"]
+            .as_str()
+            .and_then(legacy::former_use_of_reason)
+            .is_some();
+    };
+    let range = range_of_entry(exclusion);
+    let is_there = |one: &&Value| range_of_entry(one) == range;
+    let marks = former
+        .iter()
+        .filter(is_there)
+        .filter(|it| it["was"] != FormerUse::DhcpRange.as_str());
+    // If a user has excluded the same address, the server's entry is the later one.
+    let entries = pool["exclude"].as_array().into_iter().flatten().rev();
+    entries
+        .filter(is_there)
+        .take(marks.count())
+        .any(|it| it == exclusion)
+}
+
+/// The addresses of an entry of `exclude` or `formerAddresses`.
+pub fn range_of_entry(entry: &Value) -> Option<Range> {
+    address_range(entry.get("addresses").unwrap_or(entry).as_str()?)
+}
+
+/// Changes a patch that replaces all `labels` or `annotations` so that it leaves the legacy keys of that field in place.
+/// Removing one by name would remove the manager.
+pub fn keep_legacy_keys(patch: &mut Document, field: &str, keys: &[LegacyKey]) {
+    if let Some(Value::Object(changes)) = patch.get_mut(field) {
+        changes.retain(|key, value| !value.is_null() || keys.iter().all(|(kept, _)| kept != key));
+        if changes.is_empty() {
+            patch.remove(field);
+        }
+    }
 }
 
 /// The members of two objects whose values are not identical, in order of their keys.

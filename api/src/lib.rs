@@ -35,6 +35,7 @@ pub mod sign_in;
 mod validation;
 pub mod views;
 
+pub use parse::address_range;
 pub use problem::{Problem, Viewer};
 pub use reply::Reply;
 

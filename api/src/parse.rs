@@ -65,6 +65,11 @@ pub(crate) fn former_use(text: &str) -> Result<FormerUse, ParseError> {
     found.ok_or_else(|| ParseError::new(text, FormerUse::ALL.map(FormerUse::as_str).join(", ")))
 }
 
+/// The addresses of a CIDR, an address or `first-last`, as responses show them; `None` for any other text.
+pub fn address_range(text: &str) -> Option<Range> {
+    range(text).ok()
+}
+
 /// A range, with its notation.
 pub(crate) fn dhcp_range(text: &str) -> Result<DhcpRange, ParseError> {
     Ok(DhcpRange {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -18,6 +19,7 @@ use crate::http::Connection;
 pub struct IpamctlTerminal {
     node: SocketAddr,
     home: TempDir,
+    binary: Option<PathBuf>,
 }
 
 /// The exit code and the output of a command.
@@ -37,19 +39,27 @@ impl IpamctlTerminal {
         Ok(Self {
             node: cluster.address(1),
             home: TempDir::with_prefix("ipam-terminal-")?,
+            binary: None,
         })
     }
 
-    /// Runs a command line, whose arguments have no spaces. It may end with `> FILE`.
+    /// Runs further commands with another `ipamctl`, or again with this build's.
+    pub fn set_binary(&mut self, program: Option<PathBuf>) {
+        self.binary = program;
+    }
+
+    /// Runs a command line, whose arguments have no spaces. It may end with `> FILE`. The script `editor` serves `--editor`.
     pub fn run(&self, tenant: &str, line: &str) -> Result<CommandOutput> {
         let (line, file) = line
             .split_once(" > ")
             .map_or((line, None), |(line, file)| (line, Some(file)));
-        let output = Command::new(binary::ipamctl_path()?)
+        let built = binary::ipamctl_path()?;
+        let output = Command::new(self.binary.as_ref().unwrap_or(&built))
             .args(line.split_whitespace())
             .env("IPAMCTL_ENDPOINTS", format!("http://{}", self.node))
             .env("IPAMCTL_TENANT", tenant)
             .env("XDG_CONFIG_HOME", self.home.path())
+            .env("VISUAL", "sh editor")
             .current_dir(self.home.path())
             .stdin(Stdio::null())
             .output()?;
@@ -185,12 +195,23 @@ fn normalize_for_comparison(list: &str, item: &mut Value) -> Vec<String> {
         return Vec::new();
     }
     let mut status = item["status"].take();
-    // How the block was requested is not preserved. The limits are compared as they are resolved.
+    // A selector is preserved only in the tenant's own pools.
+    if status["pool"].is_string() {
+        status["poolSelector"] = item["poolSelector"].clone();
+    }
+    for former in status["formerAddresses"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        former["reclaimAt"] = former["reclaimAt"].is_string().into();
+    }
+    // The rest of the request for the block is not. The limits are compared as they are resolved.
     let requested = "prefixLength cidr cidrs pool poolSelector within family minPrefixLength maxPrefixLength defaultPrefixLength";
     if let Some(fields) = item.as_object_mut() {
         fields.retain(|field, _| !requested.split(' ').any(|it| it == field));
     }
-    let resolved = "allocatedCIDR cidrs space pool subnet gateway grownFrom aliases minPrefixLength maxPrefixLength defaultPrefixLength";
+    let resolved = "allocatedCIDR cidrs space pool subnet gateway grownFrom aliases poolSelector manager moved takenIn takenFrom formerAddresses minPrefixLength maxPrefixLength defaultPrefixLength";
     let mut kept = json!({ "free": status["capacity"]["available"], "lease": status["expiresAt"].is_string() });
     kept["deadline"] = json!(status["reclaimAt"].is_string());
     kept["phase"] = json!((list == "claims").then_some(&status["phase"]));

@@ -113,6 +113,16 @@ impl Allocation {
         }
     }
 
+    /// Whether the block has left a DHCP range.
+    pub fn is_former_dhcp_range(&self) -> bool {
+        self.reserved_as.as_deref() == Some("FormerDhcpRange")
+    }
+
+    /// Whether the block is only kept for its last users: it was released, or has left a DHCP range.
+    pub fn awaits_reclaim(&self) -> bool {
+        self.phase == Phase::Released || self.is_former_dhcp_range()
+    }
+
     /// Its holder, `claim c` or `pool p`; `None` for a reservation and for another tenant's.
     pub fn holder_name(&self) -> Option<String> {
         match (&self.claim, &self.child) {

@@ -33,6 +33,13 @@ pub(crate) const CLAIM_COLUMNS: &[CsvColumn] = &[
     ("classTarget", &["target"]),
     ("grownFrom", &["status", "grownFrom"]),
     ("reclaimAt", &["status", "reclaimAt"]),
+    ("poolSelector", &["poolSelector"]),
+    // In a spreadsheet, a column `router` has the gateway.
+    ("isRouter", &["router"]),
+    ("inDhcpRange", &["inDhcpRange"]),
+    ("manager", &["status", "manager"]),
+    ("moved", &["status", "moved"]),
+    ("takenIn", &["status", "takenIn"]),
 ];
 
 /// The columns of allocations.
@@ -101,6 +108,11 @@ pub(crate) const POOL_COLUMNS: &[CsvColumn] = &[
     ("maxRetentionSeconds", &["maxRetentionSeconds"]),
     ("resolvedCidrs", &["status", "cidrs"]),
     ("allAddresses", &["allAddresses"]),
+    ("dhcpRanges", &["dhcpRanges"]),
+    ("returnByName", &["returnByName"]),
+    ("manager", &["status", "manager"]),
+    ("formerAddresses", &["status", "formerAddresses"]),
+    ("takenFrom", &["status", "takenFrom"]),
 ];
 
 /// Columns of claims and allocations that an import ignores: the system assigned them.
@@ -144,6 +156,7 @@ const USER_TEXT_COLUMNS: &[&str] = &[
     "className",
     "classes",
     "carvedFor",
+    "takenFrom",
 ];
 
 /// One row of CSV.
@@ -166,11 +179,18 @@ pub(crate) fn append_csv_row(text: &mut String, columns: &[CsvColumn], document:
         };
         match value {
             Value::Null => text.push(','),
-            // Roles named `tenant` and `name` must not be taken for a pool reference.
-            Value::Object(scope) if path.last() == Some(&"scope") => {
-                append_csv_cell(text, &escape_formula(&format_key_value_pairs(scope)));
+            // Unlike an empty cell, these override what a pool inherits or what its text implies.
+            Value::Array(items) if items.is_empty() => append_csv_cell(text, "[]"),
+            Value::Object(pairs) if pairs.is_empty() && *title == "parameters" => {
+                append_csv_cell(text, "{}");
             }
-            Value::Object(_) if *title == "reservations" => {
+            // Keys named `tenant` and `name` must not be taken for a pool reference.
+            Value::Object(pairs)
+                if matches!(path, ["scope" | "labels" | "annotations" | "parameters"]) =>
+            {
+                append_csv_cell(text, &escape_formula(&format_key_value_pairs(pairs)));
+            }
+            Value::Object(_) if matches!(*title, "reservations" | "dns" | "poolSelector") => {
                 append_csv_cell(text, &value.to_string());
             }
             _ if USER_TEXT_COLUMNS.contains(title) => {
@@ -211,8 +231,7 @@ fn format_csv_cell(value: &Value) -> String {
             (Some(Value::String(tenant)), Some(Value::String(name))) if fields.len() == 2 => {
                 format!("{tenant}/{name}")
             }
-            _ if !fields.values().all(Value::is_string) => value.to_string(),
-            _ => format_key_value_pairs(fields),
+            _ => value.to_string(),
         },
     }
 }
@@ -446,9 +465,15 @@ mod tests {
     fn every_pool_field_has_a_column() {
         // The column `cidrs` has the blocks, from which these follow.
         let implied = ["family", "prefixLength", "cidr"];
+        let of_edits = ["dhcpGraceSeconds", "reclaim"];
         for field in api::requests::PoolCreate::field_types().keys() {
             let has_column = POOL_COLUMNS.iter().any(|(title, _)| title == field);
-            assert!(has_column || implied.contains(&field.as_str()), "{field}");
+            assert!(
+                has_column
+                    || implied.contains(&field.as_str())
+                    || of_edits.contains(&field.as_str()),
+                "{field}"
+            );
         }
     }
 
@@ -460,7 +485,7 @@ mod tests {
         });
         assert_eq!(
             document_to_csv_row(CLAIM_COLUMNS, &claim),
-            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,,,\n"
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,,,,,,,,,\n"
         );
         let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
         assert!(document_to_csv_row(POOL_COLUMNS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));

@@ -2,26 +2,37 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use allocator::command::FormerUse;
+use allocator::legacy;
 use allocator::name::Name;
 use allocator::prefix::Address;
 use allocator::view::Purpose;
 use api::fields::ClaimTarget;
-use api::requests::ClaimCreate;
 use api::requests::query::LIMIT_MAX;
 use api::views::{Allocation, Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::args::Export;
 
 /// The label of these reservations. Its value is the tenant, or empty for the gateway of another tenant's pool.
 const OTHER_TENANT_LABEL: &str = "ipamd/other-tenant";
 
-/// Whether a row of an export stands for another tenant's block.
-pub fn is_of_other_tenant(claim: &ClaimCreate) -> bool {
-    claim.labels.0.contains_key(OTHER_TENANT_LABEL)
+/// The beginning of their names.
+const OTHER_TENANT_NAME_PREFIX: &str = "other-tenant-";
+
+/// Whether a row of an export stands for another tenant's block. Any claim can have such a name and label, but then its row has
+/// `allocatedAt`.
+pub(crate) fn is_of_other_tenant(row: &Map<String, Value>) -> bool {
+    let field = |name: &str| row.get(name).unwrap_or(&Value::Null);
+    field("allocatedAt").is_null()
+        && field("purpose") == "Reservation"
+        && field("labels").get(OTHER_TENANT_LABEL).is_some()
+        && field("name")
+            .as_str()
+            .is_some_and(|it| it.starts_with(OTHER_TENANT_NAME_PREFIX))
 }
 
 /// Counts the tenant's own holders, so that the allocations are listed only if there are others.
@@ -97,7 +108,7 @@ impl OtherTenantUsage {
     }
 }
 
-/// The gateways and former gateways that a copy of the pool reserves by itself.
+/// The gateways, next hops and former gateways that a copy of the pool reserves by itself.
 fn reserved_pool_gateways(pool: &Pool) -> impl Iterator<Item = (&Name, Address)> {
     let status = &pool.status;
     let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
@@ -105,20 +116,31 @@ fn reserved_pool_gateways(pool: &Pool) -> impl Iterator<Item = (&Name, Address)>
         .cidrs
         .iter()
         .filter_map(move |one| one.gateway.filter(|_| is_of_hosts));
-    let former = pool
-        .exclude
-        .iter()
-        .filter(|one| one.reason.as_deref() == Some("former gateway"));
-    let former = former.filter_map(|one| one.addresses.parse().ok());
+    let others: Vec<&String> = if let Some(former) = &status.former_addresses {
+        let former = former
+            .iter()
+            .filter(|one| one.was == FormerUse::Gateway.as_str());
+        let routes = status.routes.iter().flatten().filter(|_| is_of_hosts);
+        former
+            .map(|one| &one.addresses)
+            .chain(routes.filter_map(|route| route.gw.as_ref()))
+            .collect()
+    } else {
+        // Before state version 6, a next hop is not reserved, and only its reason marks a former gateway.
+        let former = pool.exclude.iter().filter(|one| {
+            one.reason.as_deref().and_then(legacy::former_use_of_reason) == Some(FormerUse::Gateway)
+        });
+        former.map(|one| &one.addresses).collect()
+    };
     current
-        .chain(former)
+        .chain(others.into_iter().filter_map(|text| text.parse().ok()))
         .map(|address| (&status.space, address))
 }
 
 fn allocation_to_reservation(allocation: &Allocation) -> Value {
     let tenant = allocation.tenant.as_ref();
     let mut claim = json!({
-        "name": format!("other-tenant-{}", allocation.generation),
+        "name": format!("{OTHER_TENANT_NAME_PREFIX}{}", allocation.generation),
         "purpose": "Reservation",
         "labels": { OTHER_TENANT_LABEL: tenant.map_or("", Name::as_str) },
         "status": { "pool": allocation.pool, "allocatedCIDR": allocation.cidr, "phase": "Allocated" },

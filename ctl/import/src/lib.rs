@@ -46,7 +46,6 @@ mod systems;
 pub use apply::run as import;
 pub use args::{Compare, Export, ExportFormat, Exported, Import, Source};
 pub use export::run as export;
-pub use export_claims::is_of_other_tenant;
 pub use observed::{Observed, Sighting, rows_for_import};
 pub use pipeline::ImportPipeline;
 pub use step::{ImportStep, RowRef, is_name_of_row};

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use allocator::name::Name;
 use api::plural::counted;
 use api::requests::PoolCreate;
+use ctl_core::marks;
 use ctl_core::output::joined;
 use serde_json::{Map, Value};
 
@@ -23,6 +24,8 @@ use crate::parsed_row::{
 
 /// The console's column in place of `purpose` and `phase`.
 const STATE_COLUMN: &str = "state";
+/// Columns that count only in an export. In other tables they have a person or a date.
+const EXPORT_ONLY_COLUMNS: [&str; 3] = ["manager", "moved", "takenIn"];
 
 /// The fields that a table of claims, of allocations or of pools may have.
 fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
@@ -44,7 +47,10 @@ fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
 /// The fields that suggest ipamd's own format. Other systems have fields with the omitted names, too.
 fn native_only_fields() -> Vec<&'static str> {
     let mut fields = [allowed_native_fields(false), allowed_native_fields(true)].concat();
-    fields.retain(|field| !["classes", "scope", "reservations"].contains(field));
+    fields.retain(|field| {
+        !["classes", "scope", "reservations", "dhcpRanges"].contains(field)
+            && !EXPORT_ONLY_COLUMNS.contains(field)
+    });
     fields
 }
 
@@ -95,7 +101,11 @@ pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
         })
         || (has("pool") && (has("cidr") || has("status")))
         || (has("parent") && (has("cidr") || has("prefixLength") || has("status")))
-        || (object.keys()).all(|key| known.contains(&key.as_str()) && key != "subnet")
+        || object.iter().all(|(key, value)| match key.as_str() {
+            "subnet" => false,
+            "router" => value.is_boolean(),
+            key => known.contains(&key),
+        })
 }
 
 /// What the columns of a table with ipamd's own headings mean.
@@ -124,7 +134,11 @@ impl NativeColumns {
         };
         let is_pool_table = has("cidrs");
         let mut known = allowed_native_fields(is_pool_table);
-        known.extend(has_export_headings(headings).then_some(STATE_COLUMN));
+        if has_export_headings(headings) {
+            known.push(STATE_COLUMN);
+        } else {
+            known.retain(|field| !EXPORT_ONLY_COLUMNS.contains(field));
+        }
         let (mut fields, mut unknown_headings) = (Vec::new(), Vec::new());
         for heading in headings {
             let stated = headings::column_flag_override(heading, stated);
@@ -171,7 +185,16 @@ impl NativeColumns {
     pub(crate) fn parse_row(&self, row: &InputRow, tenant: &Name) -> ParsedRow {
         match parse_row_fields(&self.fields, row, self.is_export) {
             Err(wrong) => self.unreadable_row(row, wrong),
-            Ok(fields) if self.is_pool_table => parse_pool_row(fields),
+            Ok(mut fields) if self.is_pool_table => {
+                // The cluster recognizes an older export by `resolvedCidrs`, which that of 0.2.0 lacks.
+                if self.is_export
+                    && !fields.contains_key("resolvedCidrs")
+                    && !fields.contains_key("formerAddresses")
+                {
+                    fields.extend(marks::from_legacy_text(&fields));
+                }
+                parse_pool_row(fields)
+            }
             Ok(fields) if fields.contains_key(STATE_COLUMN) => {
                 self.parse_console_row(fields, tenant)
             }
@@ -278,6 +301,7 @@ fn parse_row_fields(
             "className" => "class",
             "classScope" => "scope",
             "classTarget" => "target",
+            "isRouter" => "router",
             field => field,
         };
         let value = match field {
@@ -298,7 +322,10 @@ fn parse_row_fields(
                 }
                 all.into()
             }
-            field if pool_field_has_type(field, "boolean") => {
+            field
+                if matches!(field, "router" | "inDhcpRange" | "moved" | "takenIn")
+                    || pool_field_has_type(field, "boolean") =>
+            {
                 match cell.to_lowercase().as_str() {
                     "true" => true.into(),
                     "false" => false.into(),
@@ -306,11 +333,14 @@ fn parse_row_fields(
                     _ => cell.into(),
                 }
             }
-            "cidrs" | "sharedWith" | "exclude" | "classes" if !cell.starts_with('[') => {
+            "cidrs" | "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "takenFrom"
+                if !cell.starts_with('[') =>
+            {
                 parse_list_cell(cell).into()
             }
             "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "classes" | "reservations"
-            | "aliases" | "resolvedCidrs" => serde_json::from_str(cell)
+            | "aliases" | "resolvedCidrs" | "dhcpRanges" | "takenFrom" | "formerAddresses"
+            | "poolSelector" => serde_json::from_str(cell)
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => parse_single_block(cell)?.into(),
             field

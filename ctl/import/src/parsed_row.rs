@@ -6,6 +6,7 @@ use ctl_core::clock;
 use serde_json::{Map, Value, json};
 
 use crate::columns::SERVER_ASSIGNED_COLUMNS;
+use crate::export_claims::is_of_other_tenant;
 use crate::sanitize_names;
 
 /// Printed once per file.
@@ -32,6 +33,8 @@ pub(crate) enum ParsedRow {
 
 /// The field of a claim's row that says why the rest of it cannot be read. Its block is still reserved.
 pub(crate) const UNREADABLE_ROW_FIELD: &str = "unreadable row";
+/// The field of a row that stands for another tenant's block.
+pub(crate) const OTHER_TENANT_ROW_FIELD: &str = "row of another tenant";
 
 /// Converts an exported claim or allocation to a request. Of allocations, only claims that hold their block are imported, including
 /// reservations made by claims.
@@ -89,6 +92,9 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
             return ParsedRow::Skipped("its lease has expired".to_owned());
         }
         fields.insert("ttlSeconds".to_owned(), left_ms.div_ceil(1_000).into());
+    }
+    if is_of_other_tenant(&fields) {
+        fields.insert(OTHER_TENANT_ROW_FIELD.to_owned(), true.into());
     }
     // The pipeline takes the generation out, for a recovery.
     for ignored in SERVER_ASSIGNED_COLUMNS

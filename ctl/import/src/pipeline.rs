@@ -15,6 +15,7 @@ use api::views::{Allocation, ExportedStatus};
 use client::Filter;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
+use ctl_core::marks::{self, MarkSupport};
 use ctl_core::progress::Progress;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -24,7 +25,7 @@ use crate::args::Import;
 use crate::class_requests;
 use crate::files::{ImportInputs, StreamedFileQueue};
 use crate::open::FROM_TEXT_HINT;
-use crate::parsed_row::{ParsedRow, UNREADABLE_ROW_FIELD};
+use crate::parsed_row::{OTHER_TENANT_ROW_FIELD, ParsedRow, UNREADABLE_ROW_FIELD};
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
 use crate::read::has_extension;
@@ -61,6 +62,7 @@ pub struct ImportPipeline<'a> {
     /// Rows that were streamed. Their numbers follow those of the tables.
     streamed_rows: usize,
     pub(crate) accepts_exports: Option<bool>,
+    marks: MarkSupport,
 }
 
 impl<'a> ImportPipeline<'a> {
@@ -90,6 +92,7 @@ impl<'a> ImportPipeline<'a> {
             table_row: 0,
             streamed_rows: 0,
             accepts_exports: None,
+            marks: MarkSupport::default(),
         };
         for (location, parsed) in leading_rows {
             let location = pipeline.assign_row_number(location, &parsed);
@@ -164,6 +167,16 @@ impl<'a> ImportPipeline<'a> {
             self.progress.note("an exact import needs state version 5 and the role operator: released blocks are skipped, and the policies of the pools apply");
         }
         Ok(*self.accepts_exports.insert(accepts))
+    }
+
+    /// Adapts a request to the cluster's state version. `compare` sends no requests.
+    async fn fit_marks(&self, fields: &mut Map<String, Value>) -> Result<(), CliError> {
+        if !self.import.accepts_text {
+            self.marks
+                .fit_request(&self.context.client, self.context.tenant()?, fields)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Reloads the pools when they are next needed, because some were created.
@@ -260,7 +273,7 @@ impl<'a> ImportPipeline<'a> {
             if !held
                 .iter()
                 .filter(|one| one.cidr.0.contains_address(span.last))
-                .any(|one| one.purpose != Purpose::Child && one.phase != Phase::Released)
+                .any(|one| one.purpose != Purpose::Child && !one.awaits_reclaim())
             {
                 finding.examples.push((at, space, span));
             }
@@ -400,8 +413,9 @@ impl<'a> ImportPipeline<'a> {
     async fn process_native_pool(
         &mut self,
         location: RowRef,
-        fields: Map<String, Value>,
+        mut fields: Map<String, Value>,
     ) -> Result<(), CliError> {
+        self.fit_marks(&mut fields).await?;
         let is_valid = self.validate_and_add_pool(location, fields)?;
         let Some(new) = self.new_pools.last().filter(|_| is_valid) else {
             return Ok(());
@@ -460,6 +474,7 @@ impl<'a> ImportPipeline<'a> {
         set_default_claim_name(&mut fields);
         let mut location = named_row_ref(location, &fields);
         fields.remove("formerly");
+        location.is_of_other_tenant = fields.remove(OTHER_TENANT_ROW_FIELD).is_some();
         location.generation = fields
             .remove("generation")
             .and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
@@ -523,6 +538,12 @@ impl<'a> ImportPipeline<'a> {
                 fields.remove("exported");
             }
         }
+        if !fields.contains_key("exported") {
+            for mark in marks::exported_claim_marks(&fields) {
+                fields.remove(mark);
+            }
+        }
+        self.fit_marks(&mut fields).await?;
         Ok(match validate_claim(fields, self.context.tenant()?) {
             Ok((claim, bytes)) => ImportStep::Claim {
                 location,
@@ -567,6 +588,11 @@ fn named_row_ref(location: RowRef, fields: &Map<String, Value>) -> RowRef {
         name: of("name"),
         cidr: of("cidr"),
         former_name: of("formerly"),
+        false_fields: fields
+            .iter()
+            .filter(|(_, value)| **value == false)
+            .map(|(field, _)| field.clone())
+            .collect(),
         ..location
     }
 }

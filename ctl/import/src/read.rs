@@ -12,6 +12,7 @@ use ctl_core::failure::CliError;
 use ctl_core::input::documents;
 use ctl_core::input::text::{self, unreadable};
 use ctl_core::manifest::foreign_kind_hint;
+use ctl_core::marks;
 use encoding_rs::Encoding;
 use serde_json::{Map, Value};
 
@@ -330,8 +331,11 @@ fn parse_object_as_row(item: Value, tenant: &Name) -> ParsedRow {
     }
     if let Some(Value::Object(mut status)) = fields.remove("status") {
         // The allocated block takes precedence over the original request.
-        for asked in ["prefixLength", "within", "poolSelector"] {
+        for asked in ["prefixLength", "within"] {
             fields.remove(asked);
+        }
+        if let Some(manager) = status.remove("manager") {
+            fields.entry("manager").or_insert(manager);
         }
         let existing = [
             ("allocatedCIDR", "cidr"),
@@ -341,6 +345,9 @@ fn parse_object_as_row(item: Value, tenant: &Name) -> ParsedRow {
             ("generation", "generation"),
             ("expiresAt", "expiresAt"),
             ("reclaimAt", "reclaimAt"),
+            ("allocatedAt", "allocatedAt"),
+            ("moved", "moved"),
+            ("takenIn", "takenIn"),
         ];
         for (existing, here) in existing {
             if let Some(value) = status.remove(existing) {
@@ -355,6 +362,7 @@ fn parse_object_as_row(item: Value, tenant: &Name) -> ParsedRow {
 fn parse_pool_document(mut fields: Map<String, Value>) -> ParsedRow {
     let status = fields.remove("status").unwrap_or_default();
     fields.remove("tenant");
+    fields.extend(marks::from_status(&fields, &status));
     for (existing, here) in [("aliases", "aliases"), ("cidrs", "resolvedCidrs")] {
         fields.extend(
             status

@@ -105,10 +105,11 @@ pub(crate) async fn split_range_around_host(
     }
 }
 
-/// Whether a claim is named like a block of an imported range, and has no owner, lease or confirmation.
+/// Whether a claim is named like a block of an imported range, and has no owner, manager, lease or confirmation.
 async fn is_imported_range(client: &Client, tenant: &Name, claim: &Claim) -> Result<bool, Error> {
     let (name, block) = (claim.name.as_str(), claim.status.allocated_cidr.0);
     if claim.owner.is_some()
+        || claim.manager().is_some()
         || claim.status.expires_at.is_some()
         || claim.status.in_use_at.is_some()
     {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allocator::name::Name;
+use allocator::prefix::Prefix;
 use api::Problem;
 use api::problem::{Code, field_message};
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
@@ -112,6 +113,10 @@ impl ImportStep {
 
 /// The location of a row, and the name of its pool or claim.
 #[derive(Debug, Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent facts about the row"
+)]
 pub struct RowRef {
     pub(crate) file: Arc<str>,
     /// From 1; 0 if the file itself is the row.
@@ -130,6 +135,10 @@ pub struct RowRef {
     pub(crate) is_from_text: bool,
     /// The row is about something else, and only mentions this subnet, gateway or range.
     pub is_implied: bool,
+    /// The row is from an export, and stands for another tenant's block.
+    pub is_of_other_tenant: bool,
+    /// The fields that the row sets to `false`, which its request omits.
+    pub(crate) false_fields: Vec<String>,
     /// A space in which the row would not collide with others.
     pub(crate) suggested_space: Option<Name>,
     /// The claim's generation, if the row is from an export of ipamd.
@@ -155,6 +164,8 @@ impl RowRef {
             is_from_sheet: false,
             is_from_text: false,
             is_implied: false,
+            is_of_other_tenant: false,
+            false_fields: Vec::new(),
             suggested_space: None,
             generation: None,
             pool: String::new(),
@@ -166,6 +177,22 @@ impl RowRef {
     /// The row has no name, so its claim is named after its block.
     pub fn is_unnamed(&self) -> bool {
         self.name == crate::sanitize_names::default_claim_name(&self.cidr)
+    }
+
+    /// Why a refused row of a sheet needs no claim: its pool reserves the address for DHCP clients or for a router.
+    pub fn reason_to_skip(&self, problem: &Problem) -> Option<&'static str> {
+        let held = problem.facts.get("held").filter(|_| self.is_from_sheet)?;
+        let block: Prefix = held["cidr"].as_str()?.parse().ok()?;
+        let reason = match held["reservedAs"].as_str()? {
+            "DhcpRange" => {
+                "it is in a DHCP range; 'ipamctl claim create --in-dhcp-range' records a fixed host"
+            }
+            "Gateway" => {
+                "it is a gateway or next hop; 'ipamctl claim create --router' records the router"
+            }
+            _ => return None,
+        };
+        block.contains(self.cidr.parse().ok()?).then_some(reason)
     }
 
     /// The file and the line.

@@ -7,6 +7,7 @@ use ctl_core::values::{duration, prefix_length};
 use serde_json::{Map, Value, json};
 
 use super::host::HostFlags;
+use super::manager::{OptionalManager, parse_optional_manager};
 
 /// Flags that edit labels, annotations and the description.
 #[derive(Debug, Args)]
@@ -70,6 +71,15 @@ pub(crate) struct ClaimEdit {
     /// What happens to the block when its grace period ends
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
+    /// Whether the holder is the router at a gateway or next hop
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) router: Option<bool>,
+    /// Whether the holder is a fixed host in a DHCP range; true confirms that no other client leases the address
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) in_dhcp_range: Option<bool>,
+    /// The program that manages it: CNI, Kubernetes or Terraform; none also removes that program's label or annotation
+    #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
+    pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]
     pub(crate) host: HostFlags,
     #[command(flatten)]

@@ -8,6 +8,7 @@ mod events;
 mod help;
 mod host;
 mod lists;
+mod manager;
 mod manifests;
 mod network_config;
 mod owner;
@@ -372,6 +373,7 @@ pub(crate) enum ClaimCommand {
 
 /// `claim create`
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(crate) struct ClaimCreate {
     /// Claim name [default: a random name]
     pub(crate) name: Option<String>,
@@ -440,6 +442,15 @@ pub(crate) struct ClaimCreate {
     /// What happens to the block when its grace period ends
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
+    /// Record the router at --cidr, which is a gateway or next hop
+    #[arg(long, requires = "cidr", conflicts_with_all = ["reservation", "in_dhcp_range"])]
+    pub(crate) router: bool,
+    /// Record a fixed host at --cidr in a DHCP range; this confirms that no other client leases the address
+    #[arg(long, requires = "cidr", conflicts_with = "reservation")]
+    pub(crate) in_dhcp_range: bool,
+    /// The program that manages it: CNI, Kubernetes or Terraform
+    #[arg(long, value_parser = manager::parse_manager, value_name = "MANAGER")]
+    pub(crate) manager: Option<String>,
     #[command(flatten)]
     pub(crate) host: HostFlags,
     #[command(flatten)]
@@ -470,7 +481,7 @@ pub(crate) enum AllocationCommand {
     /// List allocated blocks
     #[command(visible_alias = "ls")]
     List(AllocationList),
-    /// Free a released block that is still reserved for its last holder
+    /// Free a released block, a former gateway, or a block of a former DHCP range
     Reclaim {
         /// The block
         #[arg(value_parser = block, value_name = "CIDR")]

@@ -19,6 +19,7 @@ use super::edit::{
     MetadataEditFlags, OptionalLimit, add_map_patch, insert_if_some, metadata_patch,
     parse_optional_duration, parse_optional_length, parse_optional_limit,
 };
+use super::manager::{OptionalManager, parse_manager, parse_optional_manager};
 use super::network_config::{NetworkConfigEdit, NetworkConfigFlags};
 
 /// Whether a pool allocates addresses that no host can use, such as the network and broadcast addresses.
@@ -34,6 +35,7 @@ pub(crate) struct UsableAddressFlags {
 
 /// `pool create`
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(crate) struct PoolCreate {
     /// Pool name
     pub(crate) name: String,
@@ -93,6 +95,9 @@ pub(crate) struct PoolCreate {
     /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) exclude: Vec<String>,
+    /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated
+    #[arg(long = "dhcp-range", value_name = "ADDRESSES")]
+    pub(crate) dhcp_ranges: Vec<String>,
     /// On-link prefix that holders configure
     #[arg(long, value_name = "CIDR")]
     pub(crate) subnet: Option<String>,
@@ -104,6 +109,9 @@ pub(crate) struct PoolCreate {
     /// Grace period: how long a released block stays reserved for its last holder
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) grace: Option<u32>,
+    /// Return a block in its grace period only to a claim of the same name and owner
+    #[arg(long)]
+    pub(crate) return_by_name: bool,
     /// What happens to a released block when its grace period ends
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
@@ -133,6 +141,9 @@ pub(crate) struct PoolCreate {
     /// Free a block after it has been kept for this long under the policy Retain
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) max_retention: Option<u32>,
+    /// The program that manages it: CNI, Kubernetes or Terraform
+    #[arg(long, value_parser = parse_manager, value_name = "MANAGER")]
+    pub(crate) manager: Option<String>,
     #[command(flatten)]
     pub(crate) about: MetadataFlags,
     #[command(flatten)]
@@ -141,6 +152,7 @@ pub(crate) struct PoolCreate {
 
 /// `pool edit`
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(crate) struct PoolEdit {
     /// Pool name
     #[arg(value_parser = name)]
@@ -187,6 +199,18 @@ pub(crate) struct PoolEdit {
     /// Remove all exclusions
     #[arg(long)]
     pub(crate) exclude_nothing: bool,
+    /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated; replaces the current list
+    #[arg(long = "dhcp-range", group = "dhcp", value_name = "ADDRESSES")]
+    pub(crate) dhcp_ranges: Vec<String>,
+    /// Remove all DHCP ranges
+    #[arg(long, group = "dhcp")]
+    pub(crate) no_dhcp_ranges: bool,
+    /// How long the addresses that leave a DHCP range stay reserved; use the longest lease [default: until --reclaim]
+    #[arg(long, requires = "dhcp", value_parser = duration::<u32>, value_name = "DURATION")]
+    pub(crate) dhcp_grace: Option<u32>,
+    /// Free the former DHCP addresses and gateways in this CIDR, address or range FIRST-LAST; may be repeated
+    #[arg(long, value_name = "ADDRESSES")]
+    pub(crate) reclaim: Vec<String>,
     /// On-link prefix that holders configure; none: the CIDR itself
     #[arg(long, value_name = "CIDR|none")]
     pub(crate) subnet: Option<String>,
@@ -198,6 +222,9 @@ pub(crate) struct PoolEdit {
     /// Grace period: how long a released block stays reserved for its last holder. Applies to later releases
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) grace: Option<OptionalLimit>,
+    /// Return a block in its grace period only to a claim of the same name and owner
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) return_by_name: Option<bool>,
     /// What happens to a released block when its grace period ends
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
@@ -235,6 +262,9 @@ pub(crate) struct PoolEdit {
     /// Free a block after it has been kept for this long under the policy Retain; none: never. Applies to later releases
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) max_retention: Option<OptionalLimit>,
+    /// The program that manages it: CNI, Kubernetes or Terraform; none also removes that program's label or annotation
+    #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
+    pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]
     pub(crate) about: MetadataEditFlags,
     #[command(flatten)]
@@ -297,14 +327,14 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         carved_for: create.carved_for.clone(),
         reservations: create.reserve.reservations(),
         max_retention_seconds: create.max_retention,
-        status: Ignored,
+        dhcp_ranges: create.dhcp_ranges.clone(),
+        return_by_name: create.return_by_name,
+        manager: create.manager.clone(),
         dhcp_grace_seconds: None,
-        dhcp_ranges: Vec::new(),
-        former_addresses: None,
-        manager: None,
         reclaim: Vec::new(),
-        return_by_name: false,
+        former_addresses: None,
         taken_from: Vec::new(),
+        status: Ignored,
     })
 }
 
@@ -346,6 +376,13 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError
     if edit.exclude_nothing || !edit.exclude.is_empty() {
         patch.insert("exclude".to_owned(), json!(edit.exclude));
     }
+    if edit.no_dhcp_ranges || !edit.dhcp_ranges.is_empty() {
+        patch.insert("dhcpRanges".to_owned(), json!(edit.dhcp_ranges));
+    }
+    insert_if_some(&mut patch, "dhcpGraceSeconds", edit.dhcp_grace);
+    if !edit.reclaim.is_empty() {
+        patch.insert("reclaim".to_owned(), json!(edit.reclaim));
+    }
     insert_if_some(
         &mut patch,
         "subnet",
@@ -369,6 +406,8 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError
     }
     insert_if_some(&mut patch, "reclaimPolicy", word(edit.reclaim_policy));
     insert_if_some(&mut patch, "allowRetain", edit.allow_retain);
+    insert_if_some(&mut patch, "returnByName", edit.return_by_name);
+    insert_if_some(&mut patch, "manager", edit.manager.as_ref().map(|it| &it.0));
     if edit.no_classes || !edit.classes.is_empty() {
         patch.insert("classes".to_owned(), json!(edit.classes));
     }
@@ -422,6 +461,7 @@ mod tests {
         --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
         --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
         --class c --scope a=b --reserve-leading 1 --max-retention 1
+        --dhcp-range 10.0.0.8/29 --dhcp-grace 1 --reclaim 10.0.0.2 --return-by-name true --manager none
         --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1 --sparse true --all-addresses true";
     const IMMUTABLE_POOL_FIELDS: &[&str] = &[
         "name",
@@ -434,8 +474,9 @@ mod tests {
         "carvedFor",
         "resolvedCidrs",
     ];
-    /// `pool resize`, `pool drain` and `pool unalias` edit these.
-    const FIELDS_OF_OTHER_COMMANDS: &[&str] = &["cidrs", "drain", "aliases"];
+    /// `pool resize`, `pool drain`, `pool unalias` and `cluster recover` edit these.
+    const FIELDS_OF_OTHER_COMMANDS: &[&str] =
+        &["cidrs", "drain", "aliases", "formerAddresses", "takenFrom"];
 
     #[test]
     fn every_mutable_field_has_a_flag_in_pool_edit() {

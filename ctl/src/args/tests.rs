@@ -27,6 +27,12 @@ fn conflicting_arguments_are_rejected() {
         pool edit p --route 10.9.0.0/16,mtu=large | ValueValidation
         pool create p --cidr 10.0.0.0/8 --route 10.9.0.0/16 --no-routes | ArgumentConflict
         pool edit p --inherit gateway | InvalidValue
+        pool edit p --dhcp-range 10.0.0.8/29 --dhcp-range 10.0.0.32/29 --dhcp-grace 1h |
+        pool edit p --dhcp-range 10.0.0.8/29 --no-dhcp-ranges | ArgumentConflict
+        pool edit p --dhcp-grace 1h | MissingRequiredArgument
+        pool edit p --manager Ansible | ValueValidation
+        claim create c --pool p --router | MissingRequiredArgument
+        claim create c --cidr 10.0.0.1 --router --in-dhcp-range | ArgumentConflict
         claim edit c --editor |
         claim edit --label a=b | MissingRequiredArgument
         claim edit -l app=web --label a=b --yes |

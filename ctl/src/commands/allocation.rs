@@ -4,7 +4,7 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::Phase;
 use api::requests::AllocationReclaim;
-use api::views::Lookup;
+use api::views::{Allocation, Lookup};
 use client::Filter;
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
@@ -55,13 +55,27 @@ async fn allocation_reclaim(
     destroy: ConfirmFlags,
 ) -> Result<(), CliError> {
     let tenant = context.tenant()?;
-    let shown = context.client.allocation_show(tenant, cidr, space).await?;
-    let kept = shown.body;
-    let holder = kept
-        .holder_name()
-        .unwrap_or_else(|| "its holder".to_owned());
+    let shown = context.client.allocation_show(tenant, cidr, space).await;
+    if matches!(&shown, Err(client::Error::Refused(problem)) if problem.status == 404)
+        && let Ok(found) = context.client.lookup_show(tenant, cidr, space).await
+        && let Some(around) = found
+            .body
+            .allocation
+            .filter(Allocation::is_former_dhcp_range)
+    {
+        output::note(&format!(
+            "{cidr} is a part of the block {}; 'ipamctl pool edit {} --reclaim {cidr}' frees it",
+            around.cidr, around.pool
+        ));
+    }
+    let kept = shown?.body;
+    let purpose = match (kept.holder_name(), &kept.reason) {
+        (Some(holder), _) => format!("for {holder}"),
+        (None, Some(reason)) => format!("({})", printable(reason)),
+        (None, None) => "for its holder".to_owned(),
+    };
     confirm(
-        &format!("{cidr} is reserved for {holder} and will be freed"),
+        &format!("{cidr} is reserved {purpose} and will be freed"),
         &cidr.to_string(),
         destroy.is_confirmed(),
     )
@@ -112,10 +126,7 @@ pub(super) async fn run_lookup_command(
             return Err(CliError::NotFound(text));
         }
     }
-    let holder = found
-        .allocation
-        .as_ref()
-        .and_then(api::views::Allocation::holder_name);
+    let holder = found.allocation.as_ref().and_then(Allocation::holder_name);
     context
         .output
         .document(&found, &holder.unwrap_or_default(), |_| {
@@ -184,6 +195,8 @@ pub(super) fn titled_lookup_lines(found: &Lookup) -> Vec<(&'static str, String)>
         }
     }
     if let Some(claim) = &found.claim {
+        lines.extend(output::placement(claim).map(|it| ("Placement", it.to_owned())));
+        lines.extend(claim.status.manager.clone().map(|it| ("Manager", it)));
         if !claim.description.is_empty() {
             lines.push(("For", claim.description.clone()));
         }

@@ -10,11 +10,14 @@
 
 use api::problem::Code;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, PoolResize, TenantCreate};
+use api::views::Pool;
 use client::{Answer, Client};
 use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::{self, Key, Kind, ManifestDocument, resize};
+use ctl_core::marks::MarkSupport;
 use ctl_core::output;
+use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,6 +56,7 @@ struct ApplyRun<'a> {
     is_plan: bool,
     documents: Vec<ManifestDocument>,
     planned: PlannedObjects,
+    marks: MarkSupport,
     steps: Vec<ApplyStep>,
     failures: Vec<CliError>,
     /// Documents that were not tried because the cluster became unavailable.
@@ -78,6 +82,7 @@ impl<'a> ApplyRun<'a> {
             is_plan,
             documents: loaded.documents,
             planned: PlannedObjects::default(),
+            marks: MarkSupport::default(),
             steps: Vec::new(),
             failures: Vec::new(),
             untried_count: 0,
@@ -234,7 +239,11 @@ impl<'a> ApplyRun<'a> {
         let resized = self::response_to_json(client.pool_show(&key.tenant, &key.name).await)?;
         step.changes = diff_objects(key.kind, &before, &resized);
         step.blocks = blocks_in_response(&resized);
-        step.merge(self.update_object(document, resized).await?);
+        let edit = self.update_object(document, resized.clone()).await?;
+        if edit.action == ApplyAction::Unchanged {
+            self.print_pool_notes(key, &step, resized).await;
+        }
+        step.merge(edit);
         Ok(step)
     }
 
@@ -248,9 +257,26 @@ impl<'a> ApplyRun<'a> {
         let would_be = if patch.is_empty() && before["status"]["aliasOf"].is_null() {
             before.clone()
         } else {
-            patch_object(&client.with_dry_run(), key, &patch, &before).await?
+            match patch_object(&client.with_dry_run(), key, &patch, &before).await {
+                Err(client::Error::Refused(problem))
+                    if self.is_plan
+                        && self.planned.explains_refusal(document, &problem)
+                        && problem
+                            .fields()
+                            .iter()
+                            .any(|it| ["router", "inDhcpRange"].contains(&it.field.as_str())) =>
+                {
+                    let shown = before.as_object().cloned().unwrap_or_default();
+                    key.kind.fields().merged(&shown, &patch).into()
+                }
+                answer => answer?,
+            }
         };
-        let changes = diff_objects(key.kind, &before, &would_be);
+        let changes = diff_objects(
+            key.kind,
+            &document.with_stated_marks(&before),
+            &document.with_stated_marks(&would_be),
+        );
         let mut step = ApplyStep::new(ApplyAction::Unchanged, key);
         if changes.is_empty() {
             step.blocks = blocks_in_response(&before);
@@ -264,7 +290,24 @@ impl<'a> ApplyRun<'a> {
         step.action = ApplyAction::Change;
         step.blocks = blocks_in_response(&after);
         step.changes = changes;
+        self.print_pool_notes(key, &step, after).await;
         Ok(step)
+    }
+
+    /// Reports what the edit or resize of a pool has left behind.
+    async fn print_pool_notes(&self, key: &Key, step: &ApplyStep, after: Value) {
+        let (Kind::Pool, Ok(pool)) = (key.kind, serde_json::from_value::<Pool>(after)) else {
+            return;
+        };
+        if step.changed_fields().any(|field| field == "dhcpRanges") {
+            pool_notes::print_former_dhcp_ranges(&pool);
+        }
+        if self.is_plan {
+            pool_notes::warn_of_next_hop(&pool);
+        } else {
+            pool_notes::warn_of_next_hops_after_edit(&self.context.client, &key.tenant, &pool)
+                .await;
+        }
     }
 
     /// A block from a running Milo becomes a claim of its pool if its class was not migrated.
@@ -296,12 +339,16 @@ impl<'a> ApplyRun<'a> {
         &self,
         document: &ManifestDocument,
     ) -> Result<ApplyStep, client::Error> {
-        let mut step = ApplyStep::new(ApplyAction::Create, &document.key);
+        let (client, key, mut request) = (&self.context.client, &document.key, document.creation());
+        if let Value::Object(fields) = &mut request {
+            self.marks.fit_request(client, &key.tenant, fields).await?;
+        }
+        let mut step = ApplyStep::new(ApplyAction::Create, key);
         if !self.is_plan {
-            step.blocks = blocks_in_response(&create_object(&self.context.client, document).await?);
+            step.blocks = blocks_in_response(&create_object(client, key, request).await?);
             return Ok(step);
         }
-        match create_object(&self.context.client.with_dry_run(), document).await {
+        match create_object(&client.with_dry_run(), key, request).await {
             Ok(shown) => {
                 // The next free block depends on the earlier documents.
                 let creation = document.creation();
@@ -427,8 +474,7 @@ async fn fetch_object(client: &Client, key: &Key) -> Result<Option<Value>, clien
     }
 }
 
-async fn create_object(client: &Client, asked: &ManifestDocument) -> Result<Value, client::Error> {
-    let (key, fields) = (&asked.key, asked.creation());
+async fn create_object(client: &Client, key: &Key, fields: Value) -> Result<Value, client::Error> {
     match key.kind {
         Kind::Tenant => response_to_json(
             client
@@ -441,11 +487,12 @@ async fn create_object(client: &Client, asked: &ManifestDocument) -> Result<Valu
         }
         Kind::Pool => {
             let pool = deserialize_request::<PoolCreate>(fields)?;
-            let made = client.pool_create(&key.tenant, &pool).await;
-            if let (Ok(made), true) = (&made, pool.gateway.is_some()) {
+            let made = client.pool_create(&key.tenant, &pool).await?;
+            if pool.gateway.is_some() {
                 warn_of_unusable_addresses(&made.body);
             }
-            response_to_json(made)
+            pool_notes::warn_of_next_hop(&made.body);
+            response_to_json(Ok(made))
         }
         Kind::Claim => {
             let claim = deserialize_request::<ClaimCreate>(fields)?;

@@ -146,6 +146,8 @@ const POOL_CAPACITY_FIELDS: &[&str] = &[
     "gateway",
     "subnet",
     "reservations",
+    "routes",
+    "dhcpRanges",
 ];
 /// Pool fields that determine which blocks it allocates.
 const POOL_PREFIX_LENGTH_FIELDS: &[&str] = &[
@@ -240,6 +242,8 @@ impl PlannedObjects {
                 let explained = |field: &str| match field.split('[').next().unwrap_or_default() {
                     "cidr" | "within" => self.creates_or_edits(pool, &["cidrs"]),
                     "prefixLength" => self.creates_or_edits(pool, POOL_PREFIX_LENGTH_FIELDS),
+                    "router" => self.creates_or_edits(pool, &["cidrs", "gateway", "routes"]),
+                    "inDhcpRange" => self.creates_or_edits(pool, &["dhcpRanges"]),
                     "ttlSeconds" => self.creates_or_edits(pool, &["maxTtlSeconds"]),
                     "graceSeconds" => {
                         self.creates_or_edits(pool, &["graceSeconds", "maxGraceSeconds"])

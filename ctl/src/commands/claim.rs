@@ -151,6 +151,9 @@ fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, C
         labels,
         annotations: create.about.annotations(),
         description: create.about.description.clone(),
+        router: create.router,
+        in_dhcp_range: create.in_dhcp_range,
+        manager: create.manager.clone(),
         ..requests::ClaimCreate::default()
     })
 }

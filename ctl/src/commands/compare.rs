@@ -23,7 +23,7 @@ use super::inventory::Inventory;
 enum DiscrepancyKind {
     /// It was seen, and is free.
     Free,
-    /// It was seen, and is in its grace period or retained.
+    /// It was seen, and is in its grace period, retained, or in a former DHCP range.
     Released,
     /// It was seen with a MAC address that its claim does not have.
     OtherMac,
@@ -284,7 +284,7 @@ fn find_discrepancies(
         (DiscrepancyKind::Free, claim.is_none() && other.is_none()),
         (
             DiscrepancyKind::Released,
-            claim.is_none() && other.is_some_and(|other| other.phase == Phase::Released),
+            claim.is_none() && other.is_some_and(Allocation::awaits_reclaim),
         ),
         (
             DiscrepancyKind::OtherMac,

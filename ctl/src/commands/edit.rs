@@ -13,6 +13,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::Kind;
 use ctl_core::output::{self, Row};
+use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -79,6 +80,14 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     if patch_sets_gateway {
         warn_of_unusable_addresses(pool);
     }
+    if edit.about.editor || patch.contains_key("dhcpRanges") {
+        pool_notes::print_former_dhcp_ranges(pool);
+    }
+    if edit.dry_run.dry_run {
+        pool_notes::warn_of_next_hop(pool);
+    } else {
+        pool_notes::warn_of_next_hops_after_edit(&context.client, tenant, pool).await;
+    }
     print_edit_result(context, "pool", &answer, edit.dry_run)
 }
 
@@ -105,6 +114,7 @@ pub(super) async fn replace_pool_cidrs(
         .writer(dry_run)
         .pool_edit(context.tenant()?, name, &patch, Some(revision))
         .await?;
+    pool_notes::warn_of_next_hop(&answer.body);
     print_edit_result(context, "pool", &answer, dry_run)
 }
 
@@ -128,6 +138,9 @@ pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<()
         insert_if_some(&mut patch, field, seconds.map(|seconds| seconds.0));
     }
     insert_if_some(&mut patch, "reclaimPolicy", word(edit.reclaim_policy));
+    insert_if_some(&mut patch, "router", edit.router);
+    insert_if_some(&mut patch, "inDhcpRange", edit.in_dhcp_range);
+    insert_if_some(&mut patch, "manager", edit.manager.as_ref().map(|it| &it.0));
     let is_stated = |key: &str| {
         patch
             .get("labels")

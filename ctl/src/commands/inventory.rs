@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use allocator::command::{Manager, Placement};
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use api::fields::{ClaimPurpose, ClaimTarget, PoolRef};
@@ -11,9 +12,6 @@ use api::views::{Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
-
-/// The prefix of the names of the CNI plugin's claims.
-const CNI_CLAIM_NAME_PREFIX: &str = "cni.";
 
 /// The parts of a claim that are compared.
 #[derive(Debug, Clone)]
@@ -27,6 +25,7 @@ pub(super) struct ClaimSummary {
     pub(super) generation: u64,
     pub(super) has_lease: bool,
     pub(super) is_reservation: bool,
+    pub(super) placement: Placement,
     /// Nobody has confirmed or changed it since the restore.
     pub(super) is_from_backup: bool,
     /// The host whose CNI plugin made it.
@@ -151,7 +150,7 @@ impl Inventory {
 
 impl ClaimSummary {
     fn from_claim(claim: &Claim, restore_revision: u64) -> Self {
-        let is_of_plugin = claim.name.as_str().starts_with(CNI_CLAIM_NAME_PREFIX);
+        let is_of_plugin = claim.manager() == Some(Manager::Cni);
         Self {
             name: claim.name.to_string(),
             pool: claim.status.pool.to_string(),
@@ -161,6 +160,11 @@ impl ClaimSummary {
             generation: claim.status.generation,
             has_lease: claim.status.expires_at.is_some(),
             is_reservation: claim.purpose == Some(ClaimPurpose::Reservation),
+            placement: match (claim.router, claim.in_dhcp_range) {
+                (true, _) => Placement::Router,
+                (_, true) => Placement::InDhcpRange,
+                _ => Placement::Ordinary,
+            },
             is_from_backup: claim.status.revision < restore_revision,
             macs: claim
                 .labels

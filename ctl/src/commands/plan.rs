@@ -10,6 +10,7 @@ use client::{Answer, Consistency};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, joined};
+use ctl_core::pool_notes;
 
 use crate::args::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, PoolResize};
 use crate::confirm::confirm;
@@ -101,7 +102,7 @@ pub(super) async fn run_address_plan_command(
             (name, "renamed", preview, answer)
         }
     };
-    print_address_plan_change(context, &name, done, preview, &answer.body)
+    print_address_plan_change(context, &name, done, preview, &answer.body).await
 }
 
 async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliError> {
@@ -141,7 +142,7 @@ async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliErro
     }
     let client = context.writer(preview.dry_run);
     let answer = client.pool_resize(tenant, name, &request).await?;
-    print_address_plan_change(context, name, "resized", preview, &answer.body)
+    print_address_plan_change(context, name, "resized", preview, &answer.body).await
 }
 
 /// Shows the settings that would be lost, and merges only what it has shown.
@@ -173,10 +174,10 @@ async fn pool_merge(
     }
     let client = context.writer(preview.dry_run);
     let answer = client.pool_merge(tenant, kept, &request).await?;
-    print_address_plan_change(context, kept, "merged", preview, &answer.body)
+    print_address_plan_change(context, kept, "merged", preview, &answer.body).await
 }
 
-fn print_address_plan_change(
+async fn print_address_plan_change(
     context: &Context,
     name: &Name,
     done: &str,
@@ -193,6 +194,14 @@ fn print_address_plan_change(
         }
         (false, false) => format!("pool {name} {done}"),
     });
+    if !is_dry_run && !change.after.is_empty() {
+        let changed = change
+            .after
+            .iter()
+            .filter(|pool| !change.before.contains(pool));
+        let changed: Vec<&Name> = changed.map(|pool| &pool.name).collect();
+        pool_notes::warn_of_next_hops_in_trees(&context.client, context.tenant()?, &changed).await;
+    }
     let names: Vec<&str> = change.after.iter().map(|pool| pool.name.as_str()).collect();
     context.output.document(change, &names.join("\n"), |wide| {
         output::plan::render(change, wide)
@@ -279,6 +288,16 @@ pub(super) async fn claim_move(
     let answer = client
         .claim_move(context.tenant()?, &claim.name, &request)
         .await?;
+    let status = &answer.body.status;
+    if let Some(asked) = request.pool.filter(|it| it.name != status.pool.name)
+        && status.generation == request.generation
+        && status.taken_in == Some(true)
+    {
+        output::note(&format!(
+            "{asked} still names this claim, which pool {} has taken in; --cidr gives it another address",
+            status.pool
+        ));
+    }
     print_claim_change(context, claim, &answer, request.generation, "moved")
 }
 

@@ -5,6 +5,7 @@ use client::{Filter, FreeBlocks};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, TreeRows, column, table};
+use ctl_core::pool_notes;
 
 use crate::args::{PoolCommand, PoolList, pool_request};
 use crate::confirm::confirm;
@@ -27,12 +28,15 @@ pub(super) async fn run_pool_command(
                 answer = client.pool_create(tenant, &document).await;
             }
             let answer = answer?;
+            pool_notes::warn_of_next_hop(&answer.body);
             context.created("pool", &answer, create.dry_run)
         }
         PoolCommand::List(asked) => pool_list(context, asked).await,
         PoolCommand::Show { name } => {
             let pool = context.client.pool_show(tenant?, &name).await?.body;
             super::plan::print_alias_note(&pool);
+            pool_notes::print_former_addresses(&pool);
+            pool_notes::warn_of_next_hop(&pool);
             context.output.one(&pool)
         }
         PoolCommand::Tree { name } => {

@@ -183,12 +183,13 @@ pub(crate) fn without_automatic_changes(
 }
 
 /// A pool without the changes that ipamd makes to keep gateways in place when the pool grows. They are not drift.
-fn without_gateway_pinning(object: &Value, state: &Value) -> Value {
-    let mut object = object.clone();
+fn without_gateway_pinning(pool: &Value, state: &Value) -> Value {
+    let mut object = pool.clone();
     if let Some(exclude) = object.get_mut("exclude").and_then(Value::as_array_mut) {
         exclude.retain(|one| {
-            !is_automatic_exclusion(one)
-                || list_items(&state["exclude"]).any(|listed| *listed == one["addresses"])
+            !is_automatic_exclusion(pool, one)
+                || list_items(&state["exclude"])
+                    .any(|listed| listed == one.get("addresses").unwrap_or(one))
         });
     }
     // ipamd lists the CIDRs of a child pool only if there are several.

@@ -141,9 +141,10 @@ fn to_json_object(value: &Value) -> Document {
 /// A response without what the server has added.
 fn strip_server_fields((status, mut shown): (u16, Value)) -> Document {
     assert!(status < 300, "{shown}");
+    let pool = shown.clone();
     shown.as_object_mut().unwrap().remove("status");
     if let Some(exclude) = shown.get_mut("exclude").and_then(Value::as_array_mut) {
-        exclude.retain(|one| !is_automatic_exclusion(one));
+        exclude.retain(|one| !is_automatic_exclusion(&pool, one));
         if exclude.is_empty() {
             shown.as_object_mut().unwrap().remove("exclude");
         }

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::unwrapped::UnwrappedDocument;
 use super::{DocumentLocation, Key, Kind, ManifestDocument, Paths, ValidationError, without_nulls};
+use crate::marks;
 
 /// Validates every field; `tenant` is the default tenant. Also returns how a document of another system was converted.
 pub(super) fn validate_document(
@@ -18,7 +19,7 @@ pub(super) fn validate_document(
         kind,
         tenant: stated,
         mut fields,
-        defaults,
+        mut defaults,
         block,
         paths,
         conversion,
@@ -30,6 +31,10 @@ pub(super) fn validate_document(
         |block| json!({ "allocatedCIDRs": [block], "allocatedCIDR": block }),
     );
     let assigned = request_fields_from_status(kind, &fields, &status);
+    defaults.extend(marks::from_status(&fields, &status));
+    if status["cidrs"].is_array() && status["formerAddresses"].is_null() {
+        defaults.extend(marks::from_legacy_text(&fields));
+    }
     let name = parse_required_name(&location, &paths, &fields)?;
     let tenant = match (kind, &stated) {
         (Kind::Tenant, _) => name.clone(),

@@ -15,16 +15,16 @@ mod unwrapped;
 use std::fmt;
 use std::path::PathBuf;
 
+use allocator::legacy::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
 use allocator::name::Name;
 use api::diff::{self, Fields};
-use api::fields::METADATA_ANNOTATION;
-use api::kube::metadata::NAMESPACE_ANNOTATION;
 use api::problem::field_message;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::failure::CliError;
+use crate::marks::EDITABLE_MARKS;
 use crate::output;
 
 pub use api::kube::translate::Paths;
@@ -159,13 +159,39 @@ impl ManifestDocument {
     /// The merge patch that gives an existing object the document's fields. It has only those that differ.
     pub fn patch(&self, shown: &Value) -> Map<String, Value> {
         let fields = self.key.kind.fields();
-        let before = shown.as_object().cloned().unwrap_or_default();
+        let before = self
+            .with_stated_marks(shown)
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
         let mut patch = fields.patch(
             &before,
             &fields.merged(&before, &self.fields_for_existing_object(shown)),
         );
         diff::keep_automatic_exclusions(shown, &mut patch);
+        let keys = match self.key.kind {
+            Kind::Pool => legacy::POOL_KEYS,
+            Kind::Claim => legacy::CLAIM_KEYS,
+            Kind::Tenant | Kind::Class => return patch,
+        };
+        for (field, keys) in [("labels", keys.labels), ("annotations", keys.annotations)] {
+            if self.fields.get(field).is_some_and(Value::is_null) {
+                diff::keep_legacy_keys(&mut patch, field, keys);
+            }
+        }
         patch
+    }
+
+    /// An object with those marks of its status as fields that the document states, so that they can be compared.
+    pub fn with_stated_marks(&self, shown: &Value) -> Value {
+        let mut object = shown.clone();
+        for mark in EDITABLE_MARKS
+            .into_iter()
+            .filter(|it| self.fields.contains_key(*it))
+        {
+            object[mark] = shown["status"][mark].clone();
+        }
+        object
     }
 
     /// The fields that apply to an existing object. If the object has the block in the document's status, the way in which either

@@ -20,6 +20,7 @@ use crate::failure::CliError;
 
 pub use crate::sanitize::printable;
 pub use access::roles;
+pub use rows::placement;
 pub use table::{Column, column, columns, filled_column, optional_column, wide_column};
 pub use tree::TreeRows;
 

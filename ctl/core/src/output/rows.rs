@@ -34,7 +34,7 @@ impl Row for Pool {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "UTIL" "PHASE" "AGE"
         ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "LARGEST" "LABELS"
-        ; optional "CLASS" "SCOPE"
+        ; optional "CLASS" "SCOPE" "DHCP" "MANAGER"
         ; filled "DESCRIPTION"
     );
 
@@ -71,6 +71,8 @@ impl Row for Pool {
                 .as_ref()
                 .map_or_else(|| self.classes.join(","), Name::to_string),
             format_labels(&self.scope),
+            self.dhcp_ranges.join(","),
+            shown(status.manager.as_ref()),
             self.description.clone(),
         ]
     }
@@ -148,7 +150,7 @@ impl Row for Claim {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "POOL" "BLOCK" "OWNER" "PHASE" "EXPIRES" "AGE"
         ; wide "ADDRESS" "GATEWAY" "GENERATION" "LABELS"
-        ; optional "CLASS" "SCOPE" "TARGET"
+        ; optional "CLASS" "SCOPE" "TARGET" "PLACEMENT" "MANAGER"
         ; filled "DESCRIPTION"
     );
 
@@ -181,6 +183,8 @@ impl Row for Claim {
             shown(self.class.as_ref()),
             format_labels(&self.scope),
             shown(self.target.map(|target| format!("{target:?}"))),
+            shown(placement(self)),
+            shown(status.manager.as_ref()),
             self.description.clone(),
         ]
     }
@@ -263,6 +267,14 @@ impl Row for Allocation {
     fn tenant(&self) -> Option<&Name> {
         self.tenant.as_ref()
     }
+}
+
+/// Why a claim may hold an address that its pool reserves.
+pub fn placement(claim: &Claim) -> Option<&'static str> {
+    claim
+        .router
+        .then_some("Router")
+        .or(claim.in_dhcp_range.then_some("InDhcpRange"))
 }
 
 fn format_age(since: Time, now_ms: u64) -> String {

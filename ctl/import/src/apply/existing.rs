@@ -1,9 +1,11 @@
 //! Handles a row whose name or address already belongs to a claim: compares, updates or renames it.
 
+use allocator::legacy::CLAIM_KEYS;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::Phase;
 use api::Problem;
+use api::diff::keep_legacy_keys;
 use api::host_labels::DNS_NAME_LABEL;
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
@@ -12,11 +14,20 @@ use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
 use super::run::{ImportRun, is_row_block_already_held};
-use crate::export_claims::is_of_other_tenant;
 use crate::report::RowOutcome;
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix};
 use crate::split;
 use crate::step::{ImportStep, RowRef, is_name_of_row};
+
+/// The fields that `--update` changes.
+const UPDATED_FIELDS: [&str; 6] = [
+    "labels",
+    "annotations",
+    "description",
+    "router",
+    "inDhcpRange",
+    "manager",
+];
 
 impl ImportRun<'_> {
     /// Handles a claim that the cluster has refused.
@@ -61,13 +72,47 @@ impl ImportRun<'_> {
             ));
         }
         if is_already_imported(location, problem)
-            || (is_of_other_tenant(&claim) && is_row_block_already_held(location, problem))
+            || (location.is_of_other_tenant && is_row_block_already_held(location, problem))
         {
             self.report.record_outcome(location, RowOutcome::Unchanged);
             return Ok(());
         }
+        if let Some(existing) = self.find_updatable_claim(&claim, problem).await? {
+            return self
+                .compare_existing_claim(location, &claim, &existing)
+                .await;
+        }
         self.retry_under_pre_edit_name(location, claim, problem)
             .await
+    }
+
+    /// The existing claim, if the row contradicts it only in fields that `--update` changes.
+    async fn find_updatable_claim(
+        &self,
+        claim: &ClaimCreate,
+        problem: &Problem,
+    ) -> Result<Option<Claim>, CliError> {
+        let plain = ClaimCreate {
+            router: false,
+            in_dhcp_range: false,
+            manager: None,
+            ..claim.clone()
+        };
+        if problem.known_code() != Some(Code::ClaimMismatch) || plain == *claim {
+            return Ok(None);
+        }
+        match self
+            .client
+            .with_dry_run()
+            .claim_create(self.tenant, &plain)
+            .await
+        {
+            Ok(answer) if !answer.is_new() && answer.body.status.phase != Phase::Released => {
+                Ok(Some(answer.body))
+            }
+            Ok(_) | Err(client::Error::Refused(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// A sheet's row may already exist under another name, or its name may belong to another host.
@@ -147,7 +192,7 @@ impl ImportRun<'_> {
         request: &ClaimCreate,
         existing: &Claim,
     ) -> Result<(), CliError> {
-        let mut patch = claim_merge_patch(request, existing);
+        let mut patch = claim_merge_patch(location, request, existing);
         // A row whose only label comes from its name says nothing about the other labels.
         if location.is_from_sheet
             && request.labels.0.keys().eq([DNS_NAME_LABEL])
@@ -185,7 +230,11 @@ impl ImportRun<'_> {
 }
 
 /// The differences between a claim and its row, as a merge patch. Fields that the row omits are unchanged.
-fn claim_merge_patch(request: &ClaimCreate, existing: &Claim) -> Map<String, Value> {
+fn claim_merge_patch(
+    location: &RowRef,
+    request: &ClaimCreate,
+    existing: &Claim,
+) -> Map<String, Value> {
     let [mut stated, mut shown] = [
         serde_json::to_value(request),
         serde_json::to_value(existing),
@@ -196,9 +245,19 @@ fn claim_merge_patch(request: &ClaimCreate, existing: &Claim) -> Map<String, Val
             .and_then(|it| it.as_object().cloned())
             .unwrap_or_default()
     });
-    stated.retain(|field, _| ["labels", "annotations", "description"].contains(&field.as_str()));
+    stated.extend(
+        location
+            .false_fields
+            .iter()
+            .map(|field| (field.clone(), false.into())),
+    );
+    stated.retain(|field, _| UPDATED_FIELDS.contains(&field.as_str()));
+    shown.insert("manager".to_owned(), existing.status.manager.clone().into());
     shown.retain(|field, _| stated.contains_key(field));
-    ClaimCreate::FIELDS.patch(&shown, &stated)
+    let mut patch = ClaimCreate::FIELDS.patch(&shown, &stated);
+    keep_legacy_keys(&mut patch, "labels", CLAIM_KEYS.labels);
+    keep_legacy_keys(&mut patch, "annotations", CLAIM_KEYS.annotations);
+    patch
 }
 
 /// Whether the same claim holds the block under the name that an earlier version gave it, or any holder will do.
@@ -216,7 +275,10 @@ fn is_already_imported(location: &RowRef, problem: &Problem) -> bool {
         .zip(location.cidr.parse().ok())
         .is_some_and(|(block, wanted)| block.contains(wanted));
     is_renamed
-        || ((location.is_implied || location.is_from_text) && covers && held["phase"] != "Released")
+        || ((location.is_implied || location.is_from_text)
+            && covers
+            && held["phase"] != "Released"
+            && held["reservedAs"] != "FormerDhcpRange")
 }
 
 /// The name that the row's claim may have had before the sheet was corrected.

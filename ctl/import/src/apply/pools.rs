@@ -6,6 +6,7 @@ use api::requests::{Batch, ClassCreate, PoolCreate};
 use api::views::Pool;
 use client::Answer;
 use ctl_core::failure::CliError;
+use ctl_core::pool_notes::next_hop_warning;
 use serde_json::{Value, json};
 
 use super::run::ImportRun;
@@ -96,6 +97,9 @@ impl ImportRun<'_> {
                         "{at}: {} gets gateway {gateway}, {reason}",
                         pool.name
                     ));
+                }
+                if let Some(warning) = next_hop_warning(&answer.body) {
+                    self.print_note(&warning);
                 }
                 self.draining
                     .extend((pool.drain && !is_dry).then_some(answer.body.name));

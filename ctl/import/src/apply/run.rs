@@ -197,6 +197,9 @@ impl<'a> ImportRun<'a> {
         location: &RowRef,
         problem: &Problem,
     ) -> Result<(), CliError> {
+        if let Some(reason) = location.reason_to_skip(problem) {
+            return self.record_local_step(ImportStep::skipped(location.clone(), reason));
+        }
         self.record_local_step(ImportStep::refused(location.clone(), problem))?;
         let is_pool_there = problem.known_code() == Some(Code::AlreadyExists);
         let is_covered = is_row_block_already_held(location, problem);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
-use allocator::view::{Phase, Purpose};
+use allocator::view::Purpose;
 use api::plural::counted;
 use api::views::Allocation;
 use serde_json::{Map, Value};
@@ -184,9 +184,7 @@ impl ImportTables {
         let (address, block) = (entry.span.first, entry.span.smallest_enclosing_block());
         let pool = pools.pool_for_block(&self.spaces[entry.space as usize], block);
         let is_allocated = held.iter().any(|one| {
-            one.cidr.0.contains(block)
-                && one.purpose != Purpose::Child
-                && one.phase != Phase::Released
+            one.cidr.0.contains(block) && one.purpose != Purpose::Child && !one.awaits_reclaim()
         });
         if is_allocated || pool.is_some_and(|(_, pool)| pool.reservation_reason(address).is_some())
         {
@@ -239,10 +237,9 @@ impl ImportTables {
             .filter(|one| one.purpose != Purpose::Child)
             .filter(is_wanted);
         let held: Vec<&Allocation> = held.collect();
-        // A block in its grace period will be free. It is asked for by itself, so that only it is refused.
-        let (released, held): (Vec<&Allocation>, Vec<&Allocation>) = held
-            .into_iter()
-            .partition(|one| one.phase == Phase::Released);
+        // A block in its grace period or in a former DHCP range will be free. It is asked for by itself, so that only it is refused.
+        let (released, held): (Vec<&Allocation>, Vec<&Allocation>) =
+            held.into_iter().partition(|one| one.awaits_reclaim());
         let is_own = |one: &&Allocation| {
             let names =
                 [true, false].map(|is_first| self.block_claim_name(entry, one.cidr.0, is_first));

@@ -137,7 +137,7 @@ fn container_claim_name(
     index: usize,
 ) -> String {
     let identity = [network, node, container, interface, &index.to_string()].join("\0");
-    let mut name = "cni.".to_owned();
+    let mut name = allocator::legacy::CNI_CLAIM_PREFIX.to_owned();
     for byte in &Sha256::digest(identity.as_bytes())[..20] {
         write!(name, "{byte:02x}").expect("writing to a string does not fail");
     }

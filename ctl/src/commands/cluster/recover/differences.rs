@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use allocator::command::Placement;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
-use api::fields::{ClaimTarget, Exclusion, PoolRef};
+use api::fields::{ClaimTarget, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::{joined, shown};
@@ -16,6 +17,7 @@ use super::outdated::{layout_conflict_advice, layout_difference, pool_settings_p
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims, pool_report_row,
 };
+use super::reserved;
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
 /// The annotation of a pool that was recovered from a row without a gateway.
@@ -33,6 +35,7 @@ pub(super) struct RecoveryClaim {
     pub(super) is_export: bool,
     /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
     pub(super) is_implied: bool,
+    pub(super) location: RowRef,
 }
 
 /// The result of the comparison.
@@ -53,8 +56,14 @@ pub(super) struct RecoveryDiff<'a> {
     pub(super) claims: Vec<RecoveryClaim>,
     /// Recovery claims for the backup's claims that a row confirms, so that no later recovery claim replaces them.
     pub(super) confirmations: Vec<ClaimCreate>,
-    /// Merge patches for closed pools, each with its line of the report.
+    /// Merge patches for closed pools, each with its line of the report. They come from exports, and make room for new child pools.
+    pub(super) early_edits: Vec<(usize, Name, Value)>,
+    /// Those from other rows. They follow the new pools, which draining or an exclusion would refuse.
     pub(super) edits: Vec<(usize, Name, Value)>,
+    /// The exports of the backup's pools whose former addresses are restored exactly, by name.
+    pub(super) exact_pools: BTreeMap<Name, PoolCreate>,
+    /// The pools of which an export lists a claim.
+    pools_with_exported_claims: BTreeSet<String>,
     /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
     moves: Vec<(usize, &'a ClaimSummary)>,
     /// Pools that a row describes. Such a row says nothing about the addresses in use.
@@ -88,7 +97,10 @@ impl<'a> RecoveryDiff<'a> {
             pool_blockers: Vec::new(),
             claims: Vec::new(),
             confirmations: Vec::new(),
+            early_edits: Vec::new(),
             edits: Vec::new(),
+            exact_pools: BTreeMap::new(),
+            pools_with_exported_claims: BTreeSet::new(),
             moves: Vec::new(),
             described_pools: BTreeSet::new(),
             without_gateway: BTreeSet::new(),
@@ -155,7 +167,11 @@ impl<'a> RecoveryDiff<'a> {
                 .insert(GATEWAY_UNKNOWN_ANNOTATION.to_owned(), "true".to_owned());
         }
         let mut aliases = (self.inventory.pools.values()).flat_map(|known| &known.status.aliases);
-        if pool.exclude.is_empty() && !pool.drain && aliases.any(|alias| alias.name == pool.name) {
+        if pool.exclude.is_empty()
+            && pool.dhcp_ranges.is_empty()
+            && !pool.drain
+            && aliases.any(|alias| alias.name == pool.name)
+        {
             self.without_gateway.remove(&pool.name);
             self.unchanged += 1;
             return;
@@ -189,7 +205,8 @@ impl<'a> RecoveryDiff<'a> {
         self.pools.push((self.lines.len() - 1, pool));
     }
 
-    /// Gives a closed pool the settings of its export. Any row adds exclusions and draining, which keep addresses from being allocated.
+    /// Gives a closed pool the settings of its export. Any row adds exclusions, DHCP ranges and draining, which keep addresses from
+    /// being allocated.
     fn compare_existing_pool(&mut self, known: &Pool, row: &PoolCreate) {
         if !known.is_closed() {
             self.unchanged += 1;
@@ -207,24 +224,20 @@ impl<'a> RecoveryDiff<'a> {
                 json!({ GATEWAY_UNKNOWN_ANNOTATION: null }),
             );
         }
-        let is_new = |one: &&Exclusion| {
-            known
-                .exclude
-                .iter()
-                .all(|has| has.addresses != one.addresses)
-        };
-        let added: Vec<&Exclusion> = row.exclude.iter().filter(is_new).collect();
-        if self.is_complete && !row.resolved_cidrs.is_empty() && known.exclude != row.exclude {
-            // Only an empty list removes former gateways.
-            self.edits.push((
-                self.lines.len(),
-                known.name.clone(),
-                json!({ "exclude": [] }),
-            ));
-            patch.insert("exclude".to_owned(), json!(row.exclude));
-        } else if !added.is_empty() {
-            let all: Vec<&Exclusion> = known.exclude.iter().chain(added).collect();
-            patch.insert("exclude".to_owned(), json!(all));
+        if self.is_complete && !row.resolved_cidrs.is_empty() {
+            patch.extend(reserved::replacing_patch(known, row));
+            if reserved::is_typed_export(row) {
+                self.exact_pools.insert(known.name.clone(), row.clone());
+            } else if patch.contains_key("exclude") {
+                // Without `formerAddresses`, only an empty list removes former gateways.
+                self.edits.push((
+                    self.lines.len(),
+                    known.name.clone(),
+                    json!({ "exclude": [] }),
+                ));
+            }
+        } else {
+            patch.extend(reserved::adding_patch(known, row));
         }
         if row.drain && !known.drain {
             patch.insert("drain".to_owned(), true.into());
@@ -233,7 +246,11 @@ impl<'a> RecoveryDiff<'a> {
             self.unchanged += 1;
             return;
         }
-        let fields: Vec<&str> = patch.keys().map(String::as_str).collect();
+        let fields: Vec<&str> = patch
+            .keys()
+            .map(String::as_str)
+            .filter(|it| *it != "dhcpGraceSeconds")
+            .collect();
         self.lines.push(RecoveryReportRow {
             change: RecoveryChange::Replace,
             block: joined(&known.status.allocated_cidrs),
@@ -242,8 +259,12 @@ impl<'a> RecoveryDiff<'a> {
             owner: row.owner.clone(),
             detail: format!("the backup's pool differs in {}", fields.join(" and ")),
         });
-        self.edits
-            .push((self.lines.len() - 1, known.name.clone(), patch.into()));
+        let edits = if reserved::is_typed_export(row) {
+            &mut self.early_edits
+        } else {
+            &mut self.edits
+        };
+        edits.push((self.lines.len() - 1, known.name.clone(), patch.into()));
     }
 
     /// Takes a row that describes a claim.
@@ -253,7 +274,7 @@ impl<'a> RecoveryDiff<'a> {
             return self.record_conflict(&claim, format!("{} names no block", location.at()));
         };
         if claim.target == Some(ClaimTarget::ScopeRange) {
-            return self.compare_range_row(claim, &name, block);
+            return self.compare_range_row(location, claim, &name, block);
         }
         if let Some(parent) = claim
             .pool
@@ -270,8 +291,13 @@ impl<'a> RecoveryDiff<'a> {
         let pool = self.pool_for_claim_row(&claim, &name, block);
         self.pools_with_claims.insert(pool.clone());
         let mut blocking = self.inventory.overlapping(&pool, block);
+        if claim.exported.is_some() {
+            self.pools_with_exported_claims.insert(pool.clone());
+        } else {
+            inherit_placement(&mut claim, block, &blocking);
+        }
         if claim.exported.is_some_and(|it| it.phase == Phase::Released) {
-            return self.compare_released_row(claim, &blocking);
+            return self.compare_released_row(location, claim, &blocking);
         }
         if location.is_implied && !blocking.is_empty() {
             return self
@@ -360,6 +386,7 @@ impl<'a> RecoveryDiff<'a> {
             claim,
             is_export: location.generation.is_some(),
             is_implied: location.is_implied,
+            location: location.clone(),
         });
         let moved = namesake.filter(|held| held.pool != pool && location.generation.is_none());
         self.moves
@@ -385,7 +412,12 @@ impl<'a> RecoveryDiff<'a> {
     }
 
     /// Takes an exported block in its grace period. It is no error if a claim has been recovered there.
-    fn compare_released_row(&mut self, claim: ClaimCreate, blocking: &[&'a ClaimSummary]) {
+    fn compare_released_row(
+        &mut self,
+        location: &RowRef,
+        claim: ClaimCreate,
+        blocking: &[&'a ClaimSummary],
+    ) {
         self.matched_claims
             .extend(blocking.iter().map(|held| held.name.as_str()));
         self.lines.push(claim_report_row(
@@ -399,11 +431,18 @@ impl<'a> RecoveryDiff<'a> {
             is_successor: false,
             is_export: true,
             is_implied: true,
+            location: location.clone(),
         });
     }
 
     /// Takes a row that describes a range claim. It holds a pool, so no claim of a block is in its way.
-    fn compare_range_row(&mut self, claim: ClaimCreate, name: &str, block: Prefix) {
+    fn compare_range_row(
+        &mut self,
+        location: &RowRef,
+        claim: ClaimCreate,
+        name: &str,
+        block: Prefix,
+    ) {
         if self.inventory.ranges.get(name) == Some(&block) {
             if claim.exported.is_some()
                 && self.is_pool_closed_or_unknown(&shown(claim.pool.as_ref()))
@@ -424,6 +463,7 @@ impl<'a> RecoveryDiff<'a> {
             is_successor: false,
             is_export: true,
             is_implied: false,
+            location: location.clone(),
         });
     }
 
@@ -462,12 +502,17 @@ impl<'a> RecoveryDiff<'a> {
         self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
     }
 
-    /// The backup's claims in the files' pools that no row mentions. Reservations are not among them.
+    /// The backup's claims in the files' pools that no row mentions. Reservations are not among them. Only an export can show
+    /// that a router is gone, because the rows of gateways in other files are skipped.
     pub(super) fn unlisted_claims(&self) -> Vec<&'a ClaimSummary> {
         let claims = self.inventory.claims.values();
         claims
             .filter(|held| held.is_from_backup && !held.is_reservation)
             .filter(|held| self.pools_with_claims.contains(&held.pool))
+            .filter(|held| {
+                held.placement != Placement::Router
+                    || self.pools_with_exported_claims.contains(&held.pool)
+            })
             .filter(|held| !self.matched_claims.contains(held.name.as_str()))
             .collect()
     }
@@ -553,5 +598,17 @@ impl<'a> RecoveryDiff<'a> {
     pub(super) fn record_conflict(&mut self, claim: &ClaimCreate, detail: String) {
         self.lines
             .push(claim_report_row(RecoveryChange::Conflict, claim, detail));
+    }
+}
+
+/// A row that replaces a router or a fixed host is one too, or its pool would refuse the address.
+fn inherit_placement(claim: &mut ClaimCreate, block: Prefix, replaced: &[&ClaimSummary]) {
+    if let [held] = replaced
+        && held.block == block
+        && !claim.router
+        && !claim.in_dhcp_range
+    {
+        claim.router = held.placement == Placement::Router;
+        claim.in_dhcp_range = held.placement == Placement::InDhcpRange;
     }
 }

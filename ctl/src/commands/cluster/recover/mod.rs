@@ -8,22 +8,26 @@
 mod differences;
 mod outdated;
 mod report;
+mod reserved;
 pub(super) mod status;
 
 use std::collections::BTreeMap;
 
+use allocator::legacy::{CLAIM_KEYS, declared_claim_manager};
 use allocator::name::Name;
 use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::plural::counted;
 use api::problem::{Code, Problem};
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease};
 use api::views::BatchResult;
-use client::{Client, Consistency};
+use client::{Client, Consistency, Filter};
 use ctl_core::args::Format;
-use ctl_core::context::Context;
+use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output;
-use ctl_import::{Import, ImportPipeline, ImportStep, is_of_other_tenant};
+use ctl_core::pool_notes;
+use ctl_import::{Import, ImportPipeline, ImportStep};
+use serde_json::Value;
 
 use self::differences::RecoveryDiff;
 use self::report::{RecoveryChange, RecoveryReportRow};
@@ -154,7 +158,9 @@ fn compare_rows_with_state(steps: Vec<ImportStep>, differences: &mut RecoveryDif
                     .extend((!pool.shared_with.is_empty()).then(|| pool.name.clone()));
                 differences.compare_pool_row(&location, *pool);
             }
-            ImportStep::Claim { claim, .. } if is_of_other_tenant(&claim) => {
+            ImportStep::Claim {
+                location, claim, ..
+            } if location.is_of_other_tenant => {
                 differences.shared.extend(claim.pool.map(|pool| pool.name));
                 let reason = "another tenant has the block, and recovers it itself";
                 *skipped.entry(reason.to_owned()).or_default() += 1;
@@ -197,25 +203,7 @@ async fn apply_recovery(
     tenant: &Name,
     differences: &mut RecoveryDiff<'_>,
 ) -> Result<(), CliError> {
-    let refuse = |line: &mut RecoveryReportRow, problem: &Problem| {
-        line.change = RecoveryChange::Conflict;
-        line.detail.clone_from(&problem.detail);
-    };
-    release_claims(client, tenant, &differences.pool_blockers).await?;
-    for (line, pool) in &differences.pools {
-        match client.pool_recover(tenant, pool).await {
-            Ok(_) => {}
-            Err(client::Error::Refused(problem)) => refuse(&mut differences.lines[*line], &problem),
-            Err(error) => return Err(error.into()),
-        }
-    }
-    for (line, pool, patch) in &differences.edits {
-        match client.pool_edit(tenant, pool, patch, None).await {
-            Ok(_) => {}
-            Err(client::Error::Refused(problem)) => refuse(&mut differences.lines[*line], &problem),
-            Err(error) => return Err(error.into()),
-        }
-    }
+    recover_pools(client, tenant, differences).await?;
     let confirmations = std::mem::take(&mut differences.confirmations);
     let results = send_in_batches(
         client,
@@ -251,7 +239,8 @@ async fn apply_recovery(
         let line = &mut differences.lines[wanted.line];
         match result.problem {
             Some(problem)
-                if wanted.is_implied && problem.known_code() == Some(Code::AddressTaken) =>
+                if (wanted.is_implied && problem.known_code() == Some(Code::AddressTaken))
+                    || wanted.location.reason_to_skip(&problem).is_some() =>
             {
                 "reserved already".clone_into(&mut line.detail);
             }
@@ -264,6 +253,65 @@ async fn apply_recovery(
         }
     }
     Ok(())
+}
+
+async fn recover_pools(
+    client: &Client,
+    tenant: &Name,
+    differences: &mut RecoveryDiff<'_>,
+) -> Result<(), CliError> {
+    release_claims(client, tenant, &differences.pool_blockers).await?;
+    edit_pools(
+        client,
+        tenant,
+        &differences.early_edits,
+        &mut differences.lines,
+    )
+    .await?;
+    for (line, pool) in &differences.pools {
+        match client.pool_recover(tenant, pool).await {
+            Ok(answer) => pool_notes::warn_of_next_hop(&answer.body),
+            Err(client::Error::Refused(problem)) => refuse(&mut differences.lines[*line], &problem),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    edit_pools(client, tenant, &differences.edits, &mut differences.lines).await?;
+    if differences.exact_pools.is_empty() || differences.conflict_count() > 0 {
+        return Ok(());
+    }
+    // The edits have turned the backup's next hops into former gateways, also in the pools that inherit routes.
+    let page = |filter| async move { client.pool_list(tenant, &filter).await };
+    for pool in collect(Filter::new(), None, page).await?.0 {
+        let patch = differences
+            .exact_pools
+            .get(&pool.name)
+            .map(|row| reserved::replacing_patch(&pool, row));
+        if let Some(patch) = patch.filter(|it| !it.is_empty()) {
+            client.pool_edit(tenant, &pool.name, &patch, None).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn edit_pools(
+    client: &Client,
+    tenant: &Name,
+    edits: &[(usize, Name, Value)],
+    lines: &mut [RecoveryReportRow],
+) -> Result<(), CliError> {
+    for (line, pool, patch) in edits {
+        match client.pool_edit(tenant, pool, patch, None).await {
+            Ok(answer) => pool_notes::warn_of_next_hop(&answer.body),
+            Err(client::Error::Refused(problem)) => refuse(&mut lines[*line], &problem),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+fn refuse(line: &mut RecoveryReportRow, problem: &Problem) {
+    line.change = RecoveryChange::Conflict;
+    line.detail.clone_from(&problem.detail);
 }
 
 fn create_claim_operation(claim: ClaimCreate) -> BatchOperation {
@@ -290,11 +338,28 @@ async fn inherit_claim_fields(
     claim.ttl_seconds = claim.ttl_seconds.or(before.ttl_seconds);
     claim.grace_seconds = claim.grace_seconds.or(before.grace_seconds);
     claim.reclaim_policy = claim.reclaim_policy.or(before.reclaim_policy);
-    if claim.labels.is_empty() {
-        claim.labels = before.labels;
+    for (stated, mut inherited, keys) in [
+        (&mut claim.labels, before.labels, CLAIM_KEYS.labels),
+        (
+            &mut claim.annotations,
+            before.annotations,
+            CLAIM_KEYS.annotations,
+        ),
+    ] {
+        inherited
+            .0
+            .retain(|key, _| stated.is_empty() || keys.iter().any(|(kept, _)| kept == key));
+        inherited.0.append(&mut stated.0);
+        *stated = inherited;
     }
-    if claim.annotations.is_empty() {
-        claim.annotations = before.annotations;
+    // The field needs state version 6, so it is not sent if the name or a key declares the manager.
+    let declared = declared_claim_manager(
+        name.as_str(),
+        |key| claim.labels.0.contains_key(key),
+        |key| claim.annotations.0.contains_key(key),
+    );
+    if claim.manager.is_none() && declared.is_none() {
+        claim.manager = before.status.manager;
     }
     if claim.description.is_empty() {
         claim.description = before.description;

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use allocator::command::FormerUse;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
+use api::address_range;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use super::reserved::is_typed_export;
 use crate::commands::inventory::Inventory;
 
-/// The fields that decide where a pool and its gateways lie. An edit would not restore them exactly.
-const POOL_LAYOUT_FIELDS: [&str; 13] = [
+/// The fields that decide where a pool and its gateways lie. An edit would not restore them exactly. `reserved`
+/// restores the last two.
+const POOL_LAYOUT_FIELDS: [&str; 14] = [
     "name",
     "space",
     "cidrs",
@@ -25,6 +29,7 @@ const POOL_LAYOUT_FIELDS: [&str; 13] = [
     "gateway",
     "reservations",
     "exclude",
+    "dhcpRanges",
 ];
 
 /// The first respect in which the layout of an exported pool differs from the backup's.
@@ -110,7 +115,21 @@ pub(super) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
             }
             fields
         });
-    PoolCreate::FIELDS.patch(&before, &after)
+    let mut patch = PoolCreate::FIELDS.patch(&before, &after);
+    // An older `ipamctl` omits the fields of state version 6.
+    if !is_typed_export(row) {
+        patch.retain(|field, value| field != "returnByName" || !value.is_null());
+        return patch;
+    }
+    // Removing a legacy key would also remove a manager that the patch does not state.
+    let changes_keys = patch.contains_key("labels") || patch.contains_key("annotations");
+    if known.status.manager != row.manager || (changes_keys && row.manager.is_some()) {
+        patch.insert("manager".to_owned(), json!(row.manager));
+    }
+    if json!(known.status.taken_from) != json!(row.taken_from) {
+        patch.insert("takenFrom".to_owned(), json!(row.taken_from));
+    }
+    patch
 }
 
 /// The pools of the backup that contradict the export, without their descendants. A pool in which a claim was recovered, or which
@@ -164,10 +183,25 @@ pub(super) fn pools_contradicting_export(
                 .iter()
                 .any(|it| it.0.overlaps(block))
         };
+        let is_leased = |row: &PoolCreate| {
+            let former = row
+                .former_addresses
+                .iter()
+                .flatten()
+                .filter(|it| it.was == FormerUse::DhcpRange.as_str());
+            let ranges = row.dhcp_ranges.iter().chain(former.map(|it| &it.addresses));
+            ranges.filter_map(|text| address_range(text)).any(|range| {
+                pool.status
+                    .allocated_cidrs
+                    .iter()
+                    .any(|it| range.overlaps(it.0.into()))
+            })
+        };
         let is_in_the_way = |row: &&&PoolCreate| {
             let shares_name = row.aliases.iter().any(|it| it.name == name)
                 || pool.status.aliases.iter().any(|it| it.name == row.name);
             shares_name
+                || (above.contains(&row.name) && is_leased(row))
                 || (!above.contains(&row.name)
                     && row.resolved_cidrs.iter().any(|it| overlaps(it.cidr.0))
                     && space_of(row).is_some_and(|it| it == pool.status.space.as_str()))

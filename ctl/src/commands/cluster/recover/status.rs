@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use allocator::command::Manager;
 use api::plural::counted;
 use api::views::{HostReport, Recovery, TenantRecovery};
 use client::Filter;
@@ -15,8 +16,6 @@ use serde::Serialize;
 use crate::commands::inventory::{Inventory, is_node_block_pool};
 use crate::confirm::confirm;
 
-/// The label on pools that the CNI plugin created.
-const CNI_NETWORK_LABEL: &str = "cni.network";
 /// Most names in a message.
 const NAMES_SHOWN_MAX: usize = 10;
 
@@ -158,9 +157,8 @@ fn tenant_recovery_status(
     let with_pods: BTreeSet<String> = pods
         .map(|held| inventory.parent_if_node_block(&held.pool))
         .collect();
-    let without_agents = closed().filter(|(name, pool)| {
-        !with_pods.contains(*name) && !pool.labels.0.contains_key(CNI_NETWORK_LABEL)
-    });
+    let without_agents = closed()
+        .filter(|(name, pool)| !with_pods.contains(*name) && pool.manager() != Some(Manager::Cni));
     TenantRecoveryStatus {
         name: name.to_owned(),
         closed_pools: closed().map(|(name, _)| name.clone()).collect(),

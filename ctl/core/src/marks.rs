@@ -1,0 +1,166 @@
+//! Carries the marks in the status of a saved pool or claim into the request that creates it again.
+//!
+//! Before state version 6, a cluster has no fields for marks. It reads the reasons and annotations, which a saved object also has.
+
+use std::sync::OnceLock;
+
+use allocator::command::{FormerUse, Manager};
+use allocator::legacy;
+use allocator::name::Name;
+use api::diff::{Document, range_of_entry};
+use api::fields::PoolRef;
+use api::problem::Code;
+use api::requests::ClaimCreate;
+use client::Client;
+use serde_json::{Value, json};
+
+use crate::output;
+
+/// The request fields that a response shows in its status, and that an edit can change.
+pub const EDITABLE_MARKS: [&str; 3] = ["manager", "formerAddresses", "takenFrom"];
+
+/// Whether the cluster has fields for marks. It is asked once, by the first request that depends on it.
+#[derive(Debug, Default)]
+pub struct MarkSupport(OnceLock<bool>);
+
+impl MarkSupport {
+    /// For an older cluster, removes the marks that it reads from text. It refuses the others, so none is lost silently.
+    pub async fn fit_request(
+        &self,
+        client: &Client,
+        tenant: &Name,
+        request: &mut Document,
+    ) -> Result<(), client::Error> {
+        let mut optional = exported_claim_marks(request);
+        optional.extend(
+            EDITABLE_MARKS
+                .into_iter()
+                .filter(|mark| has_legacy_form(request, mark)),
+        );
+        if !optional.is_empty() && !self.probe(client, tenant).await? {
+            request.retain(|field, _| !optional.contains(&field.as_str()));
+        }
+        Ok(())
+    }
+
+    async fn probe(&self, client: &Client, tenant: &Name) -> Result<bool, client::Error> {
+        if let Some(known) = self.0.get() {
+            return Ok(*known);
+        }
+        let probe = ClaimCreate {
+            name: Some("probe".to_owned()),
+            pool: Some(PoolRef {
+                tenant: None,
+                name: "no-such-pool".to_owned(),
+            }),
+            manager: Some(Manager::Terraform.as_str().to_owned()),
+            ..ClaimCreate::default()
+        };
+        let is_older = match client.with_dry_run().claim_create(tenant, &probe).await {
+            Ok(_) => false,
+            Err(client::Error::Refused(problem)) => {
+                problem.known_code() == Some(Code::VersionRefused)
+                    || problem.fields().iter().any(|it| it.field == "manager")
+            }
+            Err(error) => return Err(error),
+        };
+        if is_older {
+            output::note(
+                "this cluster is older than state version 6: it reads marks from reasons and annotations, and records no exported selector",
+            );
+        }
+        Ok(*self.0.get_or_init(|| !is_older))
+    }
+}
+
+/// The fields of a claim's request that are valid only together with `exported`.
+pub fn exported_claim_marks(request: &Document) -> Vec<&'static str> {
+    let selector = request.contains_key("pool").then_some("poolSelector");
+    let marks = ["moved", "takenIn"].into_iter().chain(selector);
+    marks.filter(|mark| request.contains_key(*mark)).collect()
+}
+
+/// The [`EDITABLE_MARKS`] in a saved object's status, without those that its fields state.
+pub fn from_status(fields: &Document, status: &Value) -> Document {
+    let unstated = EDITABLE_MARKS
+        .into_iter()
+        .filter(|mark| !fields.contains_key(*mark));
+    let mut marks: Document = unstated
+        .filter_map(|mark| Some((mark.to_owned(), status.get(mark)?.clone())))
+        .collect();
+    // Somebody may have removed an exclusion from the file.
+    if let Some(Value::Array(former)) = marks.get_mut("formerAddresses") {
+        let excluded: Vec<_> = list_items(fields, "exclude").map(range_of_entry).collect();
+        former.retain(|one| is_dhcp_range(one) || excluded.contains(&range_of_entry(one)));
+    }
+    marks
+}
+
+/// The marks that the text of a pool stood for, when it was saved before state version 6.
+pub fn from_legacy_text(fields: &Document) -> Document {
+    let former = list_items(fields, "exclude").filter_map(|one| {
+        let was = legacy::former_use_of_reason(one["reason"].as_str()?)?;
+        let range = range_of_entry(one).filter(|it| it.first == it.last)?;
+        Some(json!({ "addresses": range.first, "was": was.as_str() }))
+    });
+    let source = fields
+        .get("annotations")
+        .and_then(|all| Name::new(all[legacy::TAKEN_FROM_ANNOTATION].as_str()?).ok());
+    let marks: [(&str, Vec<Value>); 2] = [
+        ("formerAddresses", former.collect()),
+        (
+            "takenFrom",
+            source.iter().map(|name| name.as_str().into()).collect(),
+        ),
+    ];
+    marks
+        .into_iter()
+        .filter(|(mark, items)| !items.is_empty() && !fields.contains_key(*mark))
+        .map(|(mark, items)| (mark.to_owned(), items.into()))
+        .collect()
+}
+
+/// Whether the request has this mark, and also the text that stands for it.
+fn has_legacy_form(request: &Document, mark: &str) -> bool {
+    let Some(value) = request.get(mark) else {
+        return false;
+    };
+    let has = |field: &str, key: &str| request.get(field).is_some_and(|all| all.get(key).is_some());
+    let (has_label, has_annotation) = (
+        |key: &str| has("labels", key),
+        |key: &str| has("annotations", key),
+    );
+    let declared = match mark {
+        "takenFrom" => return has_annotation(legacy::TAKEN_FROM_ANNOTATION),
+        "formerAddresses" => {
+            return list_items(request, mark).all(|one| {
+                !is_dhcp_range(one)
+                    && list_items(request, "exclude")
+                        .any(|it| range_of_entry(it) == range_of_entry(one))
+            });
+        }
+        _ if request.contains_key("cidrs") || request.contains_key("parent") => {
+            legacy::POOL_KEYS.declared_manager(has_label, has_annotation)
+        }
+        _ => {
+            let name = request
+                .get("name")
+                .and_then(Value::as_str)
+                .unwrap_or_default();
+            legacy::declared_claim_manager(name, has_label, has_annotation)
+        }
+    };
+    declared.is_some_and(|it| value == it.as_str())
+}
+
+fn is_dhcp_range(former: &Value) -> bool {
+    former["was"] == FormerUse::DhcpRange.as_str()
+}
+
+fn list_items<'a>(fields: &'a Document, field: &str) -> impl Iterator<Item = &'a Value> {
+    fields
+        .get(field)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+}

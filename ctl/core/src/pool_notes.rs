@@ -1,0 +1,99 @@
+//! Notes on stderr about a pool's unreachable next hops and former addresses.
+
+use std::collections::BTreeMap;
+use std::iter::successors;
+
+use allocator::command::FormerUse;
+use allocator::name::Name;
+use api::views::{FormerAddresses, Pool, UNREACHABLE_NEXT_HOP_CONDITION};
+use client::{Client, Consistency, Filter};
+
+use crate::context::collect;
+use crate::output::note;
+
+/// The most pools that one change warns of by name.
+const WARNINGS_SHOWN_MAX: usize = 10;
+
+/// The warning for a pool whose hosts cannot add one of their routes.
+pub fn next_hop_warning(pool: &Pool) -> Option<String> {
+    let mut conditions = pool.status.conditions.iter();
+    let condition = conditions.find(|it| it.kind == UNREACHABLE_NEXT_HOP_CONDITION)?;
+    Some(format!(
+        "warning: pool {}: {}",
+        pool.name, condition.message
+    ))
+}
+
+/// Warns if the pool's hosts cannot add one of their routes.
+pub fn warn_of_next_hop(pool: &Pool) {
+    if let Some(warning) = next_hop_warning(pool) {
+        note(&warning);
+    }
+}
+
+/// Warns of these changed pools and of their descendants, which inherit routes.
+pub async fn warn_of_next_hops_in_trees(client: &Client, tenant: &Name, changed: &[&Name]) {
+    let reader = &client.with_consistency(Consistency::Linearizable);
+    let page = |filter| async move { reader.pool_list(tenant, &filter).await };
+    let pools = match collect(Filter::new(), None, page).await {
+        Ok((pools, _)) => pools,
+        // The change itself has succeeded.
+        Err(failure) => return note(&format!("warning: next hops were not checked: {failure}")),
+    };
+    let by_name: BTreeMap<String, &Pool> =
+        pools.iter().map(|it| (it.name.to_string(), it)).collect();
+    let parent = |pool: &&Pool| by_name.get(&pool.parent.as_ref()?.to_string()).copied();
+    // The bound ends a cycle, which a list that was read during renames can contain.
+    let affected = pools.iter().filter(|pool| {
+        successors(Some(*pool), parent)
+            .take(pools.len())
+            .any(|it| changed.contains(&&it.name))
+    });
+    let mut warnings = affected.filter_map(next_hop_warning);
+    for warning in warnings.by_ref().take(WARNINGS_SHOWN_MAX) {
+        note(&warning);
+    }
+    if let more @ 1.. = warnings.count() {
+        note(&format!("warning: and {more} more"));
+    }
+}
+
+/// Warns of an edited pool, and of the descendants that inherit its next hops.
+pub async fn warn_of_next_hops_after_edit(client: &Client, tenant: &Name, pool: &Pool) {
+    let mut routes = pool.status.routes.iter().flatten();
+    if pool.status.children > 0 && routes.any(|it| it.gw.is_some()) {
+        warn_of_next_hops_in_trees(client, tenant, &[&pool.name]).await;
+    } else {
+        warn_of_next_hop(pool);
+    }
+}
+
+/// Lists all former addresses, and how to free them.
+pub fn print_former_addresses(pool: &Pool) {
+    for former in pool.status.former_addresses.iter().flatten() {
+        print_former(pool, former);
+    }
+}
+
+/// Lists the addresses that have left the DHCP ranges, and how to free them.
+pub fn print_former_dhcp_ranges(pool: &Pool) {
+    let all = pool.status.former_addresses.iter().flatten();
+    for former in all.filter(|it| it.was == FormerUse::DhcpRange.as_str()) {
+        print_former(pool, former);
+    }
+}
+
+fn print_former(pool: &Pool, former: &FormerAddresses) {
+    let was = FormerUse::ALL
+        .into_iter()
+        .find(|it| it.as_str() == former.was);
+    let reason = was.map_or("former address", FormerUse::reason);
+    let until = former
+        .reclaim_at
+        .map(|time| format!(" until {time}"))
+        .unwrap_or_default();
+    let (name, addresses) = (&pool.name, &former.addresses);
+    note(&format!(
+        "{addresses} stays reserved as a {reason}{until}; once no host uses it, 'ipamctl pool edit {name} --reclaim {addresses}' frees it"
+    ));
+}

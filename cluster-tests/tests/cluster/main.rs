@@ -27,6 +27,7 @@ mod import;
 mod import_export;
 mod ipamctl_help;
 mod issuers;
+mod marks;
 mod members;
 mod memory;
 mod operations;

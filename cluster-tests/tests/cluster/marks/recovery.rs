@@ -1,0 +1,96 @@
+//! `ipamctl cluster recover`.
+
+use anyhow::{Context, Result};
+use cluster_tests::terminal::check_same_contents;
+
+use super::{LAN, MARKS, NEW_FIELDS, check_transcript, shown, start};
+
+const BACKUP: &str = "cluster backup backup";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn complete_export_restores_everything_exactly() -> Result<()> {
+    let kid = "pool create kid --parent lan --cidr 10.3.0.160/28; claim create k --pool kid";
+    let cases: [&[&str]; 5] = [
+        &[LAN, BACKUP, NEW_FIELDS, MARKS],
+        &[
+            LAN,
+            NEW_FIELDS,
+            BACKUP,
+            "pool edit lan --no-dhcp-ranges --dhcp-grace 0 --manager none --return-by-name false; claim release gw --yes; claim edit fixed --manager none",
+            kid,
+        ],
+        &[
+            LAN,
+            kid,
+            BACKUP,
+            "pool delete kid --cascade --yes",
+            NEW_FIELDS,
+        ],
+        &[
+            LAN,
+            kid,
+            "pool edit lan --route 10.50.0.0/16,gw=10.3.0.3",
+            BACKUP,
+            "pool edit lan --no-routes; pool edit lan --exclude-nothing; pool edit kid --exclude-nothing",
+        ],
+        &[
+            LAN,
+            BACKUP,
+            "claim create h --pool lan --label ipamd/other-tenant=x; claim create other-tenant-1 --pool lan --reservation --label ipamd/other-tenant=x",
+        ],
+    ];
+    for (commands, format) in cases.into_iter().zip(["csv", "json"].into_iter().cycle()) {
+        let (_lost, mut terminal) = start(commands).await?;
+        let (files, original) = (
+            terminal.export("t", format)?,
+            terminal.tenant_contents("t").await?,
+        );
+        let restored = terminal.start_restored_cluster("backup").await?;
+        terminal.switch_to(&restored);
+        let recover = format!("cluster recover --release-unlisted --keep-closed {files}");
+        terminal.run_ok("t", &recover)?;
+        check_same_contents(&original, &terminal.tenant_contents("t").await?)
+            .context(commands.join(";"))?;
+        check_transcript(&terminal, &format!("{recover} | 0 | 0 replaced"))?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_frees_no_former_range_without_release_unlisted() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, "pool edit lan --dhcp-range 10.3.0.100-10.3.0.179", BACKUP, "pool edit lan --dhcp-range 10.3.0.100-10.3.0.149 --dhcp-grace 1d --reclaim 10.3.0.180-10.3.0.199"]).await?;
+    let files = terminal.export("t", "csv")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        &format!(
+            "
+        cluster recover --keep-closed {files} | 0 | differs in dhcpRanges and formerAddresses
+        cluster recover {files} | 0 | 0 replaced
+        pool show lan | 0 | 10.3.0.150-10.3.0.179 stays reserved as a former DHCP range until
+        pool show lan | 0 | 10.3.0.180-10.3.0.199 stays reserved"
+        ),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sheet_keeps_routers_fixed_hosts_and_managers() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, "claim create tf --pool lan --manager Terraform; claim create cni.example.org --cidr 10.3.0.9 --label node=n", BACKUP]).await?;
+    terminal.write("hosts.csv", "IP,Hostname\n10.3.0.1,gw\n10.3.0.3,hop\n10.3.0.101,laptop\n10.3.0.120,printer\n10.3.0.20,tf\n10.3.0.9,cni.example.org\n")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        "
+        cluster recover --release-unlisted hosts.csv | 0 | pool lan opened
+        claim show gw | 0 | Router
+        claim show printer | 0 | InDhcpRange
+        claim show tf | 0 | Terraform",
+    )?;
+    assert_eq!(
+        shown(&terminal, "t", "pool show lan")?["status"]["outOfPolicy"],
+        0
+    );
+    Ok(())
+}

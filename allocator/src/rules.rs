@@ -7,7 +7,7 @@
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `VersionedRule::NodeRoleFieldAllowlist`, `VersionedRule::RecoveryTokenOnce`. `VersionedRule::WallTimeIsCorrected`. The memory alarm, and `VersionedRule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `VersionedRule::RetryAcceptsResolvedFields`. `Gateway::Off`. |
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
-//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. |
+//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -76,6 +76,9 @@ pub(crate) enum VersionedRule {
     /// A derived or moved gateway lands on no ordinary holder of the space, and no import takes another tenant's gateway. Before,
     /// only the holders of the gateway's own pool were checked.
     GatewaysAvoidHolders,
+    /// An edit leaves a CIDR's subnet and gateway alone unless it changes their settings. Before, any edit, even of an annotation,
+    /// could give a CIDR the gateway of another one in its subnet.
+    EditKeepsUnchangedCidrs,
     /// A claim gets back the block of its own name before the other blocks of its owner. Before, it got the owner's latest.
     OwnBlockReturnsFirst,
     /// A tenant can reclaim a block that only the move of its claim keeps in a shared pool. Before, only the pool's tenant could.
@@ -104,6 +107,7 @@ impl VersionedRule {
             Self::MarksAreTyped
             | Self::NextHopsAreGateways
             | Self::GatewaysAvoidHolders
+            | Self::EditKeepsUnchangedCidrs
             | Self::OwnBlockReturnsFirst
             | Self::GuestsReclaimMovedBlocks => 6,
         }

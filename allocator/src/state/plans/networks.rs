@@ -68,10 +68,14 @@ impl State {
         // The holders of a pool that changes its space are not found there yet.
         for (id, after) in arriving {
             for cidr in after.cidrs() {
-                let there =
+                let tenants = self
+                    .pool_and_ancestors_after_plan(&plan.draft, *id)
+                    .map(|it| self.pool_after_plan(plan, it).tenant);
+                let there = tenants.flat_map(|tenant| {
                     self.index
                         .gateways
-                        .gateways_in_block(plan.draft.tenant, &after.space, cidr);
+                        .gateways_in_block(tenant, &after.space, cidr)
+                });
                 let there = there
                     .filter(|(.., role)| *role == GatewayRole::Current)
                     .map(|(gateway, user, _)| (gateway, self.tables.pool(user)));

@@ -205,6 +205,9 @@ impl State {
         let is_replaced = spec.exclude.is_empty() || former.is_imported;
         if self.is_rule_active(VersionedRule::EditKeepsGateways) {
             gateways::preserve_gateway_addresses(pool, fields);
+            if self.is_rule_active(VersionedRule::EditKeepsUnchangedCidrs) {
+                gateways::keep_unchanged_blocks(pool, spec, fields);
+            }
             self.check_gateways_unallocated(id, spec, fields)?;
             for (address, kind) in gateways::addresses_losing_reservation(pool, spec, fields) {
                 spec.exclude

@@ -20,7 +20,7 @@ use crate::state::store::RequestActor;
 use crate::state::store::index::gateways::root_pool_tenant;
 use crate::state::{State, layout};
 use crate::types::{
-    Address, Exclusion, Family, PoolSpec, Prefix, Rejection, ReservedAs, address_number,
+    Address, Exclusion, Family, PoolSource, PoolSpec, Prefix, Rejection, ReservedAs, address_number,
 };
 
 use super::fields::ResolvedPoolFields;
@@ -39,6 +39,33 @@ pub(crate) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoo
         let stays = there.filter(|gateway| block.subnet.contains_address(*gateway));
         if let Some(gateway) = stays.min() {
             block.gateway = Some(gateway);
+        }
+    }
+}
+
+/// Keeps each CIDR as it is if the edit states the same subnet and gateway for it.
+pub(crate) fn keep_unchanged_blocks(
+    before: &Pool,
+    spec: &PoolSpec,
+    fields: &mut ResolvedPoolFields,
+) {
+    let settings = |spec: &PoolSpec, cidr: Prefix| {
+        let listed = match &spec.source {
+            PoolSource::Root { cidrs, .. } => cidrs,
+            PoolSource::Child { .. } => &spec.child_cidrs,
+        };
+        let own = listed.iter().find(|it| it.cidr == cidr);
+        (
+            own.and_then(|it| it.subnet).or(spec.subnet),
+            own.and_then(|it| it.gateway).or(spec.gateway),
+        )
+    };
+    for block in &mut fields.blocks {
+        let old = before.blocks.iter().find(|old| old.cidr == block.cidr);
+        if let Some(old) =
+            old.filter(|old| settings(&before.spec, old.cidr) == settings(spec, old.cidr))
+        {
+            *block = *old;
         }
     }
 }

@@ -285,3 +285,14 @@ impl Extras {
         .fold(0, usize::saturating_add)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A larger one would add eight bytes to every claim and history record.
+    #[test]
+    fn requested_fields_fit_into_one_word() {
+        assert!(size_of::<RequestedClaimFields>() <= 8);
+    }
+}

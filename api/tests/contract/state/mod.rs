@@ -1,8 +1,13 @@
 //! Tests that decode a request, apply it to the state machine and encode the response, without a server.
 
+mod dhcp;
 mod diff;
 mod edits;
+mod marks;
 mod requests;
+mod returns;
+mod routers;
+mod script;
 
 use allocator::State;
 use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
@@ -23,11 +28,15 @@ struct ApiHarness {
 
 impl ApiHarness {
     fn new() -> Self {
+        Self::at_version(rules::NEWEST)
+    }
+
+    fn at_version(version: u32) -> Self {
         let mut api = Self {
             state: State::new(),
             index: 0,
         };
-        for version in rules::FIRST + 1..=rules::NEWEST {
+        for version in rules::FIRST + 1..=version {
             api.apply(Ok(Command::ActivateVersion { version }));
         }
         assert_eq!(api.tenant_create(&json!({ "name": "acme" })).0, 201);

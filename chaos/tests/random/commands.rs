@@ -75,3 +75,20 @@ fn random_histories_cover_every_command_and_never_allocate_a_gateway() {
         "no history has these commands; draw them in chaos/src/fuzz/commands: {unused:?}"
     );
 }
+
+#[test]
+fn users_annotations_and_reasons_change_no_block_and_no_refusal() {
+    let seeds = seed_range(cluster_tests::quick_or_full(3, 30));
+    let check = |seed| {
+        let difference =
+            commands::check_user_text_decides_nothing(seed, state_version_under_test()).err()?;
+        Some(format!("IPAM_SEED={seed}: {difference}"))
+    };
+    let failed: Vec<String> = seeds.clone().filter_map(check).collect();
+    assert!(
+        failed.is_empty(),
+        "{} of {seeds:?} failed:\n{}",
+        failed.len(),
+        failed[..failed.len().min(5)].join("\n")
+    );
+}

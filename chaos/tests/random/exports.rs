@@ -6,6 +6,9 @@ use cluster_tests::{TestCluster, quick_or_full};
 
 use crate::commands::{seed_range, state_version_under_test};
 
+/// The state version whose generator gave the seeds below their histories.
+const PINNED_SEEDS_VERSION: u32 = 5;
+
 fn assert_no_failures(failures: &[String]) {
     let first = failures[..failures.len().min(10)].join("\n");
     assert!(
@@ -39,7 +42,7 @@ async fn gateway_rule_outside_its_subnet_survives_an_export() -> Result<()> {
     for seed in [264, 358] {
         let seeds = seed..seed + 1;
         assert_no_failures(
-            &exports::check_export_round_trips(&cluster, seeds, state_version_under_test()).await?,
+            &exports::check_export_round_trips(&cluster, seeds, PINNED_SEEDS_VERSION).await?,
         );
     }
     Ok(())
@@ -70,8 +73,7 @@ async fn recovery_replaces_ended_reservations_and_updates_range_claims() -> Resu
     for seed in [38, 97, 72] {
         let seeds = seed..seed + 1;
         assert_no_failures(
-            &exports::check_recovery_from_exports(&cluster, seeds, state_version_under_test())
-                .await?,
+            &exports::check_recovery_from_exports(&cluster, seeds, PINNED_SEEDS_VERSION).await?,
         );
     }
     Ok(())

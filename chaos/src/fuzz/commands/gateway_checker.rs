@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::State;
 use allocator::answer::{Answer, Outcome};
-use allocator::command::{Command, Operation};
+use allocator::command::{Command, Operation, Placement};
 use allocator::edit::PoolChange;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::{ClaimView, Phase, PoolView};
 
+use super::network_requests::pool_gateways;
 use super::requests::{GUEST_TENANT, OWNER_TENANT, list_tenant_pools};
 
 /// A gateway in a space of a tenant.
@@ -17,8 +18,8 @@ type GatewayKey = (Name, Name, Address);
 
 #[derive(Default)]
 pub(super) struct GatewayChecker {
-    /// The gateway that each host was told, by its tenant, name and generation. A host never reads its claim again.
-    gateways_by_host: BTreeMap<(Name, Name, u64), Address>,
+    /// The gateway and next hops that each host was told, by its tenant, name and generation. A host never reads its claim again.
+    gateways_by_host: BTreeMap<(Name, Name, u64), Vec<Address>>,
 }
 
 impl GatewayChecker {
@@ -39,11 +40,7 @@ impl GatewayChecker {
         };
         let mut gateways = BTreeSet::new();
         for pool in pools.iter().filter(|pool| is_single_address_pool(pool)) {
-            gateways.extend(
-                pool.cidrs
-                    .iter()
-                    .filter_map(|one| Some(gateway_key(pool, one.gateway?))),
-            );
+            gateways.extend(pool_gateways(pool).map(|it| gateway_key(pool, it)));
         }
         if let (Command::ClaimRename(rename), Ok(Outcome::ClaimEdited(claim))) =
             (command, &answer.result)
@@ -61,34 +58,42 @@ impl GatewayChecker {
             self.gateways_by_host.insert(key, gateway);
         }
         self.gateways_by_host
-            .retain(|(tenant, name, generation), gateway| {
-                let claim = state
-                    .claim(tenant, name)
-                    .ok()
-                    .filter(|it| it.generation == *generation);
+            .retain(|(tenant, name, generation), told| {
+                let claim = state.claim(tenant, name).ok().filter(|it| {
+                    it.generation == *generation && it.spec.placement != Placement::Router
+                });
                 let pool = claim
                     .as_ref()
                     .and_then(pool_of)
-                    .filter(|pool| !is_edit_of_pool_exclusions(command, pool));
-                gateways.extend(pool.map(|pool| gateway_key(pool, *gateway)));
+                    .filter(|pool| !may_free_former_gateways(command, answer, pool));
+                if let Some(pool) = pool {
+                    gateways.extend(told.iter().map(|it| gateway_key(pool, *it)));
+                }
                 pool.is_some()
             });
         for claim in new_single_address_claims(command, answer) {
             let Some(pool) = pool_of(claim) else { continue };
-            if gateways.contains(&gateway_key(pool, claim.block.first())) {
+            if claim.spec.placement != Placement::Router
+                && gateways.contains(&gateway_key(pool, claim.block.first()))
+            {
                 return Err(format!(
                     "claim {} got the gateway {}",
                     claim.spec.name, claim.block
                 ));
             }
-            if let Some(gateway) = claim.gateway.filter(|_| is_single_address_pool(pool)) {
+            if is_single_address_pool(pool) && claim.spec.placement != Placement::Router {
+                let routes = claim.network_config.routes.as_deref().unwrap_or_default();
+                let hops = routes
+                    .iter()
+                    .filter_map(|it| it.gw)
+                    .filter(|it| claim.subnet.contains_address(*it));
                 self.gateways_by_host.insert(
                     (
                         claim.spec.tenant.clone(),
                         claim.spec.name.clone(),
                         claim.generation,
                     ),
-                    gateway,
+                    hops.chain(claim.gateway).collect(),
                 );
             }
         }
@@ -111,7 +116,7 @@ impl GatewayChecker {
     }
 }
 
-fn is_single_address_pool(pool: &PoolView) -> bool {
+pub(super) fn is_single_address_pool(pool: &PoolView) -> bool {
     pool.default_prefix_length == Some(pool.family.bits())
 }
 
@@ -119,8 +124,12 @@ fn gateway_key(pool: &PoolView, address: Address) -> GatewayKey {
     (pool.spec.tenant.clone(), pool.space.clone(), address)
 }
 
-/// Whether an operator has set the pool's exclusions, and so may have freed its former gateways.
-fn is_edit_of_pool_exclusions(command: &Command, pool: &PoolView) -> bool {
+/// Whether an operator has set the pool's exclusions or reclaimed a reservation, and so may have freed its former gateways.
+fn may_free_former_gateways(command: &Command, answer: &Answer, pool: &PoolView) -> bool {
+    if let Ok(Outcome::AllocationReclaimed(freed)) = &answer.result {
+        return freed.reserved_as.is_some()
+            && (&freed.tenant, &freed.pool) == (&pool.spec.tenant, &pool.spec.name);
+    }
     let Command::PoolEdit(edit) = command else {
         return false;
     };
@@ -128,7 +137,7 @@ fn is_edit_of_pool_exclusions(command: &Command, pool: &PoolView) -> bool {
         && edit
             .changes
             .iter()
-            .any(|change| matches!(change, PoolChange::Exclude(_)))
+            .any(|change| matches!(change, PoolChange::Exclude(_) | PoolChange::Reclaim(_)))
 }
 
 /// The claims of single addresses that a command has created or moved. An import records a host that exists.

@@ -1,15 +1,19 @@
 //! Fuzz target for the allocator: builds a history of commands from the input bytes, and applies it to two replicas.
 //!
 //! After each command the replicas must agree with each other and with a dry run, the state must pass `verify`, and no gateway
-//! that a client was told may be free.
+//! that a client was told may be free. Nor may an address that a DHCP client may lease.
 //!
 //! The simulation draws single commands from the same generator.
 
 mod choices;
 mod gateway_checker;
+mod network_checker;
+mod network_requests;
 mod node_commands;
 mod request;
 mod requests;
+mod single;
+mod user_text;
 
 use std::collections::BTreeSet;
 
@@ -17,7 +21,7 @@ use allocator::State;
 use allocator::access::{Bearer, PresentedCredential};
 use allocator::answer::Answer;
 use allocator::command::{Command, Entry, Envelope, Position, Stamp};
-use allocator::prefix::Family;
+
 use allocator::rules;
 use allocator::state::RestoreOptions;
 use rand::rngs::StdRng;
@@ -25,14 +29,13 @@ use rand::{RngCore, SeedableRng};
 
 use choices::FuzzChoices;
 use gateway_checker::GatewayChecker;
+use network_checker::Listing;
 use node_commands::{ADMIN_TOKEN, random_node_or_admin_command};
 pub use request::TenantRequest;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
-
-/// The number of commands in a history.
-const COMMANDS_PER_HISTORY: usize = 200;
-/// More input than any one command needs.
-const COMMAND_INPUT_BYTES: usize = 512;
+use single::{COMMANDS_PER_HISTORY, is_known_to};
+pub(crate) use single::{random_command, setup_commands};
+pub use user_text::check_user_text_decides_nothing;
 
 /// What a history may contain.
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +53,7 @@ pub struct CommandHistory {
     pub requests: Vec<TenantRequest>,
     /// The names of the variants of the accepted commands.
     pub commands: BTreeSet<String>,
-    /// The first violation of the promise about gateways.
+    /// The first violation of the promises about gateways and DHCP ranges.
     pub violation: Option<String>,
 }
 
@@ -69,33 +72,6 @@ pub fn history_from_seed(seed: u64, options: CommandHistoryOptions) -> CommandHi
     let mut input = vec![0; COMMANDS_PER_HISTORY * 64];
     StdRng::seed_from_u64(seed).fill_bytes(&mut input);
     run_command_history(&input, options)
-}
-
-/// The commands that create the tenants, the pool and the classes for [`random_command`]. They can be repeated.
-pub(crate) fn setup_commands(family: Family) -> Vec<Command> {
-    let requests = requests::setup_requests(&mut FuzzChoices::with_family(&[], family));
-    requests
-        .iter()
-        .filter_map(TenantRequest::to_command)
-        .collect()
-}
-
-/// Draws a command of any kind for this state; `None` if a node would refuse the request without one.
-///
-/// It always takes the same amount of randomness, so a change of the generator does not shift the caller's other choices.
-pub(crate) fn random_command(
-    random: &mut StdRng,
-    family: Family,
-    state: &State,
-) -> Option<Command> {
-    let mut input = [0; COMMAND_INPUT_BYTES];
-    random.fill_bytes(&mut input);
-    let mut choices = FuzzChoices::with_family(&input, family);
-    if choices.one_in(5) {
-        Some(random_node_or_admin_command(&mut choices, state))
-    } else {
-        requests::next_random_request(&mut choices, state, false).to_command()
-    }
 }
 
 /// Applies the history that the input describes.
@@ -142,6 +118,10 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
             replicas.restore_as_from_backup();
             continue;
         };
+        if !is_known_to(&command, state) {
+            continue;
+        }
+        let before = Listing::of(state);
         replicas.mono_ms += u64::from(choices.below(4)) * 700;
         let answer = replicas.apply(command.clone());
         if answer.result.is_err() {
@@ -158,7 +138,10 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
         if let Err(failure) = state.verify() {
             history.violation = Some(failure.to_string());
         } else if state.version() == options.version {
-            history.violation = checker.check(state, &command, &answer).err();
+            history.violation = checker
+                .check(state, &command, &answer)
+                .and_then(|()| before.check_change(&command, state))
+                .err();
         }
         if history.violation.is_some() {
             return history;

@@ -11,7 +11,7 @@ use allocator::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
 use allocator::reconcile::{Live, Reconcile, Scope};
 use allocator::recovery::RecoveryReport;
 use allocator::settings::{SettingChange, SettingsEdit};
-use allocator::view::Phase;
+use allocator::view::{Phase, ReservedAs};
 
 use super::choices::FuzzChoices;
 use super::requests::{self, GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
@@ -145,15 +145,23 @@ pub(super) fn random_node_or_admin_command(
 }
 
 fn random_reclaim_command(choices: &mut FuzzChoices<'_>, state: &State) -> Command {
-    let filter = AllocationFilter {
-        phase: Some(Phase::Released),
-        ..AllocationFilter::default()
-    };
-    let released = state.allocations(&parse_name(OWNER_TENANT), &filter, None, 100);
-    let released = released.map(|page| page.items).unwrap_or_default();
-    choices.one_of(&released).map_or(Command::Tick, |it| {
+    let tenant = parse_name(if choices.one_in(4) {
+        GUEST_TENANT
+    } else {
+        OWNER_TENANT
+    });
+    let all = state.allocations(&tenant, &AllocationFilter::default(), None, 1_000);
+    let mut kept = all.map(|page| page.items).unwrap_or_default();
+    kept.retain(|it| {
+        it.phase == Phase::Released
+            || matches!(
+                it.reserved_as,
+                Some(ReservedAs::FormerDhcpRange | ReservedAs::FormerGateway)
+            )
+    });
+    choices.one_of(&kept).map_or(Command::Tick, |it| {
         Command::AllocationReclaim(AllocationReclaim {
-            tenant: parse_name(OWNER_TENANT),
+            tenant,
             space: it.space.clone(),
             cidr: it.cidr,
             generation: it.generation,

@@ -5,6 +5,9 @@ use allocator::name::Name;
 use api::requests as parse;
 use serde_json::Value;
 
+/// The method, path and body of a request.
+pub(super) type RequestParts = (&'static str, String, Value);
+
 /// A request below `/v1/tenants/TENANT`.
 #[derive(Debug, Clone)]
 pub struct TenantRequest {

@@ -4,12 +4,13 @@ use allocator::State;
 use allocator::filter::{ClaimFilter, PoolFilter};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
-use allocator::rules;
+
 use allocator::view::{ClaimView, PoolView};
 use serde_json::{Value, json};
 
 use super::choices::FuzzChoices;
-use super::request::TenantRequest;
+use super::network_requests::random_network_request;
+use super::request::{RequestParts, TenantRequest};
 
 /// The tenant that has most of the pools.
 pub const OWNER_TENANT: &str = "a";
@@ -79,9 +80,21 @@ pub(super) fn next_random_request(
     let claim = claims
         .ok()
         .and_then(|page| choices.one_of(&page.items).cloned());
+    // An export history of an older version stays the same for its seed.
+    let has_networks = !is_for_export || state.version() >= 6;
+    if let Some(pool) = pool.as_ref().filter(|_| has_networks && choices.one_in(4)) {
+        let (method, path, body) =
+            random_network_request(choices, pool, claim.as_ref(), is_for_export);
+        return TenantRequest {
+            method,
+            tenant,
+            path,
+            body,
+        };
+    }
     let mut draw = RequestGenerator {
         choices,
-        is_newest_version: state.version() == rules::NEWEST,
+        has_version_5: state.version() >= 5,
         is_for_export,
         tenant,
     };
@@ -95,7 +108,7 @@ pub(super) fn next_random_request(
         (8..10, Some(pool), ..) => ("DELETE", pool_url_path(&pool), Value::Null),
         (10..15, Some(pool), ..) => draw.random_address_plan_request(&pool, &pools),
         (15, ..) => draw.random_class_request(),
-        (16, _, Some(pool), Some(claim)) if draw.is_newest_version => {
+        (16, _, Some(pool), Some(claim)) if draw.has_version_5 => {
             draw.random_claim_move(&claim, &pool)
         }
         (16..23, .., Some(claim)) => draw.random_request_on_claim(&claim),
@@ -127,12 +140,9 @@ fn pool_url_path(pool: &PoolView) -> String {
     format!("pools/{}", pool.spec.name)
 }
 
-/// The method, path and body of a request.
-type RequestParts = (&'static str, String, Value);
-
 struct RequestGenerator<'c, 'i> {
     choices: &'c mut FuzzChoices<'i>,
-    is_newest_version: bool,
+    has_version_5: bool,
     is_for_export: bool,
     tenant: &'static str,
 }
@@ -281,7 +291,7 @@ impl RequestGenerator<'_, '_> {
                 json!(choices.random_word(&["Retain", "Delete"])),
             ),
             19 => ("classes", json!([choices.random_word(&["k0", "k2"])])),
-            20 if self.is_newest_version => ("allAddresses", json!(choices.one_in(2))),
+            20 if self.has_version_5 => ("allAddresses", json!(choices.one_in(2))),
             20 | 21 => ("sparse", json!(choices.one_in(2))),
             22 => ("maxTtlSeconds", json!(self.random_duration_seconds() * 2)),
             _ => ("graceSeconds", json!(self.random_duration_seconds())),
@@ -402,7 +412,7 @@ impl RequestGenerator<'_, '_> {
             }
             _ => {}
         }
-        if self.is_newest_version && claim["cidr"].is_string() && choices.one_in(4) {
+        if self.has_version_5 && claim["cidr"].is_string() && choices.one_in(4) {
             let ends_at = choices.one_in(2).then_some("2100-01-01T00:00:00Z");
             claim["exported"] = json!({ "phase": choices.random_word(&["Allocated", "InUse", "Released"]), "endsAt": ends_at });
         }
@@ -454,7 +464,7 @@ impl RequestGenerator<'_, '_> {
                     json!({ "description": self.choices.random_word(&["1", "see 10.0.0.9", "a,\"b\""]), "ttlSeconds": null }),
                 );
             }
-            5 if self.is_newest_version => (
+            5 if self.has_version_5 => (
                 "rename",
                 json!({ "generation": generation, "name": self.choices.random_name("c", 40) }),
             ),

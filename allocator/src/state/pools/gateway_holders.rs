@@ -11,7 +11,7 @@ use alloc::string::String;
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::{Reserved, current_gateways, is_positional_gateway};
+use crate::state::layout::{current_gateways, is_positional_gateway};
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, AllocationView, Prefix, Rejection};
@@ -80,23 +80,15 @@ impl State {
         let single = Prefix::single(address);
         let id = self.allocation_covering(pool, single)?;
         let held = self.tables.allocation(id);
-        let is_in_use = match held.claim() {
-            Some(_) => held.is_ordinary_holder(),
-            None => self
-                .pool_index(pool)
-                .policy
-                .reserved(single)
-                .is_some_and(Reserved::is_for_dhcp),
-        };
-        // A reservation in a range, such as the labelled one that the range replaces, does not stop its leases.
+        let is_host = held.claim().is_some() && held.is_ordinary_holder();
+        // An exclusion or a reservation in a range does not end the leases there.
         let is_leased = !held.is_subject_to_policy()
-            && held.claim().is_some()
             && self
                 .tables
                 .pool(pool)
                 .leased_range_overlapping(single)
                 .is_some();
-        ((is_in_use || is_leased) && !self.is_current_gateway(pool, address)).then_some(id)
+        ((is_host || is_leased) && !self.is_current_gateway(pool, address)).then_some(id)
     }
 
     /// Whether an address of the pool is a gateway or next hop, of this pool or another.

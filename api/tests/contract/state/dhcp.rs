@@ -72,6 +72,8 @@ fn changes_of_the_plan_treat_a_range_as_occupied() {
         resize p {'prefixLength':26} => 409; 10.3.0.100-10.3.0.199
         edit lan {'dhcpRanges':['10.3.0.240-10.3.0.254']}
         edit lan {'gateway':'last'} => 409; 10.3.0.240-10.3.0.254
+        edit lan {'dhcpRanges':[],'exclude':['10.3.0.254']}
+        edit lan {'gateway':'last'} => 409
         split lan {'prefixLength':25,'routed':true} => 409; 10.3.0.100-10.3.0.199",
     );
 }

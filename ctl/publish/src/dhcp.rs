@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::Ipv4Addr;
 
+use allocator::command::Range;
 use allocator::prefix::{Address, Prefix};
 use api::views::ResolvedCidr;
 
@@ -15,8 +16,8 @@ use crate::inventory::{
 pub(crate) struct DhcpSubnet<'a> {
     /// The options of the first dynamic range, or else of the widest pool.
     pub(crate) options: DhcpOptions<'a>,
-    /// The first and last address of each dynamic range, in order.
-    pub(crate) ranges: Vec<(u32, u32)>,
+    /// The dynamic ranges, in order. No two touch.
+    pub(crate) ranges: Vec<Range>,
     /// In the order of addresses. No two have the same MAC address.
     pub(crate) hosts: Vec<FixedHost<'a>>,
 }
@@ -47,6 +48,7 @@ pub(crate) fn build_dhcp_subnets<'a>(
     warnings: &mut Vec<String>,
 ) -> BTreeMap<Prefix, DhcpSubnet<'a>> {
     let mut subnets = subnets_from_pools(&selection.pools, warnings);
+    let mut ranges = leasable_ranges_by_cidr(&selection.pools);
     for &(host, pool) in &selection.hosts {
         let Some(cidr) = pool.cidr_containing(host.block) else {
             continue;
@@ -57,7 +59,7 @@ pub(crate) fn build_dhcp_subnets<'a>(
         if !cidr.subnet.0.contains(host.block) {
             warnings.push(host.unpublished_warning("its block is not in its pool's subnet"));
         } else if host.has_range_label && host.is_reservation {
-            subnet.add_range(host.block, pool, cidr);
+            ranges.push((host.block.into(), pool, cidr));
         } else if host.has_range_label {
             warnings.push(
                 host.unpublished_warning(&format!(
@@ -77,6 +79,21 @@ pub(crate) fn build_dhcp_subnets<'a>(
                 pool,
             });
         }
+    }
+    ranges.sort_by_key(|(range, ..)| *range);
+    for (range, pool, cidr) in ranges {
+        match subnets.get_mut(&cidr.subnet.0) {
+            Some(subnet) if range.without([cidr.subnet.0.into()]).is_empty() => {
+                subnet.add_range(range, pool, cidr);
+            }
+            _ => warnings.push(format!(
+                "pool {}: the range {range} is left out: it is not in an IPv4 subnet of the pool",
+                pool.name
+            )),
+        }
+    }
+    for subnet in subnets.values_mut() {
+        subnet.ranges = Range::coalesce(subnet.ranges.drain(..));
     }
     subnets
         .retain(|_, subnet| subnet.options.gateway.is_some() || subnet.host_and_range_count() > 0);
@@ -100,6 +117,23 @@ fn as_ipv4(address: Address) -> Option<Ipv4Addr> {
         Address::V4(address) => Some(address),
         Address::V6(_) => None,
     }
+}
+
+/// A range can span adjacent CIDRs, which may be different subnets.
+fn leasable_ranges_by_cidr<'a>(
+    pools: &[&'a InventoryPool],
+) -> Vec<(Range, &'a InventoryPool, &'a ResolvedCidr)> {
+    let mut parts = Vec::new();
+    for &pool in pools {
+        for cidr in &pool.cidrs {
+            let inside = pool
+                .leasable_ranges
+                .iter()
+                .filter_map(|it| it.intersection(cidr.cidr.0.into()));
+            parts.extend(inside.map(|range| (range, pool, cidr)));
+        }
+    }
+    parts
 }
 
 fn subnets_from_pools<'a>(
@@ -181,32 +215,21 @@ impl<'a> DhcpSubnet<'a> {
         self.hosts.len() + self.ranges.len()
     }
 
-    /// Adds a block that follows all earlier ones, without the addresses that no client can use.
-    fn add_range(&mut self, block: Prefix, pool: &'a InventoryPool, cidr: &ResolvedCidr) {
+    /// Adds a range that follows all earlier ones, without the addresses that no client can use.
+    fn add_range(&mut self, range: Range, pool: &'a InventoryPool, cidr: &ResolvedCidr) {
         if self.ranges.is_empty() {
             self.options = DhcpOptions::new(pool, cidr);
         }
-        let (mut first, mut last) = (ipv4_to_u32(block.first()), ipv4_to_u32(block.last()));
         let subnet = cidr.subnet.0;
         // RFC 3021: a /31 has no network or broadcast address.
-        if subnet.length() < 31 {
-            first = first.max(ipv4_to_u32(subnet.first()) + 1);
-            last = last.min(ipv4_to_u32(subnet.last()) - 1);
-        }
-        let parts = match cidr.gateway.map(ipv4_to_u32) {
-            Some(gateway) if (first..=last).contains(&gateway) => [
-                gateway.checked_sub(1).map(|before| (first, before)),
-                gateway.checked_add(1).map(|after| (after, last)),
-            ],
-            _ => [Some((first, last)), None],
-        };
-        for (first, last) in parts.into_iter().flatten() {
-            match self.ranges.last_mut() {
-                _ if first > last => {}
-                Some((_, end)) if first <= end.saturating_add(1) => *end = last.max(*end),
-                _ => self.ranges.push((first, last)),
-            }
-        }
+        let ends = [subnet.first(), subnet.last()]
+            .into_iter()
+            .filter(|_| subnet.length() < 31);
+        let unusable = ends
+            .chain(cidr.gateway)
+            .chain(pool.next_hops.iter().copied());
+        let parts = range.without(unusable.map(Range::single));
+        self.ranges.extend(parts);
     }
 
     fn remove_duplicate_macs(&mut self, warnings: &mut Vec<String>) {

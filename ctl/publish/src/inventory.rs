@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::iter::successors;
 use std::net::Ipv4Addr;
 
+use allocator::command::Range;
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::Name;
-use allocator::prefix::Prefix;
+use allocator::prefix::{Address, Prefix};
+use api::address_range;
 use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use api::pool_selector::{MatchOperator, PoolSelector};
@@ -23,11 +25,15 @@ pub(crate) struct Inventory {
     pub(crate) hosts: BTreeMap<Name, InventoryHost>,
 }
 
-/// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go.
+/// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go outside its ranges.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InventoryPool {
     pub(crate) name: Name,
     pub(crate) cidrs: Vec<ResolvedCidr>,
+    dhcp_ranges: Vec<Range>,
+    /// Its DHCP ranges without the claims and gateways in them.
+    pub(crate) leasable_ranges: Vec<Range>,
+    pub(crate) next_hops: Vec<Address>,
     pub(crate) name_servers: Vec<Ipv4Addr>,
     /// Its domain for short names, or why that is invalid.
     pub(crate) domain: Option<Result<String, String>>,
@@ -122,6 +128,13 @@ impl Inventory {
             })
     }
 
+    /// Whether the claim has addresses of a DHCP range, so that it affects what can be leased.
+    pub(crate) fn is_in_dhcp_range(&self, claim: &Claim) -> bool {
+        let block = Range::from(claim.status.allocated_cidr.0);
+        let pool = self.pools.get(&claim.status.pool.name);
+        pool.is_some_and(|pool| pool.dhcp_ranges.iter().any(|it| it.overlaps(block)))
+    }
+
     /// Whether each host lies in the pool that it names. Otherwise the plan changed between two reads.
     pub(crate) fn is_consistent(&self) -> bool {
         self.hosts.values().all(|host| {
@@ -136,10 +149,17 @@ impl InventoryPool {
         let (status, parent) = (pool.status, pool.parent);
         let dns = status.dns.unwrap_or_default();
         let name_servers = dns.nameservers.iter().flatten();
+        let parse_ranges = |all: &[String]| all.iter().filter_map(|it| address_range(it)).collect();
+        let routes = status.routes.iter().flatten();
         let mut conditions = status.conditions.iter();
         Self {
             name: pool.name,
             cidrs: status.cidrs,
+            dhcp_ranges: parse_ranges(&pool.dhcp_ranges),
+            leasable_ranges: parse_ranges(&status.leasable_ranges),
+            next_hops: routes
+                .filter_map(|it| it.gw.as_ref()?.parse().ok())
+                .collect(),
             name_servers: name_servers.filter_map(|text| text.parse().ok()).collect(),
             domain: dns.domain.as_deref().map(parse_domain),
             space: status.space,

@@ -1,9 +1,9 @@
 //! Drafts the value of `subnet4` in the configuration of `kea-dhcp4`. No value needs JSON escapes (invariant 2).
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::path::Path;
 
+use allocator::command::Range;
 use allocator::prefix::Prefix;
 
 use crate::dhcp::{DhcpOptions, DhcpSubnet, ipv4_to_u32};
@@ -28,8 +28,7 @@ pub(crate) fn render_kea_subnets<'a>(
             separator(index),
             format_kea_options(subnet.options)
         ));
-        for (index, &(first, last)) in subnet.ranges.iter().enumerate() {
-            let (first, last) = (Ipv4Addr::from_bits(first), Ipv4Addr::from_bits(last));
+        for (index, Range { first, last }) in subnet.ranges.iter().enumerate() {
             let separator = separator(index);
             draft.push(format_args!(r#"{separator}{{"pool": "{first} - {last}"}}"#));
         }

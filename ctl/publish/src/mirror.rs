@@ -163,6 +163,10 @@ impl InventoryMirror {
         let is_whole_revision = event.kind == Type::Bookmark;
         self.seen_revision = event.revision;
         self.resume_revision = event.revision.saturating_sub(u64::from(!is_whole_revision));
+        // Such a claim changes its pool's leasable ranges without an event of the pool.
+        if let Some(WatchObject::Claim(claim)) = &event.object {
+            self.stale.pools |= self.inventory.is_in_dhcp_range(claim);
+        }
         match (event.kind, event.object) {
             (
                 Type::Bookmark | Type::Confirmed | Type::Renewed | Type::Expiring | Type::Reclaimed,

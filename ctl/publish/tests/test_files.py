@@ -39,6 +39,10 @@ def subnets(tenant: Tenant) -> Any:
     return json.loads((tenant.home / "kea.json").read_text().split("\n", 1)[1])
 
 
+def dynamic_ranges(tenant: Tenant) -> list[str]:
+    return [pool["pool"].replace("10.20.", "") for subnet in subnets(tenant) for pool in subnet["pools"]]
+
+
 def add_hosts(tenant: Tenant, count: int) -> None:
     for number in range(10, 10 + count):
         tenant.claim(f"h{number}", f"10.20.0.{number}", f"h{number}.example.org")
@@ -246,3 +250,37 @@ ZONE = 'zones = [{ name = "example.org", static_file = "a", file = "b" }]'
 def test_invalid_configuration_is_refused_with_its_cause(tenant: Tenant, kind: str, keys: str, reason: str) -> None:
     tenant.config.write_text(f'[[{kind}]]\ntenant = "{tenant.name}"\n{keys}')
     assert reason in tenant.publish(code=1)
+
+
+def test_a_range_replaces_labelled_reservations_without_a_gap(tenant: Tenant) -> None:
+    configure_kea(tenant)
+    tenant.dynamic_range("low", "10.20.0.96/27")
+    tenant.dynamic_range("high", "10.20.0.128/26")
+    tenant.publish()
+    assert dynamic_ranges(tenant) == ["0.96 - 0.191"]
+    for step in ("pool edit lan --dhcp-range=10.20.0.96-10.20.0.191", "claim release low --yes", "claim release high --yes"):
+        tenant.ctl(*step.split())
+        assert "wrote" not in tenant.publish()
+
+
+def test_a_follower_leaves_the_claims_and_next_hops_out_of_a_range(tenant: Tenant) -> None:
+    configure_kea(tenant)
+    tenant.ctl("pool", "edit", "lan", "--dhcp-range=10.20.0.0/25")
+    tenant.dynamic_range("labelled", "10.20.0.192/26")
+    tenant.follow().wait_for("wrote")
+    assert dynamic_ranges(tenant) == ["0.2 - 0.127", "0.192 - 0.254"]
+    tenant.claim("unlabelled", "10.20.0.50", inDhcpRange=True)
+    until(lambda: dynamic_ranges(tenant), ["0.2 - 0.49", "0.51 - 0.127", "0.192 - 0.254"])
+    tenant.ctl("claim", "release", "unlabelled", "--yes")
+    tenant.ctl("pool", "edit", "lan", "--route=10.50.0.0/16,gw=10.20.0.2", "--route=10.60.0.0/16,gw=10.20.0.254")
+    until(lambda: dynamic_ranges(tenant), ["0.3 - 0.49", "0.51 - 0.127", "0.192 - 0.253"])
+    tenant.ctl("allocation", "reclaim", "10.20.0.50", "--yes")
+    until(lambda: dynamic_ranges(tenant), ["0.3 - 0.127", "0.192 - 0.253"])
+
+
+def test_a_range_is_divided_among_its_ipv4_subnets(tenant: Tenant) -> None:
+    configure_kea(tenant)
+    tenant.ctl("pool", "create", "two", "--cidr=10.20.1.0/24", "--cidr=10.20.2.0/24", "--dhcp-range=10.20.1.200-10.20.2.50")
+    tenant.pool("six", "2001:db8::/64", dhcpRanges=["2001:db8::100/120"])
+    assert "pool six: the range 2001:db8::100/120 is left out" in tenant.publish()
+    assert dynamic_ranges(tenant) == ["1.200 - 1.254", "2.1 - 2.50"]

@@ -129,6 +129,21 @@ def test_servers_follow_a_host_through_rename_move_and_release(tenant: Tenant, s
     until(lambda: servers.leases(MAC), [lease("10.20.0.128"), ""])
 
 
+def test_servers_follow_a_range_with_a_fixed_host_and_a_router(tenant: Tenant, servers: Servers) -> None:
+    tenant.ctl("pool", "edit", "lan", "--dhcp-range=10.20.0.100-10.20.0.101")
+    tenant.claim("router", "10.20.0.1", "router.example.org", router=True)
+    tenant.claim("web", "10.20.0.100", "web.example.org", MAC, inDhcpRange=True)
+    expect_host(servers, "web.example.org", "10.20.0.100")
+    assert servers.dig("router.example.org", "A") == ["10.20.0.1"] * 2
+    guest = "02:00:00:00:00:11"
+    until(lambda: servers.leases(guest), [lease("10.20.0.101"), ""])
+
+    tenant.ctl("pool", "edit", "lan", "--dhcp-range=10.20.0.110-10.20.0.119")
+    until(lambda: servers.leases(guest), [lease("10.20.0.110"), ""])
+    assert "former DHCP range" in tenant.ctl("lookup", "10.20.0.101")
+    expect_host(servers, "web.example.org", "10.20.0.100")
+
+
 def test_servers_keep_whole_files_while_the_leader_the_cluster_or_the_follower_dies(tenant: Tenant, servers: Servers) -> None:
     cluster, numbers = tenant.cluster, itertools.count(10)
 

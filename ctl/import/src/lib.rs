@@ -12,6 +12,7 @@
 mod address;
 mod apply;
 mod args;
+mod claim_requests;
 mod class_requests;
 mod columns;
 mod export;

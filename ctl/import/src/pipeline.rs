@@ -7,10 +7,9 @@ use std::collections::VecDeque;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::{Phase, Purpose};
-use api::Problem;
 use api::fields::PoolRef;
 use api::plural::counted;
-use api::requests::{ClaimCreate, ClassCreate, Naming};
+use api::requests::{ClaimCreate, ClassCreate};
 use api::views::{Allocation, ExportedStatus};
 use client::Filter;
 use ctl_core::context::{Context, collect};
@@ -22,6 +21,7 @@ use serde_json::{Map, Value};
 
 use crate::address::AddressSpan;
 use crate::args::Import;
+use crate::claim_requests::{set_default_claim_name, validate_claim};
 use crate::class_requests;
 use crate::files::{ImportInputs, StreamedFileQueue};
 use crate::open::FROM_TEXT_HINT;
@@ -29,7 +29,6 @@ use crate::parsed_row::{OTHER_TENANT_ROW_FIELD, ParsedRow, UNREADABLE_ROW_FIELD}
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
 use crate::read::has_extension;
-use crate::sanitize_names::default_claim_name;
 use crate::scanner::ScannedAddresses;
 use crate::sheet::{AddressesLeftFree, ImportTables, UnvalidatedRequest};
 use crate::spaces::SpacePoolCache;
@@ -595,31 +594,4 @@ fn named_row_ref(location: RowRef, fields: &Map<String, Value>) -> RowRef {
             .collect(),
         ..location
     }
-}
-
-/// Names an unnamed claim after its block, so that it is the same claim in every import.
-fn set_default_claim_name(fields: &mut Map<String, Value>) {
-    if fields.contains_key("name") {
-        return;
-    }
-    if let Some(cidr) = fields.get("cidr").and_then(Value::as_str) {
-        let name = default_claim_name(cidr);
-        fields.insert("name".to_owned(), name.into());
-    }
-}
-
-/// Validates a claim as a node would, and returns it with its size in bytes.
-fn validate_claim(
-    fields: Map<String, Value>,
-    tenant: &Name,
-) -> Result<(ClaimCreate, usize), Problem> {
-    let document = Value::Object(fields);
-    let body = document.to_string();
-    let naming = Naming {
-        idempotency_key: None,
-        random: &|| 0,
-    };
-    ClaimCreate::parse(body.as_bytes(), tenant, naming)?;
-    let claim = serde_json::from_value(document).map_err(Problem::invalid_json)?;
-    Ok((claim, body.len()))
 }

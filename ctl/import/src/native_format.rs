@@ -344,7 +344,7 @@ fn parse_row_fields(
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => parse_single_block(cell)?.into(),
             field
-                if matches!(field, "ttlSeconds" | "grownFrom")
+                if matches!(field, "ttlSeconds" | "grownFrom" | "generation")
                     || pool_field_has_type(field, "integer") =>
             {
                 parse_integer_cell(cell).map_or_else(|| cell.into(), Value::from)

@@ -486,6 +486,15 @@ mod tests {
     }
 
     #[test]
+    fn generation_may_be_written_as_a_float() {
+        let rows = describe_parsed_rows("name,cidr,generation\na,10.0.0.1,1265.0\n");
+        assert_eq!(
+            rows,
+            r#"2 {"cidr":"10.0.0.1/32","generation":1265,"name":"a"}"#
+        );
+    }
+
+    #[test]
     fn api_objects_become_claims_for_their_allocated_blocks() {
         let text = r#"{"kind":"Claim","name":"web","pool":"any","prefixLength":30,"labels":{"app":"web"},"status":{"allocatedCIDR":"10.0.0.4/30","pool":"p","phase":"InUse"}}
             {"cidr":"10.0.0.1/32","claim":"db","pool":{"tenant":"a","name":"p"},"purpose":"Claim","phase":"Allocated","revision":7,"family":"IPv4"}

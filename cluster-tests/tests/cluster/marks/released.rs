@@ -120,7 +120,7 @@ async fn placeholders_of_0_4_0_are_skipped_in_a_recovery() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
-async fn ipamd_0_4_0_takes_new_files_unless_they_use_new_features() -> Result<()> {
+async fn state_version_5_takes_new_files_unless_they_use_new_features() -> Result<()> {
     let (new, mut terminal) = start(&[
         OLD_MARKS,
         MARKS_OF_0_4,
@@ -128,9 +128,15 @@ async fn ipamd_0_4_0_takes_new_files_unless_they_use_new_features() -> Result<()
     ])
     .await?;
     let (old, copies) = (start_released("0.4.0").await?, save(&terminal)?);
-    terminal.switch_to(&old);
-    for (copy, commands) in copies {
-        terminal.run_ok(copy, &format!("{commands}; claim create h --pool lan"))?;
+    let mut mixed = TestCluster::unstarted(3, &[], None)?;
+    for id in [2, 3] {
+        mixed.set_binary(id, Some(ReleasedBinaries::find("0.4.0")?.ipamd()));
+    }
+    for cluster in [&old, &mixed.start_and_wait().await?] {
+        terminal.switch_to(cluster);
+        for (copy, commands) in &copies {
+            terminal.run_ok(copy, &format!("{commands}; claim create h --pool lan"))?;
+        }
     }
     terminal.switch_to(&new);
     terminal.run_ok("t", "pool edit far --dhcp-range 10.4.1.64/26; pool edit far --no-dhcp-ranges; export pools > pools.csv")?;

@@ -16,6 +16,7 @@ mod headers;
 mod history;
 mod kube;
 mod kube_identity;
+mod kube_managers;
 mod lifecycle;
 mod limits;
 mod members;

@@ -1,7 +1,9 @@
 //! The verb create, and the checks of a claim's name against retained blocks and other namespaces.
 
+use allocator::State;
 use allocator::answer::Outcome;
-use allocator::command::{ClaimSpec, Command};
+use allocator::command::{ClaimSpec, Command, Manager, PoolSpec};
+use allocator::legacy;
 use allocator::view::ClaimView;
 use api::kube::metadata::{self, ClaimIdentity};
 use api::kube::saved::Saved;
@@ -21,6 +23,9 @@ use crate::kube::resource::KubeObjectRecord;
 
 /// The letters of a generated name: as in Kubernetes, without vowels and without digits that look like them.
 const GENERATED_NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+
+/// The first state version that stores a manager.
+const MANAGER_STATE_VERSION: u32 = 6;
 
 pub(in crate::kube) async fn handle_create(
     request: &KubeRequest<'_>,
@@ -74,6 +79,11 @@ pub(super) async fn create_object(
         require_retained_block_reuse(request, subject, spec).await?;
         claim = Some(spec.name.clone());
         is_of_class = spec.class().is_some();
+    } else if let Command::PoolCreate(spec) = &mut command {
+        spec.manager = manager_to_request(
+            spec,
+            request.server.replica().applied().read(State::version),
+        );
     }
     let outcome = propose_and_log_outcome(request, command, request.query.is_dry_run()?).await;
     let outcome = outcome.map_err(|problem| match problem.known_code() {
@@ -101,6 +111,12 @@ pub(super) async fn create_object(
         }
         _ => status,
     })
+}
+
+/// Unlike an `IPClaim`, an `IPPool` has no key that declares Kubernetes as its manager.
+fn manager_to_request(spec: &PoolSpec, state_version: u32) -> Option<Manager> {
+    (state_version >= MANAGER_STATE_VERSION && legacy::pool_manager(spec).is_none())
+        .then_some(Manager::Kubernetes)
 }
 
 /// The refusal of a claim whose name retains a block on other terms.
@@ -175,4 +191,23 @@ fn require_same_namespace(
     Err(subject.conflict(&format!(
         "its name in ipamd, {name}, is taken by a claim outside this namespace; use another name"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use allocator::name::Name;
+    use api::requests::PoolCreate;
+
+    use super::*;
+
+    #[test]
+    fn a_new_pool_names_no_manager_before_the_state_can_store_one() {
+        let body = br#"{"name": "lan", "cidrs": ["10.3.0.0/24"]}"#;
+        let Ok(Command::PoolCreate(spec)) = PoolCreate::parse(body, &Name::new("acme").unwrap())
+        else {
+            panic!("the request creates a pool");
+        };
+        assert_eq!(manager_to_request(&spec, 5), None);
+        assert_eq!(manager_to_request(&spec, 6), Some(Manager::Kubernetes));
+    }
 }

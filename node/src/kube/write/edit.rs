@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 
 use super::create::create_object;
+use super::legacy_keys::keep_legacy_keys;
 use super::message::{
     JSON_MEDIA_TYPE, require_media_type, validate_object, written_object_response,
 };
@@ -29,7 +30,7 @@ pub(in crate::kube) async fn handle_update(
 ) -> Result<Response, Status> {
     require_media_type(request, &[JSON_MEDIA_TYPE])?;
     let object = schema::decode(body)?;
-    modify_object(request, &|current| {
+    modify_object(request, None, &|current| {
         current.clone_from(&object);
         Ok(())
     })
@@ -53,13 +54,16 @@ pub(in crate::kube) async fn handle_patch(
     match media_type {
         APPLY_PATCH_MEDIA_TYPE => server_side_apply(request, patch).await,
         JSON_PATCH_MEDIA_TYPE => {
-            modify_object(request, &|object| patch::json(object, &patch)).await
+            modify_object(request, Some(&patch), &|object| patch::json(object, &patch)).await
         }
         STRATEGIC_PATCH_MEDIA_TYPE => {
-            modify_object(request, &|object| patch::strategic_merge(object, &patch)).await
+            modify_object(request, Some(&patch), &|object| {
+                patch::strategic_merge(object, &patch)
+            })
+            .await
         }
         _ => {
-            modify_object(request, &|object| {
+            modify_object(request, Some(&patch), &|object| {
                 patch::merge(object, &patch);
                 Ok(())
             })
@@ -115,9 +119,10 @@ async fn server_side_apply(
     Err(subject.modified())
 }
 
-/// Edits an existing object with `change`.
+/// Edits an existing object with `change`, which applies `patch` or else replaces the object.
 async fn modify_object(
     request: &KubeRequest<'_>,
+    patch: Option<&Value>,
     change: &(dyn Fn(&mut Value) -> Result<(), Status> + Sync),
 ) -> Result<Response, Status> {
     let subject = request.error_subject(&request.target.name);
@@ -128,7 +133,8 @@ async fn modify_object(
             .ok_or_else(|| subject.not_found())?;
         let mut updated = current.clone();
         change(&mut updated)?;
-        let warnings = validate_object(request, &mut updated)?;
+        let mut warnings = validate_object(request, &mut updated)?;
+        warnings.extend(keep_legacy_keys(&record, &current, &mut updated, patch));
         managed_fields::record_update(subject.kind, &current, &mut updated, manager);
         if let Some(record) = try_update_object(request, &record, &current, &updated).await? {
             return Ok(written_object_response(

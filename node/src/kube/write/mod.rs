@@ -6,6 +6,7 @@
 mod create;
 mod delete;
 mod edit;
+mod legacy_keys;
 mod message;
 mod propose;
 

@@ -1,0 +1,52 @@
+//! Keeps the [legacy keys](allocator::legacy) that an edit drops without naming them.
+//!
+//! An edit is sent as the difference of two objects. There, a key that a replacement omits would look like an explicit removal.
+
+use allocator::legacy::{CLAIM_KEYS, POOL_KEYS, TAKEN_FROM_ANNOTATION};
+use serde_json::Value;
+
+use crate::kube::resource::KubeObjectRecord;
+
+/// Copies to `updated` the legacy keys that it has lost, unless `patch` names them. Returns a warning for each.
+pub(super) fn keep_legacy_keys(
+    record: &KubeObjectRecord,
+    current: &Value,
+    updated: &mut Value,
+    patch: Option<&Value>,
+) -> Vec<String> {
+    let (keys, mark) = match record {
+        // Before state version 6, only this annotation records that a pool has taken in hosts.
+        KubeObjectRecord::Pool(_) => (POOL_KEYS, Some(TAKEN_FROM_ANNOTATION)),
+        KubeObjectRecord::Claim(_) => (CLAIM_KEYS, None),
+        KubeObjectRecord::Class(_)
+        | KubeObjectRecord::Allocation(_)
+        | KubeObjectRecord::Slice(..) => return Vec::new(),
+    };
+    let labels = keys.labels.iter().map(|(key, _)| ("labels", *key));
+    let annotations = keys.annotations.iter().map(|(key, _)| *key).chain(mark);
+    let mut warnings = Vec::new();
+    for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
+        if let Some(value) = current["metadata"][field].get(key)
+            && updated["metadata"][field][key].is_null()
+            && !patch.is_some_and(|patch| names_key(patch, field, key))
+        {
+            updated["metadata"][field][key] = value.clone();
+            warnings.push(format!(
+                "metadata.{field} keeps {key}; only a patch that names this key removes it"
+            ));
+        }
+    }
+    warnings
+}
+
+/// Whether a JSON patch or a merge patch changes this very key.
+fn names_key(patch: &Value, field: &str, key: &str) -> bool {
+    let pointer = format!("/metadata/{field}/{}", key.replace('/', "~1"));
+    let Some(operations) = patch.as_array() else {
+        return patch.pointer(&pointer).is_some();
+    };
+    operations.iter().any(|one| {
+        (one["op"] != "test" && one["path"] == pointer)
+            || (one["op"] == "move" && one["from"] == pointer)
+    })
+}

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use allocator::legacy::CNI_NETWORK_LABEL;
 use allocator::prefix::{Address, Prefix};
 use api::fields::{self, Labels, PoolRef};
 use api::pool_selector::{MatchExpression, MatchOperator, PoolSelector};
@@ -14,7 +15,7 @@ use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;
 use crate::host::HostNetworkContext;
 use crate::range_pools::{
-    self, NETWORK_LABEL, NetworkPoolProvisioner, SUBNET_LABEL, network_space_name, subnet_pool_name,
+    self, NetworkPoolProvisioner, SUBNET_LABEL, network_space_name, subnet_pool_name,
 };
 use crate::shared_space::{SharedSpace, UNSHARED_POOL_LABEL};
 
@@ -282,7 +283,7 @@ fn default_claim_target(network: &str, subnets: &[SubnetPoolSpec]) -> ClaimTarge
     }
     let values = subnets.iter().map(|subnet| subnet.cidr.0.to_string());
     ClaimTarget::Selector(PoolSelector {
-        match_labels: Labels::from([(NETWORK_LABEL, network)]),
+        match_labels: Labels::from([(CNI_NETWORK_LABEL, network)]),
         match_expressions: vec![MatchExpression {
             key: SUBNET_LABEL.to_owned(),
             operator: MatchOperator::In,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use allocator::legacy::CNI_CLAIM_PREFIX;
 use api::fields::Labels;
 use sha2::{Digest, Sha256};
 
@@ -17,8 +18,6 @@ pub(crate) const HOST_ID_LABEL: &str = "machine";
 pub(crate) const CONTAINER_LABEL: &str = "container";
 pub(crate) const INTERFACE_LABEL: &str = "interface";
 pub(crate) const CLAIM_NETWORK_LABEL: &str = "network";
-/// The start of every claim name.
-pub(crate) const CLAIM_NAME_PREFIX: &str = "cni.";
 /// The first segment of a sticky pod's owner.
 pub(crate) const STICKY_OWNER_PREFIX: &str = "pod";
 
@@ -40,7 +39,7 @@ impl AttachmentIdentity<'_> {
         } = self.attachment;
         let index = index.to_string();
         let identity = [self.network, self.node, container, interface, &index].join("\0");
-        format!("{CLAIM_NAME_PREFIX}{}", truncated_sha256_hex(&identity))
+        format!("{CNI_CLAIM_PREFIX}{}", truncated_sha256_hex(&identity))
     }
 
     /// The owner of the claims. A sticky pod has the same owner in any container and on any host.
@@ -108,7 +107,27 @@ pub(crate) fn truncated_sha256_hex(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use allocator::legacy::is_cni_claim_name;
+
     use super::*;
+
+    /// Every release has derived the names that the next test pins.
+    #[test]
+    fn the_server_recognizes_the_name_of_every_pod_claim() {
+        let attachment = Attachment {
+            container: "C1".repeat(32),
+            interface: "net1".to_owned(),
+        };
+        let holder = AttachmentIdentity {
+            network: "Pod.Net",
+            node: "node-1",
+            host_id: "m",
+            attachment: &attachment,
+        };
+        for name in (0..256).map(|index| holder.claim_name(index)) {
+            assert!(is_cni_claim_name(&name), "{name}");
+        }
+    }
 
     #[test]
     fn claim_names_and_owners_match_those_of_ipamctl_import() {

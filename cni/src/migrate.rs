@@ -294,6 +294,7 @@ async fn resolve_target_pools(
         template: PoolCreate {
             grace_seconds: old.grace_seconds,
             reclaim_policy: old.reclaim_policy,
+            return_by_name: old.return_by_name,
             routes: old.routes.clone(),
             dns: old.dns.clone(),
             mtu: old.mtu,
@@ -344,6 +345,7 @@ async fn move_claim(
         purpose: claim.purpose,
         owner: claim.owner.as_ref().map(ToString::to_string),
         ttl_seconds: claim.ttl_seconds,
+        router: claim.router,
         labels: claim.labels.clone(),
         annotations: claim.annotations.clone(),
         description: claim.description.clone(),

@@ -9,6 +9,7 @@
 //!    not the configuration, names the space: running pods have their addresses there.
 
 use allocator::command::Strategy;
+use allocator::legacy::CNI_NETWORK_LABEL;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix, address_number, blocks_of};
 use api::Problem;
@@ -22,8 +23,6 @@ use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;
 use crate::host::{HostNetworkContext, is_tenant_missing};
 
-/// Label: the network for which the pool was created.
-pub(crate) const NETWORK_LABEL: &str = "cni.network";
 /// Label: the pool's subnet. A claim selects the pools of a set with several subnets by it.
 pub(crate) const SUBNET_LABEL: &str = "cni.subnet";
 /// Label of a marker pool: the space that the network uses instead.
@@ -238,7 +237,7 @@ impl<'a> NetworkPoolProvisioner<'a> {
             strategy: Some(Strategy::NextFit),
             priority: Some(100_u16.saturating_add(subnet.position).min(1_000)),
             labels: Labels::from([
-                (NETWORK_LABEL, self.network.to_owned()),
+                (CNI_NETWORK_LABEL, self.network.to_owned()),
                 (SUBNET_LABEL, whole.to_string()),
             ]),
             description: "made by ipam-cni for the ranges of a network configuration".to_owned(),

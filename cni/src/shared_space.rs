@@ -10,6 +10,7 @@
 //! 4. Until it has migrated, each side skips the addresses that are in use on the other. A pool that 0.2.0 created does not
 //!    record its `network_name`, so it counts as unmigrated unless it has the label [`UNSHARED_POOL_LABEL`].
 
+use allocator::legacy::{CNI_PROBE_CLAIM, is_cni_claim_name};
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::{Phase, Purpose};
@@ -20,7 +21,7 @@ use client::{Consistency, Filter};
 
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{conflicting_allocation, fetch_all_pages};
-use crate::identity::{CLAIM_NAME_PREFIX, truncated_sha256_hex};
+use crate::identity::truncated_sha256_hex;
 use crate::range_pools::{
     NetworkPoolProvisioner, has_node_slices, migration_target_space, network_space_name,
     pool_contains_address, subnet_pool_name,
@@ -244,7 +245,7 @@ pub(crate) async fn find_allocation_by_dry_run(
 ) -> Result<Option<Allocation>, CniError> {
     let client = pools.client.with_dry_run();
     let mut probe = ClaimCreate {
-        name: Some(format!("{CLAIM_NAME_PREFIX}probe")),
+        name: Some(CNI_PROBE_CLAIM.to_owned()),
         pool: Some(PoolRef::from(pool)),
         cidr: Some(Prefix::single(address).to_string()),
         owner: Some(owner.to_owned()),
@@ -314,8 +315,7 @@ async fn list_pools(
 /// Whether the plugin created the allocation for a pod that still has it.
 pub(crate) fn is_live_pod_allocation(held: &Allocation) -> bool {
     let claim = held.claim.as_ref();
-    held.phase != Phase::Released
-        && claim.is_some_and(|name| name.as_str().starts_with(CLAIM_NAME_PREFIX))
+    held.phase != Phase::Released && claim.is_some_and(|name| is_cni_claim_name(name.as_str()))
 }
 
 /// False for placeholders such as `0.0.0.0`, and for `fe80::1`.

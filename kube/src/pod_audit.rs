@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use allocator::legacy::POD_IP_LABEL;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use anyhow::{Context, Result};
@@ -29,8 +30,6 @@ const DIFFERENCE_GRACE_PERIOD: Duration = Duration::from_secs(75);
 /// Time for the agents to claim addresses that the API server does not show yet. They retry every ten seconds.
 const POOL_REOPEN_DELAY_MIN: Duration = Duration::from_secs(20);
 const OPEN_POOL_AUDIT_INTERVAL: Duration = Duration::from_mins(1);
-/// Marks the claims that this module makes.
-const ADOPTED_CLAIM_LABEL: &str = "from-pod-ip";
 
 /// A pool of the pod network, and the prefix length of its hosts' blocks.
 #[derive(Debug, Clone)]
@@ -195,7 +194,7 @@ impl PodAudit {
             // The agent lists this prefix, and so finds the claim if it returns.
             owner: Some(format!("{}/{POD_NETWORK_NAME}/{}", pod.node, pod.uid)),
             labels: Labels::from([
-                (ADOPTED_CLAIM_LABEL, "true"),
+                (POD_IP_LABEL, "true"),
                 ("node", &pod.node),
                 ("namespace", &pod.namespace),
                 ("pod", &pod.pod),
@@ -238,7 +237,7 @@ impl PodClaim {
             name: claim.name,
             generation: status.generation,
             key: (address, labels.remove("namespace")?, labels.remove("pod")?),
-            is_adopted: labels.contains_key(ADOPTED_CLAIM_LABEL),
+            is_adopted: labels.contains_key(POD_IP_LABEL),
         })
     }
 }

@@ -4,6 +4,7 @@
 //! 2. An operator may grow the pool with `ipamctl`. It shrinks only when the value becomes narrower.
 //! 3. After a growth, the hosts' blocks get the wider subnet, or their new pods would be masqueraded towards the new part.
 
+use allocator::legacy::CNI_NETWORK_LABEL;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use anyhow::{Context, Result, bail};
@@ -79,7 +80,7 @@ impl<'a> PodPool<'a> {
                 (client.pool_create(tenant, &pool).await.map(drop), "created")
             }
             PodPoolChange::CreateClosed => {
-                let labels = Labels::from([("cni.network", POD_NETWORK_NAME)]);
+                let labels = Labels::from([(CNI_NETWORK_LABEL, POD_NETWORK_NAME)]);
                 let pool = PoolCreate { labels, ..pool };
                 let done = "created closed, until the addresses of running pods are recorded";
                 (client.pool_recover(tenant, &pool).await.map(drop), done)

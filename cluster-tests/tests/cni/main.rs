@@ -8,5 +8,6 @@ mod host_local;
 mod keys;
 mod load;
 mod netns;
+mod next_hops;
 mod recovery;
 mod shared_space;

@@ -26,6 +26,8 @@
  * @property {string} [reclaimPolicy]
  * @property {number} [maxTtlSeconds]
  * @property {boolean} [drain]
+ * @property {string[]} [dhcpRanges]
+ * @property {boolean} [returnByName]
  * @property {string[]} [sharedWith]
  * @property {PoolStatus} status
  */
@@ -52,6 +54,8 @@
  * @property {number} [mtu]
  * @property {Labels} [parameters]
  * @property {{type: string, status: string, message: string}[]} conditions
+ * @property {string} [manager]
+ * @property {{addresses: string, was: string, reclaimAt?: string}[]} [formerAddresses]
  * @property {string} createdAt
  * @property {number} revision
  */
@@ -66,6 +70,8 @@
  * @property {Labels} [annotations]
  * @property {number} [graceSeconds]
  * @property {string} [reclaimPolicy]
+ * @property {boolean} [router]
+ * @property {boolean} [inDhcpRange]
  * @property {ClaimStatus} status
  */
 
@@ -75,6 +81,7 @@
  * @property {string} subnet
  * @property {PoolRef} pool
  * @property {string} [gateway]
+ * @property {string} [manager]
  * @property {string} firstAllocatedAt
  * @property {number} generation
  * @property {number} revision
@@ -91,6 +98,7 @@
  * @property {string} [child]
  * @property {string} [owner]
  * @property {string} [reason]
+ * @property {string} [reservedAs]
  * @property {string} allocatedAt
  * @property {string} [expiresAt]
  * @property {string} [releasedAt]

@@ -52,6 +52,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "lib/format.js"
     "lib/host.js"
     "lib/ip.js"
+    "lib/reserved.js"
     "lib/tasks.js"
     "main.js"
     "map/geometry.js"

@@ -196,7 +196,8 @@ function claimRequest(tenant, pool, values, edited, block) {
  * @param {Claim} claim
  */
 export function editClaim(tenant, claim) {
-  const { others } = splitLabels(claim.labels);
+  // Overwriting the field keeps the label that declares the claim's manager (allocator/src/legacy.rs).
+  const { "from-pod-ip": _, ...others } = splitLabels(claim.labels).others;
   openDialog(`Edit ${claim.name}`, `The claim keeps ${ip.short(claim.status.allocatedCIDR)}.`, {
     fields: [...hostFields(claim.labels), noteField(claim.description), labelsField(others)],
     submit: "Save",

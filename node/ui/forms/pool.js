@@ -56,7 +56,7 @@ function settingsFields(pool) {
   const excluded = pool?.exclude?.map(addressesOf).join("\n");
   /** @type {Field[]} */
   const advanced = [
-    labelsField(pool?.labels),
+    labelsField(editableLabels(pool?.labels)),
     {
       name: "exclude",
       label: "Excluded",
@@ -81,6 +81,14 @@ function settingsFields(pool) {
     },
     ...advanced.map((field) => ({ ...field, advanced: true })),
   ];
+}
+
+/**
+ * Without the label that declares the pool's manager (allocator/src/legacy.rs), so that overwriting the field keeps it.
+ * @param {Pool["labels"]} labels
+ */
+function editableLabels({ "cni.network": _, ...others } = {}) {
+  return others;
 }
 
 /** @param {string | {addresses: string}} exclusion */
@@ -207,7 +215,7 @@ export function editPool(tenant, pool) {
     submit: "Save",
     request: (_, edited) => {
       const { body, flags } = settings(edited, pool);
-      const labels = labelsEdit(pool.labels, edited.labels);
+      const labels = labelsEdit(editableLabels(pool.labels), edited.labels);
       const cidrs = edited.cidrs === undefined ? status.allocatedCIDRs : lines(edited.cidrs);
       const add = cidrs.filter((cidr) => !status.allocatedCIDRs.includes(cidr));
       const remove = status.allocatedCIDRs.filter((cidr) => !cidrs.includes(cidr));
@@ -261,7 +269,7 @@ export function toggleDrain(tenant, { name, drain }) {
 export function deletePool(tenant, pool) {
   const { name, status } = pool;
   const parent = parentOf(pool);
-  openDialog(`Delete ${name}?`, "Only a pool without claims and child pools can be deleted.", {
+  openDialog(`Delete ${name}?`, "Only a pool without claims, child pools and DHCP ranges can be deleted.", {
     fields: [],
     submit: "Delete pool",
     danger: true,

@@ -5,6 +5,7 @@
 import { h } from "../lib/dom.js";
 import { percent, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { reservedFor } from "../lib/reserved.js";
 import { poolHref } from "../state/route.js";
 import { COLUMNS, lastOctet, rectangle } from "./geometry.js";
 
@@ -162,7 +163,7 @@ export function describeCell(cell) {
     Allocated: `allocated to ${holder}`,
     InUse: `in use by ${holder}`,
     Released: `in grace period for ${holder}`,
-    Reserved: ["reserved", cell.reason ?? holder].filter(Boolean).join(": "),
+    Reserved: ["reserved", reservedFor(cell) ?? holder].filter(Boolean).join(": "),
     Child: "a pool of another tenant",
     Mixed: cell.used === "0" ? "contains empty child pools" : used,
   }[cell.state];
@@ -180,7 +181,7 @@ function drawClaims(grid, view) {
   );
   return [...blocks].map(([block, cell]) => {
     const shape = rectangle(view, grid.prefixLength, ip.prefix(block));
-    const name = cell.claim ?? cell.reason ?? "another tenant";
+    const name = cell.claim ?? reservedFor(cell) ?? "another tenant";
     // The cells of an excluded range keep their addresses.
     if (cell.reason !== undefined && grid.prefixLength === view.bits) return undefined;
     const size = shape.columns >= 4 && h("small", {}, block.slice(block.indexOf("/")));

@@ -6,6 +6,7 @@
 /** @import {ClaimRow} from "./claim-rows.js" */
 
 import { h, patch } from "../lib/dom.js";
+import { reservedFor } from "../lib/reserved.js";
 import { hrefWith, replace } from "../state/route.js";
 import { badge, blockLink, checkbox, chips, freeSubnets, poolLink, stateOf, syncCheckboxes, time } from "../widgets/parts.js";
 
@@ -130,7 +131,7 @@ function labelOf({ snapshot }, key) {
 }
 
 /** @param {ClaimRow} row */
-function holder({ child, claim, reason }) {
+function holder({ child, claim, ...block }) {
   if (child) return poolLink(child);
-  return claim ? h("strong", { class: "word" }, claim) : h("span", { class: "muted" }, reason ?? "Another tenant");
+  return claim ? h("strong", { class: "word" }, claim) : h("span", { class: "muted" }, reservedFor(block) ?? "Another tenant");
 }

@@ -6,6 +6,7 @@
 import { deletePool, STRATEGIES, toggleDrain } from "../forms/pool.js";
 import { h, patch } from "../lib/dom.js";
 import { count, duration, plural } from "../lib/format.js";
+import { formerUse } from "../lib/reserved.js";
 import { hasRole } from "../state/session.js";
 import { button, chips, facts, poolLink, time } from "../widgets/parts.js";
 
@@ -44,6 +45,7 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
       ["Former names", status.aliases?.map(({ name }) => name).join(", ")],
       ["Note", description],
       ["Owner", owner],
+      ["Managed by", status.manager],
       ["Labels", chips(labels)],
       [
         "Shared with",
@@ -60,10 +62,14 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
 }
 
 /** @param {Pool} pool */
-function rules({ strategy, graceSeconds, maxTtlSeconds, exclude = [], status }) {
+function rules({ strategy, graceSeconds, returnByName, maxTtlSeconds, exclude = [], dhcpRanges, status }) {
   const exclusions = exclude.map((entry) => {
     const { addresses, reason } = typeof entry === "string" ? { addresses: entry, reason: undefined } : entry;
     return h("div", {}, h("span", { class: "address" }, addresses), reason && h("small", {}, reason));
+  });
+  const former = (status.formerAddresses ?? []).map(({ addresses, was, reclaimAt }) => {
+    const end = reclaimAt ? [", free from ", time(reclaimAt)] : ", until an operator reclaims it";
+    return h("div", {}, h("span", { class: "address" }, addresses), h("small", {}, formerUse(was), end));
   });
   return card(
     "Allocation",
@@ -73,8 +79,11 @@ function rules({ strategy, graceSeconds, maxTtlSeconds, exclude = [], status }) 
       ["Default claim", status.defaultPrefixLength === undefined ? "None" : `/${status.defaultPrefixLength}`],
       ["Strategy", STRATEGIES.find(([name]) => name === strategy)?.[1]],
       ["Grace period", graceSeconds ? duration(graceSeconds) : "None"],
+      ["Blocks return to", returnByName && "The same name and owner only"],
       ["Longest lease", maxTtlSeconds ? duration(maxTtlSeconds) : "Unlimited"],
       ["Excluded", exclusions.length > 0 ? exclusions : "Nothing"],
+      ["DHCP ranges", addresses(dhcpRanges)],
+      ["Still reserved", former.length > 0 && former],
     ]),
   );
 }

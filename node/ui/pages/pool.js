@@ -74,7 +74,8 @@ export function poolPage({ tenant, name }, signal) {
 
 /** @param {Pool} pool */
 function heading(pool) {
-  const { phase, space, aliasOf } = pool.status;
+  const { phase, space, aliasOf, conditions } = pool.status;
+  const unreachable = conditions.find(({ type, status }) => type === "UnreachableNextHop" && status === "True");
   const crumbs = [
     h("a", { href: href({}) }, space === "default" ? "Pools" : `Pools in ${space}`),
     ...ancestors(pool).map(({ name }) => poolLink(name)),
@@ -98,6 +99,7 @@ function heading(pool) {
         aliasOf.map((name) => [" ", poolLink(name)]),
       ),
     pool.description && h("p", { class: "muted" }, pool.description),
+    unreachable && h("p", {}, badge("Unreachable next hop", "warning"), ` Hosts cannot add a route: ${unreachable.message}.`),
   ];
 }
 

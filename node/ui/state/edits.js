@@ -19,6 +19,7 @@ const WORDS = {
   ttlSeconds: "lease",
   graceSeconds: "grace period",
   cidrs: "CIDRs",
+  dhcpRanges: "DHCP ranges",
   exclude: "excluded addresses",
 };
 

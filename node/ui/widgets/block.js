@@ -9,6 +9,7 @@ import { h } from "../lib/dom.js";
 import { age, dateTime, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
+import { reservedFor } from "../lib/reserved.js";
 import { list, tenantPath } from "../state/api.js";
 import { remember } from "../state/edits.js";
 import { actorName, hasRole } from "../state/session.js";
@@ -49,6 +50,8 @@ export function blockFacts({ allocation, claim, by, pools }) {
   const { dnsName, mac, others } = splitLabels(claim?.labels);
   return facts([
     holderFact(allocation),
+    ["Kind", claim?.router ? "Router" : claim?.inDhcpRange && "Fixed host in a DHCP range"],
+    ["Managed by", claim?.status.manager],
     ["DNS name", dnsName],
     ["MAC address", mac],
     ["Owner", allocation.owner],
@@ -69,9 +72,10 @@ export function blockFacts({ allocation, claim, by, pools }) {
  * @param {Allocation} allocation
  * @returns {[string, Content]}
  */
-function holderFact({ claim, child, reason, phase }) {
+function holderFact({ claim, child, phase, ...block }) {
   if (claim) return [phase === "Released" ? "Last claim" : "Claim", h("strong", {}, claim)];
   if (child) return ["Child pool", poolLink(child)];
+  const reason = reservedFor(block);
   return reason === undefined ? ["Holder", "Another tenant"] : ["Reason", reason || "Excluded in the pool's settings"];
 }
 

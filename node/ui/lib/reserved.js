@@ -1,0 +1,26 @@
+// The words for what a pool reserves. They come from the typed kind, because anybody can write any reason.
+
+/** @type {Record<string, string>} By `reservedAs` of a block, and by `was` of a former address. */
+const KINDS = {
+  Gateway: "gateway",
+  FormerGateway: "former gateway",
+  NetworkAddress: "network address",
+  BroadcastAddress: "broadcast address",
+  AnycastAddress: "subnet-router anycast address",
+  DhcpRange: "DHCP range",
+  FormerDhcpRange: "former DHCP range",
+};
+
+/**
+ * Why a pool reserves a block; undefined if it does not.
+ * @param {{reservedAs?: string, reason?: string}} block
+ */
+export function reservedFor({ reservedAs = "", reason }) {
+  if (reservedAs === "Exclusion") return reason ? `excluded (${reason})` : "excluded";
+  return KINDS[reservedAs] ?? reason;
+}
+
+/** @param {string} was */
+export function formerUse(was) {
+  return `former ${KINDS[was] ?? was}`;
+}

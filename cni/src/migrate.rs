@@ -165,6 +165,13 @@ async fn move_to_shared_space(
     shared: &str,
 ) -> Result<usize, CniError> {
     let old = list_pools_in_space(pools, own).await?;
+    // A marker pool excludes all its addresses, so it cannot keep a range.
+    if let Some(pool) = old.iter().find(|pool| !pool.dhcp_ranges.is_empty()) {
+        let message = format!("the pool {} has DHCP ranges, which cannot move", pool.name);
+        return Err(CniError::new(CniErrorCode::Refused, message).with_details(
+            "Remove them, which keeps their addresses reserved, and add them to the shared pool after the migration",
+        ));
+    }
     let mut roots: Vec<&Pool> = old.iter().filter(|pool| pool.parent.is_none()).collect();
     // The widest first, so that a range that has grown becomes one pool.
     roots.sort_by_key(|pool| {

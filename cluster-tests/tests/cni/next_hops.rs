@@ -81,6 +81,17 @@ async fn a_migration_moves_the_router_and_keeps_pods_out_of_a_dhcp_range() -> Re
     );
     ensure!(cni_add("before", &config)? == "10.9.0.2/29");
     let (ok, printed) = run_migrate_command(&host, &config)?;
+    ensure!(!ok && printed.contains("has DHCP ranges"), "{printed}");
+    let (path, body) = (
+        format!("/v1/tenants/default/pools/{name}"),
+        r#"{"dhcpRanges": []}"#,
+    );
+    let old = connection
+        .send(hyper::Method::PATCH, &path, Some(body.into()))
+        .await?
+        .expect(200)?;
+    ensure!(old["status"]["claims"]["allocated"] == 2, "{old}");
+    let (ok, printed) = run_migrate_command(&host, &config)?;
     ensure!(ok, "{printed}");
     ensure!(cni_add("after", &config)? == "10.9.0.6/29");
     let shared = "cni.storage.10.9.0.0-29";

@@ -152,7 +152,7 @@
  * @property {string} [block]
  * @property {string} [claim]
  * @property {string} [reason]
- * @property {string} [reservedAs]
+ * @property {string} [reserved_as] As `reservedAs` of an allocation.
  */
 
 /** @typedef {{cidr: string, prefixLength: number, items: Cell[], pools: {name: string, cidr: string}[]}} Grid */

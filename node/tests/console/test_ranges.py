@@ -19,7 +19,7 @@ def office(cluster: Cluster, tenant: str) -> str:
         "gateway": "first",
         "dhcpRanges": ["10.3.0.100-10.3.0.199"],
         "returnByName": True,
-        "routes": [{"dst": "10.50.0.0/16", "gw": "10.4.0.1"}],
+        "routes": [{"dst": "10.50.0.0/16", "gw": "10.4.0.1"}, {"dst": "10.60.0.0/16", "gw": "10.3.0.3"}],
         "exclude": [{"addresses": "10.3.0.9", "reason": "former gateway"}],
         "labels": {"cni.network": "pods", "old": "1"},
     }
@@ -36,6 +36,7 @@ def office(cluster: Cluster, tenant: str) -> str:
 def test_the_map_the_inspector_and_the_settings_show_typed_facts(visit: Callable[..., Page], office: str) -> None:
     page = visit(office, "viewer")
     expect(page.get_by_role("main")).to_contain_text("next hop 10.4.0.1")
+    expect(cell(page, "10.3.0.3/32")).to_have_text("gw")
     for octet, on_map, inspected in [
         (120, "reserved: DHCP range", "DHCP range"),
         (160, "reserved: former DHCP range", "former DHCP range"),

@@ -13,11 +13,12 @@ const KINDS = {
 
 /**
  * Why a pool reserves a block; undefined if it does not.
- * @param {{reservedAs?: string, reason?: string}} block
+ * @param {{reservedAs?: string, reserved_as?: string, reason?: string}} block An allocation, or a cell of the map.
  */
-export function reservedFor({ reservedAs = "", reason }) {
-  if (reservedAs === "Exclusion") return reason ? `excluded (${reason})` : "excluded";
-  return KINDS[reservedAs] ?? reason;
+export function reservedFor({ reason, ...block }) {
+  const kind = block.reservedAs ?? block.reserved_as ?? "";
+  if (kind === "Exclusion") return reason ? `excluded (${reason})` : "excluded";
+  return KINDS[kind] ?? reason;
 }
 
 /** @param {string} was */

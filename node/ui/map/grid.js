@@ -112,7 +112,7 @@ function rowLabelV6(first, view) {
 function drawCell(cell, isTabStop, isSelected) {
   const block = ip.prefix(cell.cidr);
   const octet = block.bits === 32 ? [h("span", { class: "dot" }, "."), lastOctet(block)] : lastOctet(block).toString(16);
-  const text = block.length === block.bits && (cell.reservedAs === "Gateway" ? "gw" : octet);
+  const text = block.length === block.bits && (cell.reserved_as === "Gateway" ? "gw" : octet);
   const attributes = {
     role: "gridcell",
     class: `cell ${lookOf(cell)}`,

@@ -18,8 +18,8 @@ use crate::state::managers::check_manager_agrees;
 use crate::state::pools::dhcp;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::types::{
-    ChildBlock, EventKind, Name, ObjectKind, Outcome, PoolRef, PoolSource, PoolSpec, Prefix,
-    Rejection,
+    ChildBlock, EventKind, FormerAddresses, Name, ObjectKind, Outcome, PoolRef, PoolSource,
+    PoolSpec, Prefix, Rejection,
 };
 
 use super::closing::{PoolCreationOrigin, check_pool_open};
@@ -142,7 +142,7 @@ impl State {
         }
         let tenant = self.tenant_find_or_reject(&spec.tenant)?;
         if let Some(id) = self.pool_find(tenant, &spec.name) {
-            return self.pool_repeat_decide(id, spec, origin);
+            return self.pool_repeat_decide(id, spec, request.former_addresses.as_deref(), origin);
         }
         self.check_name_not_alias(tenant, &spec.name)?;
         let make = match &spec.source {
@@ -204,6 +204,7 @@ impl State {
         &self,
         id: PoolId,
         spec: &PoolSpec,
+        exported_former: Option<&[FormerAddresses]>,
         origin: PoolCreationOrigin,
     ) -> Result<PoolCreateDecision, Rejection> {
         if let (Some((parent, _)), PoolCreationOrigin::Request) =
@@ -215,6 +216,13 @@ impl State {
         let pool = self.tables.pool(id);
         let mut asked = spec.clone();
         asked.exported = Vec::new();
+        // A released client cannot state these fields, so only a new export means their absence.
+        if exported_former.is_none() {
+            asked.lifecycle.return_by_name |= pool.spec.lifecycle.return_by_name;
+            if asked.dhcp_ranges.is_empty() {
+                asked.dhcp_ranges.clone_from(&pool.spec.dhcp_ranges);
+            }
+        }
         if let (PoolSource::Child { parent, .. }, Some(there)) =
             (&mut asked.source, pool.parent_id())
             && self.is_child_of_referenced_pool(pool, parent)

@@ -4,6 +4,7 @@
 //!    gives it, until the address is reclaimed or the list is emptied.
 //! 2. An export of 0.4.0 or earlier has only the reasons. They are read from a new pool with `resolvedCidrs`, and from the new
 //!    entries of a closed pool, which is how `ipamctl cluster recover` of 0.4.0 sends them.
+//!    A saved manifest has no `resolvedCidrs`, so they are also read outside a new pool, where no ordinary exclusion can lie.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -17,8 +18,8 @@ use crate::state::State;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
-    Address, DhcpRange, EventKind, Exclusion, ExclusionKind, FormerAddresses, FormerUse, PoolSpec,
-    Range, Rejection, ReservedAs, len_to_u64,
+    Address, DhcpRange, EventKind, Exclusion, ExclusionKind, FormerAddresses, FormerUse,
+    PoolSource, PoolSpec, Prefix, Range, Rejection, ReservedAs, len_to_u64,
 };
 
 use super::dhcp::{check_dhcp_ranges, former_ranges_without};
@@ -65,9 +66,7 @@ impl State {
         match (spec.former_addresses.take(), before) {
             (Some(stated), _) => return self.import_former_addresses(&stated, &mut spec.exclude),
             (None, Some(before)) => keep_exclusion_kinds(before, &mut spec.exclude),
-            (None, None) if spec.exported.is_empty() => {
-                type_exclusions_as_listed(&mut spec.exclude);
-            }
+            (None, None) if spec.exported.is_empty() => type_new_exclusions(spec),
             (None, None) => type_exclusions_by_reason(&mut spec.exclude),
         }
         Ok(before
@@ -210,6 +209,23 @@ pub(crate) fn type_exclusions_by_reason(exclude: &mut [Exclusion]) {
 fn kind_by_reason(one: &Exclusion) -> ExclusionKind {
     let was = legacy::former_use_of_reason(&one.reason).filter(|_| one.first == one.last);
     was.map_or(ExclusionKind::Listed, ExclusionKind::Former)
+}
+
+fn type_new_exclusions(spec: &mut PoolSpec) {
+    let (listed, first) = match &spec.source {
+        PoolSource::Root { cidrs, .. } => (cidrs, None),
+        PoolSource::Child { block, .. } => (&spec.child_cidrs, block.cidr()),
+    };
+    let cidrs: Vec<Prefix> = listed.iter().map(|it| it.cidr).chain(first).collect();
+    for one in &mut spec.exclude {
+        let is_outside =
+            !cidrs.is_empty() && !cidrs.iter().any(|it| it.contains_address(one.first));
+        one.kind = if is_outside {
+            kind_by_reason(one)
+        } else {
+            ExclusionKind::Listed
+        };
+    }
 }
 
 fn type_exclusions_as_listed(exclude: &mut [Exclusion]) {

@@ -131,3 +131,13 @@ fn addresses_that_leave_a_range_stay_reserved_for_the_stated_time() {
         lookup 10.3.0.100 => 404",
     );
 }
+
+#[test]
+fn repeated_request_of_a_released_client_matches_a_pool_with_ranges() {
+    check(
+        "edit lan {'dhcpRanges':['10.3.0.64/26'],'returnByName':true}
+        pool lan {'cidrs':['10.3.0.0/24'],'gateway':'first'} => 200; /dhcpRanges=['10.3.0.64/26']
+        pool lan {'cidrs':['10.3.0.0/24'],'gateway':'first','dhcpRanges':['10.3.0.64/27']} => 409
+        pool lan {'cidrs':['10.3.0.0/24'],'gateway':'first','formerAddresses':[]} => 409",
+    );
+}

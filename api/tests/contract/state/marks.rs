@@ -174,3 +174,12 @@ fn activation_and_restore_convert_the_text_of_version_5() {
         check_from_version(5, &[before, conversion, after].join("\n"));
     }
 }
+
+#[test]
+fn saved_manifest_may_have_a_former_gateway_outside_its_pool() {
+    check(
+        "pool p {'parent':'lan','cidr':'10.3.0.64/28','exclude':[{'addresses':'10.3.0.9','reason':'former gateway'},{'addresses':'10.3.0.70','reason':'former gateway'}]}
+        lookup 10.3.0.9 => /reservedAs='FormerGateway'
+        lookup 10.3.0.70 => /reservedAs='Exclusion'",
+    );
+}

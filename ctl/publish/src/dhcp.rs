@@ -225,10 +225,8 @@ impl<'a> DhcpSubnet<'a> {
         let ends = [subnet.first(), subnet.last()]
             .into_iter()
             .filter(|_| subnet.length() < 31);
-        let unusable = ends
-            .chain(cidr.gateway)
-            .chain(pool.next_hops.iter().copied());
-        let parts = range.without(unusable.map(Range::single));
+        let unusable = ends.chain(cidr.gateway).map(Range::single);
+        let parts = range.without(unusable.chain(pool.never_leased.iter().copied()));
         self.ranges.extend(parts);
     }
 

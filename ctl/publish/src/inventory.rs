@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use allocator::command::Range;
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
+use allocator::prefix::Prefix;
 use api::address_range;
 use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
@@ -33,7 +33,8 @@ pub(crate) struct InventoryPool {
     dhcp_ranges: Vec<Range>,
     /// Its DHCP ranges without the claims and gateways in them.
     pub(crate) leasable_ranges: Vec<Range>,
-    pub(crate) next_hops: Vec<Address>,
+    /// Its next hops and exclusions, which a labelled reservation may cover.
+    pub(crate) never_leased: Vec<Range>,
     pub(crate) name_servers: Vec<Ipv4Addr>,
     /// Its domain for short names, or why that is invalid.
     pub(crate) domain: Option<Result<String, String>>,
@@ -150,15 +151,21 @@ impl InventoryPool {
         let dns = status.dns.unwrap_or_default();
         let name_servers = dns.nameservers.iter().flatten();
         let parse_ranges = |all: &[String]| all.iter().filter_map(|it| address_range(it)).collect();
-        let routes = status.routes.iter().flatten();
+        let next_hops = status
+            .routes
+            .iter()
+            .flatten()
+            .filter_map(|it| it.gw.as_ref());
+        let excluded = pool.exclude.iter().map(|it| &it.addresses);
         let mut conditions = status.conditions.iter();
         Self {
             name: pool.name,
             cidrs: status.cidrs,
             dhcp_ranges: parse_ranges(&pool.dhcp_ranges),
             leasable_ranges: parse_ranges(&status.leasable_ranges),
-            next_hops: routes
-                .filter_map(|it| it.gw.as_ref()?.parse().ok())
+            never_leased: next_hops
+                .chain(excluded)
+                .filter_map(|it| address_range(it))
                 .collect(),
             name_servers: name_servers.filter_map(|text| text.parse().ok()).collect(),
             domain: dns.domain.as_deref().map(parse_domain),

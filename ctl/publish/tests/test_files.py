@@ -276,6 +276,8 @@ def test_a_follower_leaves_the_claims_and_next_hops_out_of_a_range(tenant: Tenan
     until(lambda: dynamic_ranges(tenant), ["0.3 - 0.49", "0.51 - 0.127", "0.192 - 0.253"])
     tenant.ctl("allocation", "reclaim", "10.20.0.50", "--yes")
     until(lambda: dynamic_ranges(tenant), ["0.3 - 0.127", "0.192 - 0.253"])
+    tenant.ctl("pool", "edit", "lan", "--exclude=10.20.0.192")
+    until(lambda: dynamic_ranges(tenant), ["0.3 - 0.127", "0.193 - 0.253"])
 
 
 def test_a_range_is_divided_among_its_ipv4_subnets(tenant: Tenant) -> None:

@@ -11,6 +11,7 @@ pub mod class;
 pub mod command;
 pub mod count;
 pub mod edit;
+mod event;
 mod field_change;
 pub mod filter;
 mod former;

@@ -20,6 +20,7 @@ use super::prefix::{Address, Family, Prefix};
 use super::range::Range;
 use super::tenant::TenantSpec;
 
+pub use super::event::{EventId, EventKind};
 pub use super::lifecycle::Phase;
 pub use super::origin::{ClaimOrigin, PoolOrigin};
 
@@ -474,84 +475,6 @@ pub struct Activated {
     pub revision: u64,
     /// Wall time.
     pub at_ms: u64,
-}
-
-/// The id of an event, written `revision.ordinal`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct EventId {
-    /// The revision that it belongs to.
-    pub revision: u64,
-    /// Its index among the events of that revision, from 0.
-    pub ordinal: u32,
-}
-
-/// The kind of an event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum EventKind {
-    /// A tenant was created.
-    TenantCreated,
-    /// A tenant was deleted.
-    TenantDeleted,
-    /// A pool was created.
-    PoolCreated,
-    /// A pool was deleted.
-    PoolDeleted,
-    /// A block was allocated to a claim.
-    Allocated,
-    /// The holder confirmed that it uses its block.
-    Confirmed,
-    /// A lease was renewed.
-    Renewed,
-    /// A lease is about to expire.
-    Expiring,
-    /// A lease expired, which released the claim.
-    Expired,
-    /// A claim was released.
-    Released,
-    /// A tenant was edited.
-    TenantChanged,
-    /// A pool was edited.
-    PoolChanged,
-    /// A claim was edited.
-    ClaimChanged,
-    /// The previous holder claimed a block again during its grace period.
-    Returned,
-    /// A grace period ended, and the block is free.
-    Reclaimed,
-    /// A token was created.
-    TokenCreated,
-    /// A token was revoked.
-    TokenRevoked,
-    /// A binding was created.
-    BindingCreated,
-    /// A binding was removed.
-    BindingDeleted,
-    /// A pool got other CIDRs. This variant and the following ones were added in version 4.
-    PoolResized,
-    /// A pool was replaced with its parts, and its name became their alias.
-    PoolSplit,
-    /// A pool was merged into another, and its name became an alias.
-    PoolMerged,
-    /// A pool got another parent or space.
-    PoolMoved,
-    /// A pool got another name, and the name in the event became an alias.
-    PoolRenamed,
-    /// A child pool got a block of its parent, other than the one that it was created with.
-    PoolBlockAdded,
-    /// A child pool ceased to hold a block of its parent, other than the one that it was deleted with.
-    PoolBlockRemoved,
-    /// A claim's block was widened, which began a new generation.
-    ClaimGrown,
-    /// A claim got another owner, which began a new generation.
-    ClaimHandedOver,
-    /// The generation that a growth or a handover replaces has ended. The next event has its successor.
-    ClaimSuperseded,
-    /// A class was created.
-    ClassCreated,
-    /// A class was edited.
-    ClassChanged,
-    /// A class was deleted.
-    ClassDeleted,
 }
 
 /// One page of a pool's layout, as address ranges in order.

@@ -68,8 +68,8 @@ impl State {
     }
 
     /// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
-    /// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not returned, nor is
-    /// one that a claim has moved from.
+    /// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not
+    /// returned, nor is one that a claim has moved from.
     pub(crate) fn find_reusable_grace_block(
         &self,
         tenant: TenantId,

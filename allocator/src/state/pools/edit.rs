@@ -16,19 +16,20 @@ use crate::state::layout::{
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
 };
 use crate::state::managers::{Metadata, MetadataChange};
+use crate::state::pools::changes::{metadata_change, pool_spec_after_edit};
 use crate::state::pools::{dhcp, former};
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{
-    FieldProblems, check_expected_revision, check_label_counts, invalid_field_rejection,
+    check_expected_revision, check_label_counts, invalid_field_rejection,
 };
 use crate::types::{
-    ChildBlock, EventKind, Exclusion, ExclusionKind, Name, Outcome, PoolChange, PoolEdit, PoolRef,
-    PoolSource, PoolSpec, Prefix, Range, Rejection, SPACE_DEFAULT,
+    EventKind, Exclusion, ExclusionKind, Name, Outcome, PoolChange, PoolEdit, PoolSource, PoolSpec,
+    Prefix, Range, Rejection,
 };
 
 use super::constraints::check_family_matches_pool;
 use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
-use super::network_config::{apply_dns_changes, apply_parameters_change, check_network_config};
+use super::network_config::check_network_config;
 use super::{aliases, fields, gateways};
 
 /// What an edit says about former addresses.
@@ -433,71 +434,6 @@ impl State {
     }
 }
 
-/// The pool's specification after the changes.
-fn pool_spec_after_edit(
-    pool: &Pool,
-    changes: &[PoolChange],
-    is_parent: impl Fn(&PoolRef) -> bool,
-) -> Result<PoolSpec, Rejection> {
-    let mut spec = PoolSpec::clone(&pool.spec);
-    let mut problems = FieldProblems::default();
-    for change in changes {
-        match change {
-            PoolChange::Name(name) => {
-                problems.require_unchanged("name", name.as_ref() == Some(&spec.name));
-            }
-            PoolChange::Space(space) => {
-                let default = space.is_none()
-                    && (pool.parent.is_some() || pool.space.as_str() == SPACE_DEFAULT);
-                problems.require_unchanged("space", default || space.as_ref() == Some(&pool.space));
-            }
-            PoolChange::Family(family) => {
-                problems
-                    .require_unchanged("family", family.is_none_or(|family| family == pool.family));
-            }
-            PoolChange::Parent(parent) => {
-                let same = parent.as_ref().map_or(pool.parent.is_none(), &is_parent);
-                problems.require_unchanged("parent", same);
-            }
-            PoolChange::PrefixLength(length) => {
-                problems
-                    .require_unchanged("prefixLength", *length == child_length_and_cidr(&spec).0);
-            }
-            PoolChange::Cidr(cidr) => {
-                problems.require_unchanged("cidr", *cidr == child_length_and_cidr(&spec).1);
-            }
-            PoolChange::Owner(owner) => problems.require_unchanged("owner", *owner == spec.owner),
-            PoolChange::CarvedFor(class) => {
-                problems.require_unchanged("carvedFor", *class == spec.carved_for);
-            }
-            PoolChange::Cidrs(asked) => match &mut spec.source {
-                PoolSource::Root { cidrs, .. } => cidrs.clone_from(asked),
-                PoolSource::Child { .. } => {
-                    problems.require_unchanged("cidrs", *asked == spec.child_cidrs);
-                }
-            },
-            PoolChange::Dns(parts) => {
-                apply_dns_changes(&mut spec.network_config.dns, parts.as_deref());
-            }
-            PoolChange::Parameters(change) => {
-                apply_parameters_change(&mut spec.network_config.parameters, change.as_ref());
-            }
-            plain => plain.apply_to(&mut spec),
-        }
-    }
-    problems.into_result()?;
-    Ok(spec)
-}
-
-fn metadata_change(change: &PoolChange) -> Option<MetadataChange<'_>> {
-    match change {
-        PoolChange::Labels(change) => Some(MetadataChange::Labels(change)),
-        PoolChange::Annotations(change) => Some(MetadataChange::Annotations(change)),
-        PoolChange::Manager(manager) => Some(MetadataChange::Manager(*manager)),
-        _ => None,
-    }
-}
-
 /// The record of a pool with these settings.
 fn edited_pool_record(before: &Pool, spec: PoolSpec, fields: &ResolvedPoolFields) -> Pool {
     Pool {
@@ -509,24 +445,6 @@ fn edited_pool_record(before: &Pool, spec: PoolSpec, fields: &ResolvedPoolFields
         default_prefix_length: fields.bounds.default,
         next_hops: fields.next_hops.clone(),
         ..before.clone()
-    }
-}
-
-/// The length and the block that a child was carved by.
-fn child_length_and_cidr(spec: &PoolSpec) -> (Option<u8>, Option<Prefix>) {
-    if !spec.child_cidrs.is_empty() {
-        return (None, None);
-    }
-    match &spec.source {
-        PoolSource::Root { .. } => (None, None),
-        PoolSource::Child {
-            block: ChildBlock::Length(length),
-            ..
-        } => (Some(*length), None),
-        PoolSource::Child {
-            block: ChildBlock::Cidr(cidr),
-            ..
-        } => (None, Some(*cidr)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod aliases;
 mod carved;
+mod changes;
 pub(super) mod closing;
 pub(super) mod constraints;
 pub(super) mod create;

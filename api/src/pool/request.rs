@@ -1,0 +1,315 @@
+//! Converts the fields of a pool's request or merge patch to the allocator's types.
+
+use allocator::command::{self, PRIORITY_DEFAULT, PRIORITY_MAX, PoolSource, PoolSpec};
+use allocator::edit::{DnsChange, PoolChange};
+use allocator::lifecycle::PoolLifecycle;
+use allocator::name::{self, Name};
+use allocator::network_config::NetworkConfig;
+
+use super::lists::{
+    parse_aliases, parse_exclusion, parse_former_addresses, parse_pool_cidrs, parse_sharing,
+};
+use crate::network_config::{self};
+use crate::parse;
+use crate::patch::PatchKeys;
+use crate::validation::{RequestValidator, ValidationResult, validate_each};
+
+use super::PoolCreate;
+
+impl PoolCreate {
+    /// The fields that a new pool and an edit have in common.
+    pub(crate) fn parse_spec(
+        &self,
+        check: &mut RequestValidator,
+        tenant: &Name,
+        name: ValidationResult<Name>,
+        source: ValidationResult<PoolSource>,
+    ) -> ValidationResult<PoolSpec> {
+        let owner = check.parse_optional_field("owner", self.owner.as_deref(), parse::owner);
+        let shared_with = parse_sharing(check, "sharedWith", &self.shared_with);
+        let aliases = parse_aliases(check, &self.aliases);
+        let priority = check.validate_range("priority", self.priority, 0..=PRIORITY_MAX);
+        let exclude = validate_each(&self.exclude, |index, item| {
+            parse_exclusion(check, &format!("exclude[{index}]"), item)
+        });
+        let subnet = check.parse_optional_field("subnet", self.subnet.as_deref(), parse::cidr);
+        let gateway =
+            check.parse_optional_field("gateway", self.gateway.as_deref(), parse::gateway);
+        let routes = self.routes.as_deref();
+        let routes = routes.map(|routes| network_config::parse_routes(check, routes));
+        let dns = self
+            .dns
+            .as_ref()
+            .map(|dns| network_config::parse_dns(check, dns));
+        let labels = check.validate_labels("labels", &self.labels);
+        let annotations = check.validate_labels("annotations", &self.annotations);
+        let description = check.validate_description("description", &self.description);
+        let classes = check.parse_list_field("classes", &self.classes, parse::name);
+        let carved_for =
+            check.parse_optional_field("carvedFor", self.carved_for.as_deref(), parse::name);
+        let manager =
+            check.parse_optional_field("manager", self.manager.as_deref(), parse::manager);
+        let dhcp_ranges = check
+            .validate_list_length(
+                "dhcpRanges",
+                self.dhcp_ranges.len(),
+                command::DhcpRange::PER_POOL_MAX,
+            )
+            .and_then(|()| {
+                check.parse_list_field("dhcpRanges", &self.dhcp_ranges, parse::dhcp_range)
+            });
+        let taken_from = check.parse_list_field("takenFrom", &self.taken_from, parse::name);
+        let former_addresses = self
+            .former_addresses
+            .as_deref()
+            .map(|all| parse_former_addresses(check, all));
+        Ok(PoolSpec {
+            tenant: tenant.clone(),
+            name: name?,
+            source: source?,
+            family: self.family,
+            owner: owner?,
+            min_prefix_length: self.min_prefix_length,
+            max_prefix_length: self.max_prefix_length,
+            default_prefix_length: self.default_prefix_length,
+            strategy: self.strategy.unwrap_or_default(),
+            usable_only: self.usable_only,
+            private_only: self.private_only,
+            drain: self.drain,
+            shared_with: shared_with?,
+            priority: priority?.unwrap_or(PRIORITY_DEFAULT),
+            exclude: exclude?,
+            subnet: subnet?,
+            gateway: gateway?,
+            network_config: NetworkConfig {
+                routes: routes.transpose()?.map(Into::into),
+                dns: dns.transpose()?.map(Into::into),
+                mtu: self.mtu,
+                // The state machine checks their bounds, which apply to the merged result.
+                parameters: self
+                    .parameters
+                    .as_ref()
+                    .map(|set| name::Labels::from(set).into()),
+            },
+            lifecycle: PoolLifecycle {
+                grace_seconds: self.grace_seconds,
+                reclaim_policy: self.reclaim_policy,
+                max_grace_seconds: self.max_grace_seconds,
+                allow_retain: self.allow_retain,
+                max_ttl_seconds: self.max_ttl_seconds,
+                return_by_name: self.return_by_name,
+            },
+            labels: labels?,
+            annotations: annotations?,
+            description: description?,
+            keep_empty_seconds: self.keep_empty_seconds,
+            sparse: self.sparse,
+            child_cidrs: Vec::new(),
+            aliases: aliases?,
+            classes: classes?,
+            scope: name::Labels::from(&self.scope),
+            carved_for: carved_for?,
+            reservations: self.reservations.map(Into::into),
+            max_retention_seconds: self.max_retention_seconds,
+            all_addresses: self.all_addresses,
+            exported: self.resolved_cidrs.iter().map(Into::into).collect(),
+            manager: manager?,
+            dhcp_ranges: dhcp_ranges?,
+            taken_from: taken_from?.into_iter().collect(),
+            former_addresses: former_addresses.transpose()?,
+        })
+    }
+
+    /// The changes in a merge patch.
+    pub(crate) fn parse_changes(
+        &self,
+        check: &mut RequestValidator,
+        stated: &PatchKeys,
+        tenant: &Name,
+        pool: &Name,
+    ) -> ValidationResult<Vec<PoolChange>> {
+        let name = stated.text_if_set("name", &self.name);
+        let name = check.parse_optional_field("name", name, parse::name);
+        let space = check.parse_optional_field("space", self.space.as_deref(), parse::name);
+        let parent = self.parent.as_ref();
+        let parent = parent.map(|parent| check.parse_pool_ref("parent", parent));
+        let cidr = check.parse_optional_field("cidr", self.cidr.as_deref(), parse::cidr);
+        let cidrs = parse_pool_cidrs(check, &self.cidrs);
+        for field in ["aliases", "resolvedCidrs"]
+            .into_iter()
+            .filter(|it| stated.has(it))
+        {
+            check.record_problem(field, "is set in an edit", "only for a new pool");
+        }
+        if self.dhcp_grace_seconds.is_some() && !stated.has("dhcpRanges") {
+            check.record_problem(
+                "dhcpGraceSeconds",
+                "is set without dhcpRanges",
+                "only in an edit of dhcpRanges",
+            );
+        }
+        let reclaim = check
+            .validate_list_length(
+                "reclaim",
+                self.reclaim.len(),
+                command::DhcpRange::PER_POOL_MAX,
+            )
+            .and_then(|()| check.parse_list_field("reclaim", &self.reclaim, parse::range));
+        // The fields above validate the source of its blocks.
+        let source = PoolSource::Root {
+            space: None,
+            cidrs: Vec::new(),
+        };
+        let PoolSpec {
+            tenant: _,
+            name: _,
+            source: _,
+            family,
+            owner,
+            min_prefix_length,
+            max_prefix_length,
+            default_prefix_length,
+            strategy,
+            usable_only,
+            private_only,
+            drain,
+            shared_with,
+            priority,
+            exclude,
+            subnet,
+            gateway,
+            network_config:
+                NetworkConfig {
+                    routes,
+                    dns,
+                    mtu,
+                    parameters,
+                },
+            lifecycle:
+                PoolLifecycle {
+                    grace_seconds,
+                    reclaim_policy,
+                    max_grace_seconds,
+                    allow_retain,
+                    max_ttl_seconds,
+                    return_by_name,
+                },
+            labels,
+            annotations,
+            description,
+            keep_empty_seconds,
+            sparse,
+            child_cidrs: _,
+            aliases: _,
+            classes,
+            scope,
+            carved_for,
+            reservations,
+            max_retention_seconds,
+            all_addresses,
+            exported: _,
+            manager,
+            dhcp_ranges,
+            taken_from,
+            former_addresses,
+        } = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
+        let parameters = parameters.map(|set| name::Labels::clone(&set));
+        let parameters = parameters.map(|set| stated.labels_change("parameters", set));
+        let dns = dns.map(|dns| {
+            let dns = allocator::network_config::Dns::clone(&dns);
+            let parts = [
+                ("nameservers", DnsChange::Nameservers(dns.nameservers)),
+                ("domain", DnsChange::Domain(dns.domain)),
+                ("search", DnsChange::Search(dns.search)),
+                ("options", DnsChange::Options(dns.options)),
+            ];
+            stated.filter_subfield_changes("dns", parts)
+        });
+        let labels = stated.labels_change("labels", labels);
+        let annotations = stated.labels_change("annotations", annotations);
+        Ok(stated.filter_present_changes([
+            ("name", PoolChange::Name(name?)),
+            ("space", PoolChange::Space(space?)),
+            ("family", PoolChange::Family(family)),
+            ("parent", PoolChange::Parent(parent.transpose()?)),
+            ("prefixLength", PoolChange::PrefixLength(self.prefix_length)),
+            ("cidr", PoolChange::Cidr(cidr?)),
+            ("owner", PoolChange::Owner(owner)),
+            ("cidrs", PoolChange::Cidrs(cidrs?)),
+            (
+                "minPrefixLength",
+                PoolChange::MinPrefixLength(min_prefix_length),
+            ),
+            (
+                "maxPrefixLength",
+                PoolChange::MaxPrefixLength(max_prefix_length),
+            ),
+            (
+                "defaultPrefixLength",
+                PoolChange::DefaultPrefixLength(default_prefix_length),
+            ),
+            ("strategy", PoolChange::Strategy(strategy)),
+            ("usableOnly", PoolChange::UsableOnly(usable_only)),
+            ("privateOnly", PoolChange::PrivateOnly(private_only)),
+            ("drain", PoolChange::Drain(drain)),
+            ("sharedWith", PoolChange::SharedWith(shared_with)),
+            ("priority", PoolChange::Priority(priority)),
+            ("exclude", PoolChange::Exclude(exclude)),
+            ("subnet", PoolChange::Subnet(subnet)),
+            ("gateway", PoolChange::Gateway(gateway)),
+            (
+                "routes",
+                PoolChange::Routes(routes.map(|routes| routes.to_vec())),
+            ),
+            ("dns", PoolChange::Dns(dns)),
+            ("mtu", PoolChange::Mtu(mtu)),
+            ("parameters", PoolChange::Parameters(parameters)),
+            ("graceSeconds", PoolChange::GraceSeconds(grace_seconds)),
+            (
+                "maxGraceSeconds",
+                PoolChange::MaxGraceSeconds(max_grace_seconds),
+            ),
+            ("maxTtlSeconds", PoolChange::MaxTtlSeconds(max_ttl_seconds)),
+            ("reclaimPolicy", PoolChange::ReclaimPolicy(reclaim_policy)),
+            ("allowRetain", PoolChange::AllowRetain(allow_retain)),
+            ("labels", PoolChange::Labels(labels)),
+            ("annotations", PoolChange::Annotations(annotations)),
+            ("description", PoolChange::Description(description)),
+            (
+                "keepEmptySeconds",
+                PoolChange::KeepEmptySeconds(keep_empty_seconds),
+            ),
+            ("sparse", PoolChange::Sparse(sparse)),
+            ("allAddresses", PoolChange::AllAddresses(all_addresses)),
+            ("returnByName", PoolChange::ReturnByName(return_by_name)),
+            ("manager", PoolChange::Manager(manager)),
+            (
+                "dhcpRanges",
+                PoolChange::DhcpRanges {
+                    ranges: dhcp_ranges,
+                    grace_seconds: self.dhcp_grace_seconds,
+                },
+            ),
+            ("reclaim", PoolChange::Reclaim(reclaim?)),
+            (
+                "formerAddresses",
+                PoolChange::FormerAddresses(former_addresses.unwrap_or_default()),
+            ),
+            ("takenFrom", PoolChange::TakenFrom(taken_from)),
+            (
+                "maxRetentionSeconds",
+                PoolChange::MaxRetentionSeconds(max_retention_seconds),
+            ),
+            ("classes", PoolChange::Classes(classes)),
+            (
+                "scope",
+                PoolChange::Scope(stated.labels_change("scope", scope)),
+            ),
+            ("carvedFor", PoolChange::CarvedFor(carved_for)),
+            (
+                "reservations",
+                PoolChange::Reservations(stated.reservations_changes(reservations)),
+            ),
+        ]))
+    }
+}

@@ -52,3 +52,15 @@ def test_a_former_gateway_is_freed_by_listing_and_removing_it(tofu: Workspace, t
         tofu.apply(block("pool", "office", **office, gateway="last", exclude=["10.90.0.9", *listed]))
         tofu.assert_settled()
         assert [one["addresses"] for one in tenant.request("GET", "pools/office")["status"]["formerAddresses"]] == former
+
+
+@pytest.mark.long
+def test_an_exclusion_with_the_reason_former_gateway_is_an_ordinary_one(tofu: Workspace, tenant: Tenant) -> None:
+    office = {"name": "office", "cidrs": ["10.90.0.0/24"]}
+    tofu.apply(block("pool", "office", **office, exclude=["10.90.0.9"], exclude_reasons={"10.90.0.9": "former gateway"}))
+    tofu.assert_settled()
+    tofu.apply(block("pool", "office", **office))
+    assert "exclude" not in tenant.request("GET", "pools/office")
+    tenant.request("PATCH", "pools/office", {"exclude": [{"addresses": "10.90.0.7", "reason": "former gateway"}]})
+    assert tofu.apply(block("pool", "office", **office)) == {"office": "update"}
+    assert "exclude" not in tenant.request("GET", "pools/office")

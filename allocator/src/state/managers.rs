@@ -48,6 +48,20 @@ impl<'a> Metadata<'a> {
         }
     }
 
+    fn apply(&mut self, changes: &[MetadataChange<'_>], kept: LegacyKeys) {
+        for change in changes {
+            match change {
+                MetadataChange::Labels(change) => {
+                    apply_keeping_keys(change, self.labels, kept.labels);
+                }
+                MetadataChange::Annotations(change) => {
+                    apply_keeping_keys(change, self.annotations, kept.annotations);
+                }
+                MetadataChange::Manager(_) => {}
+            }
+        }
+    }
+
     fn declared_manager(&self) -> Option<Manager> {
         self.by_name
             .or_else(|| self.keys.manager_in(self.labels, self.annotations))
@@ -80,20 +94,12 @@ impl State {
             MetadataChange::Manager(manager) => Some(*manager),
             MetadataChange::Labels(_) | MetadataChange::Annotations(_) => None,
         });
-        if let Some(manager) = stated.filter(|it| it != object.manager) {
+        object.apply(changes, keys);
+        if let Some(manager) = stated.filter(|it| *it != object.declared_manager()) {
             remove_other_managers_keys(object.labels, keys.labels, manager);
             remove_other_managers_keys(object.annotations, keys.annotations, manager);
-        }
-        for change in changes {
-            match change {
-                MetadataChange::Labels(change) => {
-                    apply_keeping_keys(change, object.labels, keys.labels);
-                }
-                MetadataChange::Annotations(change) => {
-                    apply_keeping_keys(change, object.annotations, keys.annotations);
-                }
-                MetadataChange::Manager(_) => {}
-            }
+            // A key that the edit itself sets comes back, and contradicts the manager.
+            object.apply(changes, keys);
         }
         let declared = object.declared_manager();
         if let Some(manager) = stated {

@@ -183,3 +183,13 @@ fn saved_manifest_may_have_a_former_gateway_outside_its_pool() {
         lookup 10.3.0.70 => /reservedAs='Exclusion'",
     );
 }
+
+#[test]
+fn stated_manager_removes_legacy_keys_only_if_they_contradict_it() {
+    check(
+        "edit lan {'annotations':{'terraform.ipamd/marker':'prod/1'}}
+        edit lan {'manager':'CNI','labels':{'cni.network':'pods'}} => prod/1
+        edit lan {'manager':'Terraform','labels':{'cni.network':'pods'}} => 422
+        edit lan {'manager':'Terraform'} => prod/1; /labels={}",
+    );
+}

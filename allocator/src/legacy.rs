@@ -124,15 +124,18 @@ pub fn declared_claim_manager(
     CLAIM_KEYS.declared_manager(has_label, has_annotation)
 }
 
-/// Whether the CNI plugin gives this name to a claim: `cni.` and 40 hexadecimal digits in lower case, or [`CNI_PROBE_CLAIM`].
+/// Whether the CNI plugin gives this name to a claim: `cni.` and 40 hexadecimal digits in lower case for a pod, the same with
+/// `.NUMBER` for a probe on its behalf, or [`CNI_PROBE_CLAIM`].
 pub fn is_cni_claim_name(name: &str) -> bool {
-    let is_digest = |rest: &str| {
-        rest.len() == CNI_CLAIM_DIGITS
-            && rest
-                .bytes()
-                .all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+    let Some(rest) = name.strip_prefix(CNI_CLAIM_PREFIX) else {
+        return false;
     };
-    name == CNI_PROBE_CLAIM || name.strip_prefix(CNI_CLAIM_PREFIX).is_some_and(is_digest)
+    let (digest, number) = rest.split_once('.').unwrap_or((rest, "0"));
+    let is_digest = digest.len() == CNI_CLAIM_DIGITS
+        && digest
+            .bytes()
+            .all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
+    name == CNI_PROBE_CLAIM || (is_digest && number.parse::<u32>().is_ok())
 }
 
 /// What an exclusion with this reason stood for before state version 6.

@@ -11,7 +11,7 @@ use alloc::string::String;
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::{current_gateways, is_positional_gateway};
+use crate::state::layout::{current_gateways, holder_subnet_and_gateway, is_positional_gateway};
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, AllocationView, Prefix, Rejection};
@@ -42,6 +42,9 @@ impl State {
             let Some(held) = self.holder_under_new_gateway(after, gateway) else {
                 continue;
             };
+            if before.is_none() && self.is_gateway_of_wider_sibling(after, held, gateway) {
+                continue;
+            }
             return Err(match self.allocation_view_for(after.tenant, held) {
                 Some(held) => Rejection::AddressTaken {
                     cidr: Prefix::single(gateway),
@@ -55,6 +58,26 @@ impl State {
             });
         }
         Ok(())
+    }
+
+    /// Whether a wider claim of the pool's parent has this address as its own gateway, as on a flat network with per-host blocks.
+    fn is_gateway_of_wider_sibling(
+        &self,
+        child: &Pool,
+        held: AllocationId,
+        gateway: Address,
+    ) -> bool {
+        let held = self.tables.allocation(held);
+        child.parent_id() == Some(held.pool)
+            && held.is_ordinary_holder()
+            && !held.block.is_single()
+            && self
+                .tables
+                .pool(held.pool)
+                .blocks
+                .iter()
+                .any(|it| it.gateway == Some(gateway))
+            && holder_subnet_and_gateway(self.tables.pool(held.pool), held.block).1 == Some(gateway)
     }
 
     /// The allocation that a new gateway of `user` must not land on, in any pool of its space.

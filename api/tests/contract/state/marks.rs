@@ -85,6 +85,8 @@ fn only_the_exact_names_of_the_cni_plugin_are_its_own() {
     check(
         "claim cni.example.org {'pool':'lan'} => /status/manager=null
         claim-rename cni.example.org {'name':'cni.example.net'}
+        claim cni.0123456789012345678901234567890123456789.1 {'pool':'lan'} => /status/manager='CNI'
+        claim cni.0123456789012345678901234567890123456789.org {'pool':'lan'} => /status/manager=null
         claim cni.0123456789012345678901234567890123456789 {'pool':'lan'} => /status/manager='CNI'
         claim-rename cni.0123456789012345678901234567890123456789 {'name':'pod'} => 409
         claim-edit cni.0123456789012345678901234567890123456789 {'manager':null} => 422",

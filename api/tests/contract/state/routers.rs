@@ -171,3 +171,12 @@ fn edit_moves_no_gateway_of_a_pool_with_nested_subnets() {
         edit p {'cidrs':[{'cidr':'10.4.0.0/28','subnet':'10.4.0.0/24'},'10.4.0.32/28','10.5.0.0/28']} => /status/cidrs/0/gateway='10.4.0.254'",
     );
 }
+
+#[test]
+fn host_block_shares_the_gateway_of_a_flat_network_with_a_wider_claim() {
+    check(
+        "pool flat {'cidrs':['10.4.0.0/24'],'subnet':'10.4.0.0/24','gateway':'first','defaultPrefixLength':26}
+        claim rack {'pool':'flat'} => /status/gateway='10.4.0.1'
+        claim pod {'nodeBlock':{'parent':'flat','owner':'n1','prefixLength':26}} => /status/gateway='10.4.0.1'",
+    );
+}

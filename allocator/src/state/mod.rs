@@ -85,6 +85,8 @@ use validation::check_expected_revision;
 
 pub use crate::types::history::Compacted;
 pub use access::Held;
+pub use history::effects::{ClaimBlockChange, EventRef};
+pub use reads::list_by_claim::{ClaimBlock, ListKey};
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
 pub use verify::VerifyFailure;

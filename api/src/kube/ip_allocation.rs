@@ -1,6 +1,7 @@
 //! Milo's `IPAllocation`: the block of a claim. It outlives the claim if it is retained, or in a grace period.
 
-use allocator::view::{ClaimView, Phase};
+use allocator::state::ClaimBlock;
+use allocator::view::Phase;
 use serde_json::{Value, json};
 
 use super::class_fields::{SCOPE_SHAPE, set_spec_class_and_scope};
@@ -86,8 +87,20 @@ pub fn name(namespace: &str, claim: &str) -> String {
     )
 }
 
+/// The name of a block. A superseded one gets its generation as a suffix, because a later block has its claim's [`name`].
+pub fn block_name(block: &ClaimBlock) -> String {
+    let claim = ClaimIdentity::of(&block.view.spec);
+    let name = name(claim.namespace, claim.name);
+    if block.is_superseded {
+        format!("{name}-{}", block.view.generation)
+    } else {
+        name
+    }
+}
+
 /// The allocation of a claim, which may be released, as an `IPAllocation`. It has the claim's labels.
-pub fn object(view: &ClaimView) -> Value {
+pub fn object(block: &ClaimBlock) -> Value {
+    let view = &block.view;
     let claim = ClaimIdentity::of(&view.spec);
     let tenant = view.spec.tenant.as_str();
     let mut spec = json!({
@@ -119,7 +132,7 @@ pub fn object(view: &ClaimView) -> Value {
     if view.phase == Phase::Released {
         status["retainedFor"] = claim.name.into();
     }
-    let name = name(claim.namespace, claim.name);
+    let name = block_name(block);
     let source = KubeMetadataFields {
         namespace: Some(claim.namespace),
         name: &name,

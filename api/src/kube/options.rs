@@ -33,11 +33,22 @@ pub struct Selection {
     /// Include the former names of pools. The garbage collector deletes the dependents of a name that it cannot get, or that
     /// disappears from its list.
     pub with_aliases: bool,
-    /// Leave out the released blocks that outlast their namespace. The namespace controller deletes all that it can list, and
-    /// waits until the list is empty.
-    pub without_lasting_blocks: bool,
+    /// Which released blocks to include.
+    pub released_blocks: ReleasedBlocks,
     labels: LabelSelector,
     fields: Vec<FieldRequirement>,
+}
+
+/// Which released blocks a selection has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ReleasedBlocks {
+    /// All of them.
+    #[default]
+    All,
+    /// Those that the deletion of their namespace frees. That depends on the time, so no watch could follow it.
+    FreedWithNamespace,
+    /// None. The namespace controller deletes the collection, and then waits until its list is empty.
+    None,
 }
 
 #[derive(Debug, Clone)]
@@ -295,9 +306,9 @@ impl Selection {
                 .matches(|key| object["metadata"]["labels"][key].as_str())
     }
 
-    /// Whether an edit can move an object into or out of the selection.
-    pub fn depends_on_content(&self) -> bool {
-        !self.labels.requirements.is_empty() || !self.fields.is_empty()
+    /// Whether it has a field selector other than for one name or namespace.
+    pub fn depends_on_fields(&self) -> bool {
+        !self.fields.is_empty()
     }
 }
 

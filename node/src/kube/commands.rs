@@ -161,7 +161,8 @@ pub(super) fn build_delete_command(
             class: view.spec.name.clone(),
             if_revision: Some(view.revision),
         }),
-        KubeObjectRecord::Allocation(view) => {
+        KubeObjectRecord::Allocation(block) => {
+            let view = &block.view;
             require_kube_managed_claim(subject, view)?;
             if view.phase != Phase::Released {
                 let problem = format!(

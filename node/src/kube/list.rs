@@ -7,6 +7,7 @@
 use std::io;
 
 use allocator::name::Name;
+use allocator::state::ListKey;
 use allocator::view::EventId;
 use api::kube::Status;
 use api::kube::format::Format;
@@ -42,7 +43,7 @@ pub(super) struct ObjectListCursor {
     tenant: Name,
     selection: Selection,
     generation_max: u64,
-    after: Option<Name>,
+    after: Option<ListKey>,
     is_done: bool,
 }
 
@@ -243,6 +244,7 @@ impl ObjectListCursor {
                 state,
                 &self.tenant,
                 &self.selection,
+                None,
                 self.after.as_ref(),
                 limit,
             )
@@ -289,7 +291,10 @@ impl ListResponseStream {
                 .cursor
                 .after
                 .as_ref()
-                .map(|after| format!("{revision}.{generation}.{after}"));
+                .map(|ListKey { name, rank }| match rank {
+                    None => format!("{revision}.{generation}.{name}"),
+                    Some(rank) => format!("{revision}.{generation}.{name}/{rank}"),
+                });
             bytes.extend(Format::list_end(revision, next.as_deref()).bytes());
             self.is_complete = true;
         }
@@ -297,15 +302,18 @@ impl ListResponseStream {
     }
 }
 
-/// A continue token is `REVISION.GENERATION.KEY`.
-fn parse_continue_token(token: &str) -> Result<(ListStartPoint, Name), Status> {
+/// A continue token is `REVISION.GENERATION.NAME[/RANK]`.
+fn parse_continue_token(token: &str) -> Result<(ListStartPoint, ListKey), Status> {
     let parsed = || {
         let mut parts = token.splitn(3, '.');
         let origin = ListStartPoint {
             revision: parts.next()?.parse().ok()?,
             generation: parts.next()?.parse().ok()?,
         };
-        Some((origin, Name::new(parts.next()?).ok()?))
+        let mut key = parts.next()?.splitn(2, '/');
+        let name = Name::new(key.next()?).ok()?;
+        let rank = key.next().map(str::parse).transpose().ok()?;
+        Some((origin, ListKey { name, rank }))
     };
     parsed().ok_or_else(|| {
         Status::bad_request(

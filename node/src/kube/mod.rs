@@ -8,6 +8,8 @@
 //!    trusts no other CA, so a front proxy and a client can never pass for each other.
 //! 4. A request stays inside the namespace in its path, which is what Kubernetes' RBAC has authorized.
 
+mod changes;
+mod client_cache;
 mod commands;
 mod front_proxy;
 mod list;

@@ -3,7 +3,7 @@
 use allocator::access::Permission;
 use allocator::name::Name;
 use api::kube::format::Format;
-use api::kube::options::{Query, Selection};
+use api::kube::options::{Query, ReleasedBlocks, Selection};
 use api::kube::{Status, Subject, VERSION, metadata};
 use axum::body::Body;
 use axum::response::Response;
@@ -163,7 +163,9 @@ impl KubeRequest<'_> {
             self.target.namespace.as_deref(),
         )?;
         selection.with_aliases = self.format == Format::Metadata;
-        selection.without_lasting_blocks = self.format == Format::Metadata;
+        if self.format == Format::Metadata && self.target.namespace.is_some() {
+            selection.released_blocks = ReleasedBlocks::None;
+        }
         Ok(selection)
     }
 

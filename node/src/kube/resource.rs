@@ -1,4 +1,4 @@
-//! Reads each kind from the state: its objects, and the changes that events mean for them.
+//! Reads the objects of each kind from the state.
 //!
 //! Views are taken under the state's lock, and rendered as objects afterwards.
 
@@ -6,16 +6,16 @@ use allocator::State;
 use allocator::access::Permission;
 use allocator::answer::{Outcome, Rejection};
 use allocator::class::ClassView;
-use allocator::filter::{AllocationFilter, LabelSelector, PoolFilter};
+use allocator::filter::{AllocationFilter, LabelSelector};
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::memory::ViewBytes;
 use allocator::name::Name;
-use allocator::view::{AllocationView, ClaimView, EventKind, Page, Phase, PoolView, Purpose};
-use allocator::watch::{EventFilter, WatchedEvent, WatchedKind, WatchedObject};
-use api::kube::metadata::{self, DEFAULT_NAMESPACE};
-use api::kube::options::Selection;
+use allocator::state::{ClaimBlock, ListKey};
+use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
+use api::kube::metadata;
+use api::kube::options::{ReleasedBlocks, Selection};
 use api::kube::{Kind, ip_allocation, ip_claim, ip_class, ip_pool, slice_ipam};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK};
 
@@ -34,19 +34,9 @@ pub(super) enum ResourceKind {
 pub(super) enum KubeObjectRecord {
     Pool(Box<PoolView>),
     Claim(Box<ClaimView>),
-    Allocation(Box<ClaimView>),
+    Allocation(Box<ClaimBlock>),
     Slice(Box<PoolView>, Vec<AllocationView>),
     Class(Box<ClassView>),
-}
-
-/// The effect of an event on one object.
-#[derive(Debug)]
-pub(super) enum ObjectChange {
-    Added(KubeObjectRecord),
-    Modified(KubeObjectRecord),
-    Deleted(KubeObjectRecord),
-    /// The object with this name no longer exists, and the state has nothing else of it.
-    DeletedWithoutRecord(Name),
 }
 
 impl ResourceKind {
@@ -77,27 +67,32 @@ impl ResourceKind {
     }
 
     /// One step of a list: at most `limit` records after a key. They include all that have the selected namespace and name.
+    /// With `changed_at`, only those that this revision may have changed without naming them in an event.
     pub(super) fn list_records_page(
         self,
         state: &State,
         tenant: &Name,
         selection: &Selection,
-        after: Option<&Name>,
+        changed_at: Option<u64>,
+        after: Option<&ListKey>,
         limit: usize,
-    ) -> Result<Page<KubeObjectRecord, Name>, Rejection> {
-        let namespace = selection.namespace.as_deref();
-        let one = |record: Option<KubeObjectRecord>| {
-            Ok(Page {
-                items: record.into_iter().collect(),
-                next: None,
-            })
-        };
-        match (self, namespace, selection.name.as_deref()) {
+    ) -> Result<Page<KubeObjectRecord, ListKey>, Rejection> {
+        let after_name = after.map(|key| &key.name);
+        let (mut items, next): (Vec<_>, _) = match (
+            self,
+            selection.namespace.as_deref(),
+            selection.name.as_deref(),
+        ) {
             (Self::Pools | Self::Slices, _, Some(name)) => {
                 let pool = Name::new(name)
                     .ok()
                     .and_then(|name| state.pool(tenant, &name).ok());
-                one(pool.and_then(|pool| self.record_for_pool(state, pool, selection)))
+                (
+                    Vec::from_iter(
+                        pool.and_then(|pool| self.record_for_pool(state, pool, selection)),
+                    ),
+                    None,
+                )
             }
             (Self::Pools | Self::Slices, _, None) => {
                 // A slice comes with thousands of allocations.
@@ -106,211 +101,107 @@ impl ResourceKind {
                 } else {
                     POOLS_PER_LOCK
                 };
+                let with_aliases = self.lists_aliases(selection);
+                // An alias also changes with its other pools.
+                let is_wanted = |revision, has_aliases| {
+                    changed_at.is_none_or(|it| it == revision) || (with_aliases && has_aliases)
+                };
                 let Page { items, next } =
-                    state.pools(tenant, &PoolFilter::default(), after, limit.min(step))?;
-                let with_aliases = self == Self::Pools && selection.with_aliases;
+                    state.pools_by_last_change(tenant, &is_wanted, after_name, limit.min(step))?;
                 let aliases: Vec<PoolView> = items
                     .iter()
                     .filter(|_| with_aliases)
                     .flat_map(|pool| pool_views_for_aliases(state, pool))
                     .collect();
-                Ok(Page {
-                    items: items
-                        .into_iter()
-                        .chain(aliases)
-                        .filter_map(|pool| self.record_for_pool(state, pool, selection))
-                        .collect(),
-                    next,
-                })
+                let pools = items.into_iter().chain(aliases);
+                let records = pools.filter_map(|pool| self.record_for_pool(state, pool, selection));
+                (records.collect(), next)
             }
             (Self::Classes, _, Some(name)) => {
                 let class = Name::new(name)
                     .ok()
                     .and_then(|name| state.class(tenant, &name).ok());
-                one(class.map(|class| KubeObjectRecord::Class(Box::new(class))))
+                (
+                    Vec::from_iter(class.map(Box::new).map(KubeObjectRecord::Class)),
+                    None,
+                )
             }
             (Self::Classes, _, None) => {
-                let page = state.classes(
-                    tenant,
-                    &LabelSelector::default(),
-                    after,
-                    limit.min(POOLS_PER_LOCK),
-                )?;
-                Ok(Page {
-                    items: page
-                        .items
-                        .into_iter()
-                        .map(Box::new)
-                        .map(KubeObjectRecord::Class)
-                        .collect(),
-                    next: page.next,
-                })
+                let all = LabelSelector::default();
+                let page = state.classes(tenant, &all, after_name, limit.min(POOLS_PER_LOCK))?;
+                let classes = page.items.into_iter().map(Box::new);
+                (classes.map(KubeObjectRecord::Class).collect(), page.next)
             }
             (Self::Claims, Some(namespace), Some(name)) => {
                 let name = Name::new(&metadata::claim_name(namespace, name)).ok();
-                one(name
-                    .and_then(|name| state.claim(tenant, &name).ok())
-                    .map(|claim| KubeObjectRecord::Claim(Box::new(claim))))
+                let claim = name.and_then(|name| state.claim(tenant, &name).ok());
+                (
+                    Vec::from_iter(claim.map(Box::new).map(KubeObjectRecord::Claim)),
+                    None,
+                )
             }
-            (Self::Claims | Self::Allocations, _, name) => {
-                let is_wanted = |claim: &Name| {
-                    namespace.is_none_or(|namespace| {
-                        let claim = metadata::name_in(namespace, claim.as_str());
-                        claim.is_some_and(|claim| {
-                            name.is_none_or(|name| name == ip_allocation::name(namespace, claim))
-                        })
-                    })
-                };
-                // The claims of a namespace are adjacent, since their names begin with it.
-                let prefix = namespace.filter(|namespace| *namespace != DEFAULT_NAMESPACE);
-                let prefix = prefix
-                    .and_then(|namespace| Name::new(&metadata::claim_name(namespace, "")).ok());
-                let page = state.allocations_by_claim(
-                    tenant,
-                    &is_wanted,
-                    after.or(prefix.as_ref()),
-                    limit.min(ALLOCATIONS_PER_LOCK),
-                )?;
-                let records =
-                    page.items
-                        .into_iter()
-                        .map(Box::new)
-                        .filter_map(|view| match self {
-                            Self::Allocations => {
-                                let is_left_out = selection.without_lasting_blocks
-                                    && survives_namespace_deletion(state, &view);
-                                (!view.spec.is_range() && !is_left_out)
-                                    .then_some(KubeObjectRecord::Allocation(view))
-                            }
-                            _ => (view.phase != Phase::Released)
-                                .then_some(KubeObjectRecord::Claim(view)),
-                        });
-                let is_inside = |key: &Name| {
-                    prefix
-                        .as_ref()
-                        .is_none_or(|prefix| key.as_str().starts_with(prefix.as_str()))
-                };
-                Ok(Page {
-                    items: records.collect(),
-                    next: page.next.filter(is_inside),
-                })
+            (Self::Claims | Self::Allocations, ..) => {
+                return self.list_blocks_page(state, tenant, selection, changed_at, after, limit);
             }
-        }
+        };
+        // A later edit has an event of its own.
+        items.retain(|record| changed_at.is_none_or(|revision| record.revision() <= revision));
+        Ok(Page {
+            items,
+            next: next.map(ListKey::from),
+        })
     }
 
-    /// The events that can change objects of this kind.
-    pub(super) fn event_filter(self, tenant: &Name) -> EventFilter {
-        EventFilter {
-            tenant: Some(tenant.clone()),
-            kind: match self {
-                Self::Claims | Self::Allocations => Some(WatchedKind::Claim),
-                Self::Classes => Some(WatchedKind::Class),
-                Self::Pools | Self::Slices => None,
-            },
-            ..EventFilter::default()
-        }
-    }
-
-    /// Whether the history keeps the last state of a deleted object.
-    pub(super) fn history_keeps_deleted_objects(self) -> bool {
-        match self {
-            Self::Claims | Self::Allocations => true,
-            Self::Pools | Self::Slices | Self::Classes => false,
-        }
-    }
-
-    /// What an event means for this kind. `is_last_in_pool` is false if a later event of the same batch is in the same pool: a
-    /// pool's status is read only once for them.
-    pub(super) fn change_for_event(
+    fn list_blocks_page(
         self,
         state: &State,
+        tenant: &Name,
         selection: &Selection,
-        event: WatchedEvent,
-        is_last_in_pool: bool,
-    ) -> Option<ObjectChange> {
-        match (self, event.object) {
-            (Self::Claims, WatchedObject::Claim(view)) => match event.kind {
-                EventKind::Allocated | EventKind::Returned => {
-                    Some(ObjectChange::Added(KubeObjectRecord::Claim(view)))
-                }
-                EventKind::Released | EventKind::Expired => {
-                    Some(ObjectChange::Deleted(KubeObjectRecord::Claim(view)))
-                }
-                // The next event shows the claim after its growth or handover.
-                EventKind::Reclaimed | EventKind::ClaimSuperseded => None,
-                _ => Some(ObjectChange::Modified(KubeObjectRecord::Claim(view))),
-            },
-            (Self::Classes, WatchedObject::Class(view))
-                if event.kind == EventKind::ClassCreated =>
-            {
-                Some(ObjectChange::Added(KubeObjectRecord::Class(view)))
-            }
-            (Self::Classes, WatchedObject::Class(view)) => {
-                Some(ObjectChange::Modified(KubeObjectRecord::Class(view)))
-            }
-            (Self::Classes, WatchedObject::Gone) if event.kind == EventKind::ClassDeleted => {
-                event.pool.map(ObjectChange::DeletedWithoutRecord)
-            }
-            (Self::Allocations, WatchedObject::Claim(view)) if !view.spec.is_range() => {
-                let is_freed_at_once = view.reclaim_at_ms == view.released_at_ms;
-                // A later claim of the same name has taken over the object's name.
-                let successor = state.claim(&event.tenant, &view.spec.name).ok();
-                let is_replaced = successor.is_some_and(|claim| {
-                    claim.generation > view.generation && claim.revision < event.id.revision
-                });
-                let record = KubeObjectRecord::Allocation(view);
-                match event.kind {
-                    EventKind::Allocated => Some(ObjectChange::Added(record)),
-                    EventKind::Reclaimed => (!is_replaced).then_some(ObjectChange::Deleted(record)),
-                    EventKind::Released | EventKind::Expired if is_freed_at_once => {
-                        Some(ObjectChange::Deleted(record))
-                    }
-                    _ => Some(ObjectChange::Modified(record)),
-                }
-            }
-            (Self::Pools | Self::Slices, WatchedObject::Pool(view)) => {
-                Some(match self.record_for_pool(state, *view, selection) {
-                    Some(record) if event.kind == EventKind::PoolCreated => {
-                        ObjectChange::Added(record)
-                    }
-                    Some(record) => ObjectChange::Modified(record),
-                    None => ObjectChange::DeletedWithoutRecord(event.pool?),
+        changed_at: Option<u64>,
+        after: Option<&ListKey>,
+        limit: usize,
+    ) -> Result<Page<KubeObjectRecord, ListKey>, Rejection> {
+        let (namespace, name) = (selection.namespace.as_deref(), selection.name.as_deref());
+        let is_wanted = |claim: &Name| {
+            namespace.is_none_or(|namespace| {
+                let claim = metadata::name_in(namespace, claim.as_str());
+                claim.is_some_and(|claim| {
+                    name.is_none_or(|name| name.starts_with(&ip_allocation::name(namespace, claim)))
                 })
-            }
-            (Self::Pools | Self::Slices, WatchedObject::Gone)
-                if event.kind == EventKind::PoolDeleted =>
-            {
-                event.pool.map(ObjectChange::DeletedWithoutRecord)
-            }
-            (Self::Pools | Self::Slices, WatchedObject::Claim(view))
-                if is_last_in_pool && view.pool_tenant == event.tenant =>
-            {
-                let pool = state.pool(&view.pool_tenant, &view.pool).ok()?;
-                self.record_for_pool(state, pool, selection)
-                    .map(ObjectChange::Modified)
-            }
-            _ => None,
-        }
+            })
+        };
+        // The claims of a namespace are adjacent, since their names begin with it.
+        let prefix = namespace.map_or_else(String::new, |it| metadata::claim_name(it, ""));
+        let start = Name::new(&prefix).ok().map(ListKey::from);
+        let (after, limit) = (after.or(start.as_ref()), limit.min(ALLOCATIONS_PER_LOCK));
+        let page = state.allocations_by_claim(tenant, &is_wanted, changed_at, after, limit)?;
+        let records = page.items.into_iter().filter_map(|block| match self {
+            Self::Allocations => is_listed_block(state, &block, selection)
+                .then(|| KubeObjectRecord::Allocation(Box::new(block))),
+            _ => (block.view.phase != Phase::Released)
+                .then(|| KubeObjectRecord::Claim(Box::new(block.view))),
+        });
+        Ok(Page {
+            items: records.collect(),
+            next: page
+                .next
+                .filter(|key| key.name.as_str().starts_with(&prefix)),
+        })
     }
 
-    /// An object of which only the name is known.
-    pub(super) fn deleted_object_stub(self, tenant: &Name, name: &Name) -> Value {
-        let kind = self.kind();
-        let mut object = json!({ "apiVersion": kind.api_version(), "kind": kind.name, "metadata": { "name": name }, "spec": {} });
-        if self == Self::Slices {
-            object["metadata"]["namespace"] = slice_ipam::namespace(tenant).into();
-        }
-        object
+    /// Whether the list has aliases: the names of pools that were renamed, split or merged.
+    pub(super) fn lists_aliases(self, selection: &Selection) -> bool {
+        self == Self::Pools && selection.with_aliases
     }
 
-    fn record_for_pool(
+    /// The record of a pool or alias, if the list has it.
+    pub(super) fn record_for_pool(
         self,
         state: &State,
         pool: PoolView,
         selection: &Selection,
     ) -> Option<KubeObjectRecord> {
-        // An alias is the name of a pool that was renamed, split or merged.
-        if !pool.alias_of.is_empty() && (self == Self::Slices || !selection.with_aliases) {
+        if !pool.alias_of.is_empty() && !self.lists_aliases(selection) {
             return None;
         }
         if self != Self::Slices {
@@ -339,24 +230,18 @@ impl ResourceKind {
     }
 }
 
-impl ObjectChange {
-    /// The [`ViewBytes`] of its object.
+impl KubeObjectRecord {
+    /// The [`ViewBytes`] of its views.
     pub(super) fn view_bytes(&self) -> u64 {
-        let (Self::Added(record) | Self::Modified(record) | Self::Deleted(record)) = self else {
-            return 0;
-        };
-        match record {
-            KubeObjectRecord::Pool(view) => view.view_bytes(),
-            KubeObjectRecord::Class(view) => view.view_bytes(),
-            KubeObjectRecord::Claim(view) | KubeObjectRecord::Allocation(view) => view.view_bytes(),
-            KubeObjectRecord::Slice(view, allocations) => {
-                view.view_bytes() + 256 * allocations.len() as u64
-            }
+        match self {
+            Self::Pool(view) => view.view_bytes(),
+            Self::Class(view) => view.view_bytes(),
+            Self::Claim(view) => view.view_bytes(),
+            Self::Allocation(block) => block.view_bytes(),
+            Self::Slice(view, allocations) => view.view_bytes() + 256 * allocations.len() as u64,
         }
     }
-}
 
-impl KubeObjectRecord {
     /// The record that a command has created or edited; `None` if it existed before the creation.
     pub(super) fn from_outcome(outcome: Outcome) -> Option<Self> {
         match outcome {
@@ -372,7 +257,7 @@ impl KubeObjectRecord {
             Self::Pool(view) => ip_pool::object(view),
             Self::Class(view) => ip_class::object(view),
             Self::Claim(view) => ip_claim::object(view),
-            Self::Allocation(view) => ip_allocation::object(view),
+            Self::Allocation(block) => ip_allocation::object(block),
             Self::Slice(view, allocations) => slice_ipam::object(view, allocations),
         }
     }
@@ -382,7 +267,8 @@ impl KubeObjectRecord {
         match self {
             Self::Pool(view) | Self::Slice(view, _) => view.revision,
             Self::Class(view) => view.revision,
-            Self::Claim(view) | Self::Allocation(view) => view.revision,
+            Self::Claim(view) => view.revision,
+            Self::Allocation(block) => block.view.revision,
         }
     }
 
@@ -390,9 +276,20 @@ impl KubeObjectRecord {
     pub(super) fn is_created_after_generation(&self, generation: u64) -> bool {
         match self {
             Self::Pool(_) | Self::Slice(..) | Self::Class(_) => false,
-            Self::Claim(view) | Self::Allocation(view) => view.generation > generation,
+            Self::Claim(view) => view.generation > generation,
+            Self::Allocation(block) => block.view.generation > generation,
         }
     }
+}
+
+/// Whether a list of `IPAllocation`s has this block, apart from its selectors.
+pub(super) fn is_listed_block(state: &State, block: &ClaimBlock, selection: &Selection) -> bool {
+    !block.view.spec.is_range()
+        && match selection.released_blocks {
+            ReleasedBlocks::All => true,
+            ReleasedBlocks::FreedWithNamespace => !survives_namespace_deletion(state, &block.view),
+            ReleasedBlocks::None => block.view.phase != Phase::Released,
+        }
 }
 
 /// The former names of a pool. A name that several pools share belongs to the first.

@@ -2,6 +2,7 @@
 
 pub(super) mod allocations;
 pub(super) mod changes;
+pub(super) mod effects;
 pub(super) mod events;
 pub(super) mod feed;
 pub(super) mod lookup;

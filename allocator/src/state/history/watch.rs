@@ -139,7 +139,7 @@ impl State {
         })
     }
 
-    fn to_watched_event(&self, event: &Event) -> WatchedEvent {
+    pub(super) fn to_watched_event(&self, event: &Event) -> WatchedEvent {
         let view = self.event_view(event);
         let object = match view.claim {
             Some(claim) => {

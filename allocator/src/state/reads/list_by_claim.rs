@@ -1,11 +1,42 @@
 //! Finds allocations by the names of their claims, including released ones whose blocks are not free yet.
 
 use crate::ordered_index::IndexKey;
-use crate::record::AllocationId;
+use crate::record::{AllocationId, TenantId};
 use crate::state::State;
-use crate::types::{ClaimView, Name, Page, Rejection};
+use crate::state::store::keys::grace_block_name_key;
+use crate::types::{ClaimView, Name, Page, Rejection, ViewBytes};
 
 use super::list::ListPageBuilder;
+
+/// One of the blocks that have a claim's name.
+#[derive(Debug, Clone)]
+pub struct ClaimBlock {
+    /// The claim, which may be released.
+    pub view: ClaimView,
+    /// Whether the name stands for another block: an active one, or one that was released later.
+    pub is_superseded: bool,
+}
+
+/// A position in a list by name.
+#[derive(Debug, Clone)]
+pub struct ListKey {
+    /// The name of the last row.
+    pub name: Name,
+    /// The position among the rows of that name, if more of them follow.
+    pub rank: Option<u64>,
+}
+
+impl ViewBytes for ClaimBlock {
+    fn view_bytes(&self) -> u64 {
+        self.view.view_bytes()
+    }
+}
+
+impl From<Name> for ListKey {
+    fn from(name: Name) -> Self {
+        Self { name, rank: None }
+    }
+}
 
 impl State {
     /// The most recently released claim of that name whose block is retained or in its grace period.
@@ -18,7 +49,9 @@ impl State {
         Some(self.claim_view_by_id(id))
     }
 
-    /// One allocation for each wanted claim name, in order: the active one, or else [`Self::released_claim`].
+    /// The blocks of the wanted claim names, by name: the active one, and then the released ones, the latest first. With
+    /// `replanned_at`, only those that a change of the plan at that revision may have put into another pool, and that have had
+    /// no event since.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -26,54 +59,83 @@ impl State {
         &self,
         tenant: &Name,
         is_wanted: &dyn Fn(&Name) -> bool,
-        after: Option<&Name>,
+        replanned_at: Option<u64>,
+        after: Option<&ListKey>,
         limit: usize,
-    ) -> Result<Page<ClaimView, Name>, Rejection> {
+    ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
         let tenant = self.tenant_find_or_reject(tenant)?;
-        let head = u64::from(tenant);
-        let named = |id: AllocationId| {
-            let claim = self.tables.allocation(id).claim()?;
-            (claim.tenant == tenant).then_some((&claim.name, id))
-        };
-        let released_after = |name: &str| {
-            let key = IndexKey {
-                tail: u64::MAX,
-                ..IndexKey::from_text(head, name)
-            };
-            let mut ids = self
-                .index
-                .lifecycle
-                .names
-                .iter_after(key, self.tables.kept_name_keys());
-            ids.next().and_then(named)
-        };
-        let after = after.map_or("", Name::as_str);
-        let mut ids = self
+        let last_name = after.map_or("", |key| key.name.as_str());
+        let start = IndexKey::from_text(u64::from(tenant), last_name);
+        let active = self
             .index
             .claim_names
-            .iter_after(IndexKey::from_text(head, after), self.tables.claim_keys());
-        let (mut active, mut released) = (ids.next().and_then(named), released_after(after));
+            .iter_after(start, self.tables.claim_keys());
+        let mut active = active
+            .map_while(|id| Some((self.claim_name_in(tenant, id)?, 0, id)))
+            .peekable();
+        let last_rank = after.and_then(|key| key.rank).unwrap_or(u64::MAX);
+        let mut released = self
+            .released_blocks_after(tenant, last_name, last_rank)
+            .peekable();
         let mut builder = ListPageBuilder::new(limit);
-        // Of equal names, the first one is the minimum.
-        while let Some((name, id)) = active
-            .into_iter()
-            .chain(released)
-            .min_by_key(|(name, _)| *name)
+        while let Some((name, rank, id)) = active
+            .next_if(|row| released.peek().is_none_or(|other| row < other))
+            .or_else(|| released.next())
         {
             if builder.is_full() {
                 return Ok(builder.into_page(true));
             }
-            builder.add_examined_row(
-                name.clone(),
-                is_wanted(name).then(|| self.claim_view_by_id(id)),
-            );
-            if active.is_some_and(|(other, _)| other == name) {
-                active = ids.next().and_then(named);
-            }
-            if released.is_some_and(|(other, _)| other == name) {
-                released = released_after(name.as_str());
-            }
+            let allocation = self.tables.allocation(id);
+            let is_superseded = allocation.grace_period().is_some()
+                && (self.claim_find(tenant, name).is_some()
+                    || self
+                        .index
+                        .lifecycle
+                        .grace_block_by_claim_name(&self.tables, tenant, name)
+                        != Some(id));
+            // The previous page had the block that the name stood for at that time.
+            let is_repeated = !is_superseded && name.as_str() == last_name;
+            let is_affected = replanned_at.is_none_or(|revision| {
+                allocation.revision < revision
+                    && revision <= self.tables.pool(allocation.pool).replanned_revision
+            });
+            let key = ListKey {
+                name: name.clone(),
+                rank: released
+                    .peek()
+                    .filter(|(next, ..)| *next == name)
+                    .map(|_| rank),
+            };
+            let block = (is_affected && !is_repeated && is_wanted(name)).then(|| ClaimBlock {
+                view: self.claim_view_by_id(id),
+                is_superseded,
+            });
+            builder.add_examined_row(key, block);
         }
         Ok(builder.into_page(false))
+    }
+
+    /// A tenant's released blocks after a name and rank, each with its own name and rank. Ranks are above 0.
+    pub(crate) fn released_blocks_after<'s>(
+        &'s self,
+        tenant: TenantId,
+        name: &'s str,
+        rank: u64,
+    ) -> impl Iterator<Item = (&'s Name, u64, AllocationId)> {
+        let start = IndexKey {
+            tail: rank,
+            ..IndexKey::from_text(u64::from(tenant), name)
+        };
+        let names = &self.index.lifecycle.names;
+        let ids = names.iter_after(start, self.tables.kept_name_keys());
+        ids.map_while(move |id| {
+            let rank = grace_block_name_key(self.tables.allocation(id)).tail;
+            Some((self.claim_name_in(tenant, id)?, rank, id))
+        })
+    }
+
+    fn claim_name_in(&self, tenant: TenantId, id: AllocationId) -> Option<&Name> {
+        let claim = self.tables.allocation(id).claim()?;
+        (claim.tenant == tenant).then_some(&claim.name)
     }
 }

@@ -4,7 +4,7 @@ mod cells;
 pub(super) mod free_space;
 pub(super) mod list;
 pub(super) mod list_allocations;
-mod list_by_claim;
+pub(super) mod list_by_claim;
 pub(super) mod list_everywhere;
 pub(super) mod list_owned;
 pub(super) mod lookup;

@@ -2,7 +2,7 @@
 
 use allocator::answer::Outcome;
 use api::kube::Status;
-use api::kube::options::Deletion;
+use api::kube::options::{Deletion, ReleasedBlocks};
 use api::kube::translate::Paths;
 use api::problem::Code;
 use api::requests::query::Consistency;
@@ -48,7 +48,8 @@ pub(in crate::kube) async fn handle_delete_collection(
 ) -> Result<Response, Status> {
     let deletion = request.query.deletion(body)?;
     let mut selection = request.selection()?;
-    (selection.with_aliases, selection.without_lasting_blocks) = (false, true);
+    selection.with_aliases = false;
+    selection.released_blocks = ReleasedBlocks::FreedWithNamespace;
     let origin = list::wait_until_fresh(request, Consistency::Linearizable).await?;
     let mut cursor = ObjectListCursor::new(request, selection, Some(origin));
     let mut refusal = None;

@@ -40,11 +40,21 @@ impl EndedAllocationIndex {
         serial: u64,
         name: &Name,
     ) -> Option<&'t EndedAllocation> {
+        self.all_by_claim_name(tables, serial, name).next()
+    }
+
+    /// The ended allocations with a claim's name, the newest first.
+    pub(crate) fn all_by_claim_name<'t>(
+        &self,
+        tables: &'t Tables,
+        serial: u64,
+        name: &Name,
+    ) -> impl Iterator<Item = &'t EndedAllocation> {
         let hash = tenant_claim_name_hash(serial, name);
         let numbers = self.names.range((hash, 0)..=(hash, u64::MAX)).rev();
         numbers
             .filter_map(|(_, number)| tables.ended.get(*number))
-            .find(|ended| ended.tenant_serial == serial && ended.holder_name() == name)
+            .filter(move |ended| ended.tenant_serial == serial && ended.holder_name() == name)
     }
 
     /// The ended allocation with a generation.

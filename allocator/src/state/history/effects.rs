@@ -1,0 +1,287 @@
+//! Finds what a revision has changed besides the objects that its events name, for clients that keep a copy of a list.
+
+use alloc::vec::Vec;
+
+use crate::record::{EndedAllocation, Event, Pool, PoolId};
+use crate::state::State;
+use crate::state::reads::list::ListPageBuilder;
+use crate::state::reads::list_by_claim::ClaimBlock;
+use crate::types::{
+    Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection, WatchedObject,
+};
+
+use super::events::EventAllocation;
+
+/// Maximum number of allocations of one claim name that are examined for one event.
+const NAMESAKES_MAX: usize = 256;
+
+/// A retained event. It builds views only on demand.
+#[derive(Debug, Clone, Copy)]
+pub struct EventRef<'s> {
+    state: &'s State,
+    event: &'s Event,
+}
+
+/// The changed blocks of a claim name, as they were before and after a revision. They have their latest labels and pools.
+#[derive(Debug, Default)]
+pub struct ClaimBlockChange {
+    /// Those that existed before.
+    pub before: Vec<ClaimBlock>,
+    /// Those that exist afterwards.
+    pub after: Vec<ClaimBlock>,
+}
+
+/// The revisions at which an allocation began, was released and ended; `u64::MAX` for those to come.
+struct AllocationSpan<'s> {
+    record: EventAllocation<'s>,
+    generation: u64,
+    start: u64,
+    release: u64,
+    release_serial: u64,
+    end: u64,
+}
+
+impl State {
+    /// The events after a position.
+    ///
+    /// # Errors
+    /// [`Compacted`] if one of them was dropped.
+    pub fn events_after(
+        &self,
+        after: EventId,
+    ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
+        self.events_reach(after)?;
+        let ring = &self.tables.events;
+        let numbers =
+            ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
+        let events = numbers.filter_map(|number| ring.get(number));
+        Ok(events.map(|event| EventRef { state: self, event }))
+    }
+
+    /// Whether a pool or its allocations last changed at that revision.
+    pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
+        let id = self.pool_find_or_reject(tenant, pool);
+        id.is_ok_and(|id| self.last_pool_change(id) == revision)
+    }
+
+    /// A tenant's pools by name. `is_wanted` gets the revision of a pool's last change, and whether it has aliases.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn pools_by_last_change(
+        &self,
+        tenant: &Name,
+        is_wanted: &dyn Fn(u64, bool) -> bool,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<PoolView, Name>, Rejection> {
+        let mut builder = ListPageBuilder::new(limit);
+        for id in self.pools_after(self.tenant_find_or_reject(tenant)?, after) {
+            if builder.is_full() {
+                return Ok(builder.into_page(true));
+            }
+            let spec = &self.tables.pool(id).spec;
+            let is_wanted = is_wanted(self.last_pool_change(id), !spec.aliases.is_empty());
+            builder.add_examined_row(spec.name.clone(), is_wanted.then(|| self.pool_view(id)));
+        }
+        Ok(builder.into_page(false))
+    }
+
+    /// Whether a tenant has a pool or an alias of that name.
+    pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
+        self.pools_by_name_or_alias(tenant, name).is_ok()
+    }
+
+    fn last_pool_change(&self, id: PoolId) -> u64 {
+        let content = self
+            .tables
+            .pool_statuses
+            .get(id)
+            .map_or(0, |it| it.revision);
+        self.tables.pool(id).revision.max(content)
+    }
+}
+
+impl<'s> EventRef<'s> {
+    /// Its position.
+    pub fn id(self) -> EventId {
+        self.event.id()
+    }
+
+    /// What happened.
+    pub fn kind(self) -> EventKind {
+        self.event.kind
+    }
+
+    /// Whether its object belongs to that tenant.
+    pub fn is_of(self, tenant: &Name) -> bool {
+        self.state.tables.text(self.event.tenant) == tenant.as_str()
+    }
+
+    /// The name of its pool or class, or of its claim's pool.
+    pub fn name(self) -> Option<Name> {
+        Name::new(self.state.tables.text(self.event.pool)).ok()
+    }
+
+    /// Its object, as a watch shows it.
+    pub fn object(self) -> WatchedObject {
+        self.state.to_watched_event(self.event).object
+    }
+
+    /// Whether it is part of a change of the plan after which a tenant's claims may be in a pool of another name.
+    pub fn may_transfer_claims_of(self, tenant: &Name) -> bool {
+        let is_transfer = match self.kind() {
+            EventKind::PoolRenamed | EventKind::PoolSplit | EventKind::PoolMerged => true,
+            // An inserted pool takes in claims.
+            EventKind::PoolCreated => self
+                .pool()
+                .is_some_and(|pool| pool.replanned_revision >= self.event.revision),
+            _ => false,
+        };
+        let is_guest = |id| {
+            self.state
+                .index
+                .cross_tenant
+                .allocations_after(id, None)
+                .next()
+                .is_some()
+        };
+        is_transfer
+            && (self.is_of(tenant) || self.state.tenant_find_or_reject(tenant).is_ok_and(is_guest))
+    }
+
+    /// Whether a recovery has rewritten a released block. Its record then no longer says when it was released.
+    pub fn rewrites_released_block(self) -> bool {
+        self.kind() == EventKind::ClaimChanged
+            && self
+                .record()
+                .is_some_and(|record| self.span(record).release == self.event.revision)
+    }
+
+    /// The claim names whose blocks it changes. A block can return to its owner under another name.
+    pub fn claim_names(self) -> Vec<&'s Name> {
+        let (name, block) = match self.record() {
+            Some(EventAllocation::Live(allocation, claim)) => (&claim.name, allocation.block),
+            Some(EventAllocation::Ended(ended)) => (ended.holder_name(), ended.block),
+            None => return Vec::new(),
+        };
+        if self.kind() != EventKind::Returned {
+            return Vec::from([name]);
+        }
+        let (ring, revision) = (&self.state.tables.ended, self.event.revision);
+        let numbers = ring.partition_point(|it| it.gone < revision)
+            ..ring.partition_point(|it| it.gone <= revision);
+        let ended = numbers.filter_map(|number| ring.get(number));
+        let former = ended.filter(|it| it.freed == Some(FreedBy::Return) && it.block == block);
+        former
+            .map(EndedAllocation::holder_name)
+            .chain([name])
+            .collect()
+    }
+
+    /// What its revision has done to the blocks of a claim name; `None` if that name has had too many since then.
+    pub fn block_change(self, name: &'s Name) -> Option<ClaimBlockChange> {
+        let (spans, revision) = (self.namesakes(name)?, self.event.revision);
+        // For each block that exists at a revision: whether it is released, and whether it is superseded.
+        let statuses_at = |revision: u64| {
+            let exists =
+                move |span: &AllocationSpan<'_>| (span.start..span.end).contains(&revision);
+            let existing = spans.iter().filter(|span| exists(span));
+            let latest = existing.max_by_key(|span| (span.release > revision, span.release_serial));
+            let latest = latest.map(|span| span.generation);
+            spans.iter().map(move |span| {
+                exists(span).then_some((span.release <= revision, latest != Some(span.generation)))
+            })
+        };
+        let statuses = statuses_at(revision.saturating_sub(1)).zip(statuses_at(revision));
+        let mut change = ClaimBlockChange::default();
+        for (span, (before, after)) in spans.iter().zip(statuses) {
+            if before != after || span.generation == self.event.generation {
+                change
+                    .before
+                    .extend(before.and_then(|status| self.block(span, status)));
+                change
+                    .after
+                    .extend(after.and_then(|status| self.block(span, status)));
+            }
+        }
+        Some(change)
+    }
+
+    /// The allocations of a claim name that had not ended before this revision.
+    fn namesakes(self, name: &'s Name) -> Option<Vec<AllocationSpan<'s>>> {
+        let (state, tables) = (self.state, &self.state.tables);
+        let serial = match self.record()? {
+            EventAllocation::Live(_, claim) => tables.tenant(claim.tenant).serial,
+            EventAllocation::Ended(ended) => ended.tenant_serial,
+        };
+        let tenant = state.tenant_find_or_reject(&state.interned_name(self.event.tenant));
+        let live = tenant.into_iter().flat_map(|tenant| {
+            let released = state.released_blocks_after(tenant, name.as_str(), 0);
+            let released = released.map_while(|(other, _, id)| (other == name).then_some(id));
+            released.chain(state.claim_find(tenant, name))
+        });
+        let live = live.map(|id| tables.allocation(id));
+        let live = live.filter_map(|it| Some(EventAllocation::Live(it, it.claim()?)));
+        let ended = state.index.ended.all_by_claim_name(tables, serial, name);
+        let ended = ended.take_while(|it| it.gone >= self.event.revision);
+        let mut spans = live
+            .chain(ended.map(EventAllocation::Ended))
+            .map(|record| self.span(record));
+        let examined = spans.by_ref().take(NAMESAKES_MAX).collect();
+        spans.next().is_none().then_some(examined)
+    }
+
+    fn span(self, record: EventAllocation<'s>) -> AllocationSpan<'s> {
+        let (generation, lifecycle, revision, end) = match record {
+            EventAllocation::Live(it, _) => (it.generation, it.lifecycle(), it.revision, u64::MAX),
+            EventAllocation::Ended(it) => (it.generation, it.lifecycle(), it.revision, it.gone),
+        };
+        let kept = lifecycle.and_then(|it| it.kept);
+        AllocationSpan {
+            record,
+            generation,
+            start: self
+                .state
+                .allocation_start_revision(generation)
+                .unwrap_or(0),
+            release: kept.map_or(u64::MAX, |_| revision),
+            release_serial: kept.map_or(0, |it| it.serial),
+            end,
+        }
+    }
+
+    fn block(
+        self,
+        span: &AllocationSpan<'_>,
+        (is_released, is_superseded): (bool, bool),
+    ) -> Option<ClaimBlock> {
+        let view = match span.record {
+            EventAllocation::Live(allocation, claim) => self.state.claim_view(allocation, claim),
+            EventAllocation::Ended(ended) => self.state.ended_allocation_claim_view(ended)?,
+        };
+        let kind = if is_released {
+            EventKind::Released
+        } else {
+            EventKind::ClaimChanged
+        };
+        let was_in_use = span.record.was_confirmed_by_revision(self.event.revision);
+        Some(ClaimBlock {
+            view: view.rewind_to_event(self.id(), kind, was_in_use),
+            is_superseded,
+        })
+    }
+
+    fn record(self) -> Option<EventAllocation<'s>> {
+        self.state.event_allocation_record(self.event)
+    }
+
+    fn pool(self) -> Option<&'s Pool> {
+        let tenant = self.state.interned_name(self.event.tenant);
+        let id = self
+            .state
+            .pool_find_or_reject(&tenant, &self.name()?)
+            .ok()?;
+        Some(self.state.tables.pool(id))
+    }
+}

@@ -1,0 +1,368 @@
+//! Turns the history into the changes of one list. A list and the changes after it add up to the current list.
+//!
+//! 1. An event changes the objects that it names.
+//! 2. A revision may change others too: a parent's capacity, a class's counts, the pool of a claim. After its events, a sweep
+//!    reads those with the list's own code.
+//! 3. A position never passes a change that is still to come, so a watch may be cut off anywhere.
+//! 4. If the history cannot say what has changed, the watch ends with 410, and its client lists again.
+
+use std::collections::BTreeSet;
+
+use allocator::State;
+use allocator::memory::PAGE_VIEW_BYTES;
+use allocator::name::Name;
+use allocator::state::{ClaimBlock, ClaimBlockChange, EventRef, ListKey};
+use allocator::view::{ClaimView, EventId, EventKind};
+use allocator::watch::{WatchedKind, WatchedObject};
+use api::kube::format::Format;
+use api::kube::metadata::{self, ClaimIdentity, DEFAULT_NAMESPACE};
+use api::kube::options::Selection;
+use api::kube::{Status, ip_allocation, slice_ipam};
+use api::problem::Problem;
+use serde_json::{Value, json};
+
+use super::client_cache::{ClientCache, ObjectChange, relist_status};
+use super::request::KubeRequest;
+use super::resource::{KubeObjectRecord, ResourceKind, is_listed_block};
+use crate::http::watch::feed::EVENTS_PER_LOCK;
+
+/// Maximum number of events that one step examines.
+const EVENTS_EXAMINED_MAX: usize = 2_000;
+
+/// A walk through the changes of a list.
+#[derive(Debug)]
+pub(super) struct ChangeCursor {
+    resource: ResourceKind,
+    tenant: Name,
+    selection: Selection,
+    /// Whether `spec` and `status` matter to the client, and not only `metadata`.
+    needs_fields: bool,
+    /// Everything up to here has been read. It is the end of a revision only after that revision's sweep.
+    position: EventId,
+    sweep_after: Option<ListKey>,
+}
+
+/// The changes that were read under one hold of the state's lock.
+#[derive(Debug, Default)]
+pub(super) struct ChangePage {
+    /// Each with its revision, and the position from which a watch resumes after it.
+    pub(super) changes: Vec<(u64, EventId, ObjectChange)>,
+    /// Whether the history has no later events.
+    pub(super) is_end: bool,
+    /// The pools or claim names that were read for the current revision.
+    names_read: BTreeSet<Name>,
+    view_bytes: u64,
+}
+
+impl ChangeCursor {
+    pub(super) fn new(request: &KubeRequest<'_>, selection: Selection, position: EventId) -> Self {
+        Self {
+            resource: request.target.resource,
+            tenant: request.tenant.clone(),
+            needs_fields: request.format != Format::Metadata || selection.depends_on_fields(),
+            selection,
+            position,
+            sweep_after: None,
+        }
+    }
+
+    pub(super) fn position(&self) -> EventId {
+        self.position
+    }
+
+    /// The next changes. There may be none although the end is not reached.
+    pub(super) fn next_page(
+        &mut self,
+        state: &State,
+        cache: &ClientCache,
+    ) -> Result<ChangePage, Status> {
+        // The earlier events of an unfinished revision may call for a sweep.
+        let revision = self.position.revision;
+        let is_unfinished = self.position != EventId::end_of(revision);
+        let finished = revision.saturating_sub(is_unfinished.into());
+        let events = state.events_after(EventId::end_of(finished));
+        let mut events = events
+            .map_err(|lost| Problem::compacted(revision, lost.oldest))?
+            .peekable();
+        if self.is_rewritten_after(state, finished) {
+            return Err(relist_status());
+        }
+        let (mut page, mut examined, mut needs_sweep) = (ChangePage::default(), 0, false);
+        while let Some(event) = events.next() {
+            let id = event.id();
+            if self.may_end_alias(event) && !cache.knows_aliases_at(id.revision) {
+                return Err(relist_status());
+            }
+            needs_sweep = needs_sweep || self.has_side_effects(event);
+            if id > self.position {
+                if examined >= EVENTS_EXAMINED_MAX || page.is_full() {
+                    return Ok(page);
+                }
+                examined += 1;
+                let changes = self.changes_of_event(state, event, &mut page.names_read)?;
+                let count = changes.len();
+                for (number, change) in (1..).zip(changes) {
+                    page.push(
+                        id.revision,
+                        if number == count { id } else { self.position },
+                        change,
+                    );
+                }
+                self.position = id;
+            }
+            if events
+                .peek()
+                .is_none_or(|next| next.id().revision > id.revision)
+            {
+                if needs_sweep {
+                    self.sweep(state, cache, &mut page);
+                    return Ok(page);
+                }
+                self.position = EventId::end_of(id.revision);
+                page.names_read.clear();
+            }
+        }
+        self.position = self.position.max(state.events_end());
+        page.is_end = true;
+        Ok(page)
+    }
+
+    /// Whether records have changed without any event: a restore closes pools, a correction of the time changes dates, and a new
+    /// state version may reserve addresses.
+    fn is_rewritten_after(&self, state: &State, revision: u64) -> bool {
+        let shows_pools = matches!(self.resource, ResourceKind::Pools | ResourceKind::Slices);
+        let activation = state.activated().filter(|it| {
+            shows_pools
+                && revision < it.revision
+                && state
+                    .tenant(&self.tenant)
+                    .is_ok_and(|tenant| tenant.created_at_ms <= it.at_ms)
+        });
+        let rewrites = [
+            state.restores().last().map(|it| it.revision),
+            state
+                .time_corrections()
+                .last()
+                .map(|it| it.last_revision + 1),
+            activation.map(|it| it.revision),
+        ];
+        rewrites
+            .into_iter()
+            .flatten()
+            .any(|at| revision < at && at <= state.revision())
+    }
+
+    /// No event names an alias that ends, so the sweep looks for those that the client has.
+    fn may_end_alias(&self, event: EventRef<'_>) -> bool {
+        self.resource.lists_aliases(&self.selection)
+            && matches!(
+                event.kind(),
+                EventKind::PoolChanged | EventKind::PoolDeleted
+            )
+            && event.is_of(&self.tenant)
+    }
+
+    /// Whether an event's revision needs a sweep (2).
+    fn has_side_effects(&self, event: EventRef<'_>) -> bool {
+        let is_of_pool = event.kind().concerns() == Some(WatchedKind::Pool);
+        match self.resource {
+            // Another tenant's pool may be a child, or have its gateway here. An alias has the status of its pools.
+            ResourceKind::Pools | ResourceKind::Slices => {
+                is_of_pool || (self.needs_fields && self.resource.lists_aliases(&self.selection))
+            }
+            ResourceKind::Classes => self.needs_fields && is_of_pool && event.is_of(&self.tenant),
+            ResourceKind::Claims | ResourceKind::Allocations => {
+                self.needs_fields && event.may_transfer_claims_of(&self.tenant)
+            }
+        }
+    }
+
+    /// One step of the sweep that ends the current revision.
+    fn sweep(&mut self, state: &State, cache: &ClientCache, page: &mut ChangePage) {
+        let (revision, after) = (self.position.revision, self.sweep_after.take());
+        let found = self.resource.list_records_page(
+            state,
+            &self.tenant,
+            &self.selection,
+            Some(revision),
+            after.as_ref(),
+            usize::MAX,
+        );
+        // A tenant that does not exist has no objects.
+        if let Ok(found) = found {
+            for record in found.items {
+                page.push(revision, self.position, ObjectChange::MaybeModified(record));
+            }
+            self.sweep_after = found.next;
+        }
+        if self.sweep_after.is_none() {
+            for alias in cache.aliases() {
+                if !state.has_pool_or_alias(&self.tenant, alias) {
+                    page.push(revision, self.position, self.deletion_of(alias));
+                }
+            }
+            self.position = EventId::end_of(revision);
+        }
+    }
+
+    /// The changes of the objects that an event names (1).
+    fn changes_of_event(
+        &self,
+        state: &State,
+        event: EventRef<'_>,
+        names_read: &mut BTreeSet<Name>,
+    ) -> Result<Vec<ObjectChange>, Status> {
+        use ResourceKind::{Allocations, Claims, Classes, Pools, Slices};
+        let (kind, revision) = (event.kind(), event.id().revision);
+        let change = match (self.resource, kind.concerns()) {
+            // The claim may be a guest's. A pool that has changed again is left to that later revision.
+            (Pools | Slices, Some(WatchedKind::Claim)) => event
+                .name()
+                .filter(|name| {
+                    state.pool_last_changed_at(&self.tenant, name, revision)
+                        && names_read.insert(name.clone())
+                })
+                .and_then(|name| state.pool(&self.tenant, &name).ok())
+                .and_then(|pool| self.resource.record_for_pool(state, pool, &self.selection))
+                .map(ObjectChange::Modified),
+            _ if !event.is_of(&self.tenant) => None,
+            (Pools | Slices, Some(WatchedKind::Pool)) | (Classes, Some(WatchedKind::Class)) => {
+                self.pool_or_class_change(state, event)
+            }
+            (Claims | Allocations, Some(WatchedKind::Claim)) => {
+                return self.claim_changes(state, event, names_read);
+            }
+            _ => None,
+        };
+        Ok(Vec::from_iter(change))
+    }
+
+    fn pool_or_class_change(&self, state: &State, event: EventRef<'_>) -> Option<ObjectChange> {
+        use EventKind::{
+            ClassCreated, ClassDeleted, PoolCreated, PoolDeleted, PoolMerged, PoolRenamed,
+            PoolSplit,
+        };
+        let record = match (event.object(), event.kind()) {
+            (WatchedObject::Pool(view), _) => {
+                self.resource.record_for_pool(state, *view, &self.selection)
+            }
+            (WatchedObject::Class(view), _) => Some(KubeObjectRecord::Class(view)),
+            (_, ClassDeleted | PoolDeleted | PoolMerged | PoolRenamed | PoolSplit) => None,
+            // One of those events follows.
+            _ => return None,
+        };
+        Some(match (record, event.kind()) {
+            (Some(record), PoolCreated | ClassCreated) => ObjectChange::Added(record),
+            (Some(record), _) => ObjectChange::Modified(record),
+            (None, _) => self.deletion_of(&event.name()?),
+        })
+    }
+
+    fn claim_changes(
+        &self,
+        state: &State,
+        event: EventRef<'_>,
+        names_read: &mut BTreeSet<Name>,
+    ) -> Result<Vec<ObjectChange>, Status> {
+        if event.rewrites_released_block() {
+            return Err(relist_status());
+        }
+        let (mut changes, is_edit) = (Vec::new(), event.kind() == EventKind::ClaimChanged);
+        if is_edit && let WatchedObject::Claim(view) = event.object() {
+            changes.extend(
+                self.stub_in_other_namespace(&view)
+                    .map(ObjectChange::MaybeLeftNamespace),
+            );
+        }
+        if self.resource == ResourceKind::Allocations {
+            for name in event.claim_names() {
+                if names_read.insert(name.clone()) || is_edit {
+                    let blocks = event.block_change(name).ok_or_else(relist_status)?;
+                    changes.extend(self.allocation_changes(state, blocks));
+                }
+            }
+        } else if let WatchedObject::Claim(view) = event.object() {
+            let record = KubeObjectRecord::Claim(view);
+            changes.extend(match event.kind() {
+                EventKind::Allocated | EventKind::Returned => Some(ObjectChange::Added(record)),
+                EventKind::Released | EventKind::Expired => Some(ObjectChange::Deleted(record)),
+                EventKind::Reclaimed => None,
+                _ => Some(ObjectChange::Modified(record)),
+            });
+        }
+        Ok(changes)
+    }
+
+    /// The difference between the blocks before and after, deletions first.
+    fn allocation_changes(&self, state: &State, blocks: ClaimBlockChange) -> Vec<ObjectChange> {
+        let [mut before, after] = [blocks.before, blocks.after].map(|mut blocks| {
+            blocks.retain(|block| is_listed_block(state, block, &self.selection));
+            blocks
+        });
+        let record = |block| KubeObjectRecord::Allocation(Box::new(block));
+        let mut changes = Vec::new();
+        for block in after {
+            // A block that grows, is handed over or returns is modified, although it begins a generation.
+            let is_same = |old: &mut ClaimBlock| {
+                block.view.block.contains(old.view.block)
+                    && ip_allocation::block_name(old) == ip_allocation::block_name(&block)
+            };
+            changes.push(match before.extract_if(.., is_same).count() {
+                0 => ObjectChange::Added(record(block)),
+                _ => ObjectChange::Modified(record(block)),
+            });
+        }
+        before
+            .into_iter()
+            .map(record)
+            .map(ObjectChange::Deleted)
+            .chain(changes)
+            .collect()
+    }
+
+    /// An edit can turn `team.web` in `default` into `web` in `team`, or back.
+    fn stub_in_other_namespace(&self, view: &ClaimView) -> Option<Value> {
+        let whole = view.spec.name.as_str();
+        let (namespace, name) = match ClaimIdentity::of(&view.spec).namespace {
+            DEFAULT_NAMESPACE => whole.split_once('.').filter(|(namespace, name)| {
+                metadata::is_namespace(namespace)
+                    && metadata::name_in(namespace, whole) == Some(name)
+            })?,
+            _ => (DEFAULT_NAMESPACE, whole),
+        };
+        Some(match self.resource {
+            ResourceKind::Allocations => {
+                self.stub(Some(namespace), &ip_allocation::name(namespace, name))
+            }
+            _ => self.stub(Some(namespace), name),
+        })
+    }
+
+    /// The deletion of a pool, slice or class.
+    fn deletion_of(&self, name: &Name) -> ObjectChange {
+        let namespace =
+            (self.resource == ResourceKind::Slices).then(|| slice_ipam::namespace(&self.tenant));
+        ObjectChange::DeletedWithoutRecord(self.stub(namespace.as_deref(), name.as_str()))
+    }
+
+    /// An object of which only the name is known.
+    fn stub(&self, namespace: Option<&str>, name: &str) -> Value {
+        let kind = self.resource.kind();
+        let mut object = json!({ "apiVersion": kind.api_version(), "kind": kind.name, "metadata": { "name": name }, "spec": {} });
+        if let Some(namespace) = namespace {
+            object["metadata"]["namespace"] = namespace.into();
+        }
+        object
+    }
+}
+
+impl ChangePage {
+    fn is_full(&self) -> bool {
+        self.changes.len() >= EVENTS_PER_LOCK || self.view_bytes >= PAGE_VIEW_BYTES
+    }
+
+    fn push(&mut self, revision: u64, position: EventId, change: ObjectChange) {
+        self.view_bytes += change.record().map_or(0, KubeObjectRecord::view_bytes);
+        self.changes.push((revision, position, change));
+    }
+}

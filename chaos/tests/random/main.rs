@@ -4,5 +4,6 @@ mod bad_histories;
 mod commands;
 mod exports;
 mod fuzz_corpus;
+mod kube_watch;
 mod power_loss;
 mod simulation;

@@ -34,7 +34,7 @@ use node_commands::{ADMIN_TOKEN, random_node_or_admin_command};
 pub use request::TenantRequest;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
 use single::{COMMANDS_PER_HISTORY, is_known_to};
-pub(crate) use single::{random_command, setup_commands};
+pub use single::{random_command, setup_commands};
 pub use user_text::check_user_text_decides_nothing;
 
 /// What a history may contain.

@@ -18,7 +18,7 @@ pub(super) const COMMANDS_PER_HISTORY: usize = 200;
 const COMMAND_INPUT_BYTES: usize = 512;
 
 /// The commands that create the tenants, the pool and the classes for [`random_command`]. They can be repeated.
-pub(crate) fn setup_commands(family: Family) -> Vec<Command> {
+pub fn setup_commands(family: Family) -> Vec<Command> {
     let requests = requests::setup_requests(&mut FuzzChoices::with_family(&[], family));
     requests
         .iter()
@@ -29,11 +29,7 @@ pub(crate) fn setup_commands(family: Family) -> Vec<Command> {
 /// Draws a command of any kind for this state; `None` if a node would refuse the request without one.
 ///
 /// It always takes the same amount of randomness, so a change of the generator does not shift the caller's other choices.
-pub(crate) fn random_command(
-    random: &mut StdRng,
-    family: Family,
-    state: &State,
-) -> Option<Command> {
+pub fn random_command(random: &mut StdRng, family: Family, state: &State) -> Option<Command> {
     let mut input = [0; COMMAND_INPUT_BYTES];
     random.fill_bytes(&mut input);
     let mut choices = FuzzChoices::with_family(&input, family);

@@ -9,7 +9,7 @@ use allocator::count::Count;
 use allocator::name::Name;
 use allocator::plan::Obstacle;
 use allocator::prefix::Prefix;
-use allocator::view::{AllocationView, Phase, Purpose};
+use allocator::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde_json::{Value, json};
 
 use super::{Code, Problem, Viewer};
@@ -195,7 +195,7 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
                 "cidr": cidr.to_string(), "other": other.to_string(), "pool": pool)
         }
         Rejection::AddressTaken { cidr, held } => {
-            problem!(AddressTaken, address_taken_detail(*cidr, held, viewer);
+            problem!(AddressTaken, address_taken_detail(*cidr, held, viewer) + placement_advice(*cidr, held);
                 "cidr": cidr.to_string(), "held": views::Allocation::of(held, viewer))
         }
         Rejection::NotTheHolder { claim } => {
@@ -542,5 +542,14 @@ fn address_taken_detail(cidr: Prefix, held: &AllocationView, viewer: Viewer<'_>)
         format!("{cidr} is {by}.")
     } else {
         format!("{cidr} is not free: {} is {by}.", held.cidr)
+    }
+}
+
+fn placement_advice(cidr: Prefix, held: &AllocationView) -> &'static str {
+    match held.reserved_as.filter(|_| cidr.is_single()) {
+        Some(ReservedAs::DhcpRange | ReservedAs::FormerDhcpRange) => {
+            " If no other client leases it, a claim with inDhcpRange (--in-dhcp-range) records a fixed host there."
+        }
+        _ => "",
     }
 }

@@ -194,8 +194,8 @@ async fn sheets_and_scans_may_list_dhcp_clients_and_routers() -> Result<()> {
     check_transcript(
         &terminal,
         "
-        import hosts.csv | 0 | 1 row skipped: it is in a DHCP range
-        import hosts.csv | 0 | 1 row skipped: it is a gateway or next hop
+        import hosts.csv | 5 | --in-dhcp-range
+        import hosts.csv | 5 | 1 row skipped: it is a gateway or next hop
         compare hosts.csv | 0 | 5 addresses compared, 0 findings
         compare arp.txt | 5 | otherMac
         compare former.csv | 5 | released

@@ -94,3 +94,51 @@ async fn sheet_keeps_routers_fixed_hosts_and_managers() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn listed_hosts_in_a_range_become_fixed_and_mere_leases_do_not() -> Result<()> {
+    for files in ["hosts.csv dnsmasq.leases", "dnsmasq.leases hosts.csv"] {
+        let shrink = "pool edit lan --dhcp-range 10.3.0.100-10.3.0.149 --dhcp-grace 1h";
+        let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, shrink, BACKUP]).await?;
+        terminal.write(
+            "hosts.csv",
+            "IP,Hostname\n10.3.0.3,hop\n10.3.0.100,quiet\n10.3.0.101,late\n",
+        )?;
+        let leases = [(101, "late"), (110, "laptop"), (160, "outside")].map(|(host, name)| {
+            format!("4102444800 02:00:00:00:00:{host:02x} 10.3.0.{host} {name} *\n")
+        });
+        terminal.write("dnsmasq.leases", &leases.concat())?;
+        let restored = terminal.start_restored_cluster("backup").await?;
+        terminal.switch_to(&restored);
+        check_transcript(
+            &terminal,
+            &format!(
+                "
+        cluster recover --dry-run {files} | 0 | 1 unchanged, 4 added
+        cluster recover {files} | 0 | 1 unchanged, 4 added
+        claim show hop | 0 | Router
+        claim show outside | 0 | InDhcpRange"
+            ),
+        )?;
+        assert_eq!(
+            shown(&terminal, "t", "pool show lan")?["status"]["leasableRanges"],
+            serde_json::json!(["10.3.0.102-10.3.0.119", "10.3.0.121-10.3.0.149"])
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn complete_export_releases_the_reservation_that_a_range_has_replaced() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN,
+"claim create h --pool lan; claim create spare --cidr 10.3.0.9 --reservation",
+"claim create dyn --cidr 10.3.0.64/26 --reservation --label dhcp-range=true", BACKUP,
+"pool edit lan --dhcp-range 10.3.0.64/26; claim release dyn --yes; claim release spare --yes",
+"pool edit lan --dhcp-range 10.3.0.64/27"]).await?;
+    let files = terminal.export("t", "csv")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(&terminal, &format!("
+        cluster recover --release-unlisted {files} | 0 | the reservation spare at 10.3.0.9/32 is in the backup
+        lookup 10.3.0.100 | 0 | former DHCP range"))
+}

@@ -85,6 +85,8 @@ pub(super) struct ImportTables {
     tables: Vec<ClassifiedTable>,
     /// The parts of the files that the readers leave out on purpose.
     ignored: Vec<ImportTable>,
+    /// The entries of lease files whose address another file lists too.
+    leases_of_listed_hosts: HashSet<u32>,
     /// The first is the space of rows that name none.
     spaces: Vec<Name>,
     space_indexes: HashMap<String, u32>,
@@ -108,6 +110,7 @@ impl ImportTables {
         let mut sheets = Self {
             tables: Vec::new(),
             ignored: Vec::new(),
+            leases_of_listed_hosts: HashSet::new(),
             spaces: vec![space.clone()],
             space_indexes: HashMap::from([(String::new(), 0), (space.to_string(), 0)]),
             entries: Vec::new(),
@@ -325,6 +328,17 @@ impl ImportTables {
                 .map_or(disposition, EntryDisposition::SameAs);
             if disposition == EntryDisposition::Import {
                 self.assigned.assign_gaps(entry.space, entry.span, at);
+            }
+            let is_lease = |at: u32| {
+                self.locate_row(self.entries[at as usize].row)
+                    .0
+                    .is_of_dhcp_leases()
+            };
+            if let EntryDisposition::SameAs(first) = disposition
+                && is_lease(first)
+                && !is_lease(at)
+            {
+                self.leases_of_listed_hosts.insert(first);
             }
             self.entries[at as usize].disposition = disposition;
         }

@@ -152,6 +152,12 @@ impl ClassifiedTable {
         self.columns.has_column_meaning(&ColumnMeaning::Expires)
     }
 
+    /// Whether it has the leases of Kea, dhcpd or dnsmasq.
+    pub(super) fn is_of_dhcp_leases(&self) -> bool {
+        (self.is_kea || self.grid.origin == TableSource::HostsOrLeases)
+            && self.columns.has_column_meaning(&ColumnMeaning::Expires)
+    }
+
     /// Whether a block in this column has a holder, as an address has: a delegated prefix, the prefix of a cloud's network
     /// interface, or an `address` with a length.
     pub(super) fn blocks_are_claims(&self, column: usize) -> bool {

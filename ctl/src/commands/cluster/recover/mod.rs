@@ -91,6 +91,12 @@ pub(super) async fn run_recover_command(
     let lines = unlisted.iter().map(|held| unlisted_claim_row(change, held));
     differences.lines.extend(lines);
     print_recovery_report(context, &differences, is_dry)?;
+    for held in differences.kept_reservations() {
+        output::note(&format!(
+            "the reservation {} is in the backup, and not in the export; it is kept",
+            held.short_description()
+        ));
+    }
     if failed > 0 {
         return Err(CliError::Partial(format!(
             "{} could not be applied, so no pool was opened; correct the files, or resize or delete a pool that is in the way, and run the command again",
@@ -234,13 +240,31 @@ async fn apply_recovery(
         operations.push(create_claim_operation(claim));
     }
     release_claims(client, tenant, &differences.blockers).await?;
-    let results = send_in_batches(client, tenant, operations).await?;
+    let mut results = send_in_batches(client, tenant, operations.clone()).await?;
+    // A host that the files list at a reserved address must not stay leasable, nor be freed with a former range.
+    let (mut places, mut placed) = (Vec::new(), Vec::new());
+    for (index, (wanted, operation)) in differences.claims.iter().zip(operations).enumerate() {
+        let refused = operation.create_claim.zip(results[index].problem.as_ref());
+        if let Some(claim) =
+            refused.and_then(|(claim, problem)| wanted.with_placement(claim, problem))
+        {
+            places.push(index);
+            placed.push(create_claim_operation(claim));
+        }
+    }
+    for (index, result) in places
+        .into_iter()
+        .zip(send_in_batches(client, tenant, placed).await?)
+    {
+        results[index] = result;
+    }
     for (wanted, result) in differences.claims.iter().zip(results) {
         let line = &mut differences.lines[wanted.line];
         match result.problem {
             Some(problem)
                 if (wanted.is_implied && problem.known_code() == Some(Code::AddressTaken))
-                    || wanted.location.reason_to_skip(&problem).is_some() =>
+                    || (wanted.location.is_only_leased
+                        && wanted.location.reason_to_skip(&problem).is_some()) =>
             {
                 "reserved already".clone_into(&mut line.detail);
             }
@@ -248,6 +272,9 @@ async fn apply_recovery(
             None => {}
         }
         if let Some(claim) = result.body {
+            if let Some(placement) = output::placement(&claim).filter(|_| line.detail.is_empty()) {
+                line.detail = format!("as {placement}");
+            }
             line.pool = claim.status.pool.to_string();
             differences.pools_with_claims.insert(line.pool.clone());
         }

@@ -10,7 +10,7 @@ use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
 use serde_json::{Map, Value, json};
 
-use super::reserved::is_typed_export;
+use super::reserved::{is_typed_export, leased_ranges};
 use crate::commands::inventory::Inventory;
 
 /// The fields that decide where a pool and its gateways lie. An edit would not restore them exactly. `reserved`
@@ -184,13 +184,7 @@ pub(super) fn pools_contradicting_export(
                 .any(|it| it.0.overlaps(block))
         };
         let is_leased = |row: &PoolCreate| {
-            let former = row
-                .former_addresses
-                .iter()
-                .flatten()
-                .filter(|it| it.was == FormerUse::DhcpRange.as_str());
-            let ranges = row.dhcp_ranges.iter().chain(former.map(|it| &it.addresses));
-            ranges.filter_map(|text| address_range(text)).any(|range| {
+            leased_ranges(row).any(|range| {
                 pool.status
                     .allocated_cidrs
                     .iter()

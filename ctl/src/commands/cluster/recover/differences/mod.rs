@@ -4,11 +4,13 @@ mod pools;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::Placement;
+use allocator::command::{Placement, Range};
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
-use api::fields::{ClaimTarget, PoolRef};
+use api::address_range;
+use api::fields::{ClaimPurpose, ClaimTarget, PoolRef};
+use api::problem::Problem;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
@@ -18,6 +20,7 @@ use serde_json::Value;
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims,
 };
+use super::reserved::leased_ranges;
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
 /// A recovery claim to send.
@@ -33,6 +36,35 @@ pub(super) struct RecoveryClaim {
     /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
     pub(super) is_implied: bool,
     pub(super) location: RowRef,
+}
+
+impl RecoveryClaim {
+    /// The refused claim as a router or a fixed host, if that is what its address calls for.
+    pub(super) fn with_placement(
+        &self,
+        mut claim: ClaimCreate,
+        problem: &Problem,
+    ) -> Option<ClaimCreate> {
+        let block: Prefix = claim.cidr.as_ref()?.parse().ok()?;
+        if self.is_implied
+            || claim.exported.is_some()
+            || claim.purpose == Some(ClaimPurpose::Reservation)
+            || !block.is_single()
+        {
+            return None;
+        }
+        match (
+            problem.facts.get("held")?["reservedAs"].as_str()?,
+            self.location.is_only_leased,
+        ) {
+            ("FormerDhcpRange", _) | ("DhcpRange", false) => claim.in_dhcp_range = true,
+            ("Gateway", false) if self.location.reason_to_skip(problem).is_some() => {
+                claim.router = true
+            }
+            _ => return None,
+        }
+        Some(claim)
+    }
 }
 
 /// The result of the comparison.
@@ -142,6 +174,10 @@ impl<'a> RecoveryDiff<'a> {
         }
         if claim.exported.is_some_and(|it| it.phase == Phase::Released) {
             return self.compare_released_row(location, claim, &blocking);
+        }
+        if location.is_only_leased && blocking.is_empty() && self.stays_leasable(&pool, block) {
+            self.unchanged += 1;
+            return;
         }
         if location.is_implied && !blocking.is_empty() {
             return self
@@ -341,24 +377,63 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
+    /// Whether a block lies in a DHCP range of a pool that no row changes.
+    fn stays_leasable(&self, pool: &str, block: Prefix) -> bool {
+        let known = self
+            .inventory
+            .pools
+            .get(pool)
+            .filter(|_| !self.described_pools.contains(pool));
+        let ranges = known.into_iter().flat_map(|it| &it.status.leasable_ranges);
+        Range::from(block)
+            .without(ranges.filter_map(|it| address_range(it)))
+            .is_empty()
+    }
+
+    /// Whether a current or former DHCP range of a complete export lies on a reservation.
+    fn is_replaced_by_range(&self, held: &ClaimSummary) -> bool {
+        let row = Name::new(&held.pool)
+            .ok()
+            .and_then(|pool| self.exact_pools.get(&pool));
+        !self.pools_with_exported_claims.is_empty()
+            && row
+                .into_iter()
+                .flat_map(leased_ranges)
+                .any(|it| it.overlaps(held.block.into()))
+    }
+
+    /// The backup's reservations that an export lacks, and that stay.
+    pub(super) fn kept_reservations(&self) -> impl Iterator<Item = &ClaimSummary> {
+        let is_exported = |pool: &String| {
+            self.pools_with_exported_claims.contains(pool)
+                || (self.described_pools.contains(pool)
+                    && !self.pools_with_exported_claims.is_empty())
+        };
+        self.unmatched_claims().filter(move |held| {
+            held.is_reservation && is_exported(&held.pool) && !self.is_replaced_by_range(held)
+        })
+    }
+
+    fn unmatched_claims(&self) -> impl Iterator<Item = &'a ClaimSummary> {
+        let claims = self.inventory.claims.values();
+        claims
+            .filter(|held| held.is_from_backup && !self.matched_claims.contains(held.name.as_str()))
+    }
+
     /// Another tenant's pool is not in the inventory, and may be closed.
     fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
         self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
     }
 
-    /// The backup's claims in the files' pools that no row mentions. Reservations are not among them. Only an export can show
-    /// that a router is gone, because the rows of gateways in other files are skipped.
+    /// The backup's claims in the files' pools that no row mentions. A reservation is among them only if a range has replaced it.
+    /// Only an export can show that a router is gone, because the rows of gateways in other files are skipped.
     pub(super) fn unlisted_claims(&self) -> Vec<&'a ClaimSummary> {
-        let claims = self.inventory.claims.values();
-        claims
-            .filter(|held| held.is_from_backup && !held.is_reservation)
-            .filter(|held| self.pools_with_claims.contains(&held.pool))
-            .filter(|held| {
-                held.placement != Placement::Router
-                    || self.pools_with_exported_claims.contains(&held.pool)
-            })
-            .filter(|held| !self.matched_claims.contains(held.name.as_str()))
-            .collect()
+        let is_unlisted = |held: &&ClaimSummary| match (held.is_reservation, held.placement) {
+            (true, _) => self.is_replaced_by_range(held),
+            (false, Placement::Router) => self.pools_with_exported_claims.contains(&held.pool),
+            (false, _) => self.pools_with_claims.contains(&held.pool),
+        };
+        self.unmatched_claims().filter(is_unlisted).collect()
     }
 
     pub(super) fn conflict_count(&self) -> usize {

@@ -6,6 +6,7 @@ use allocator::name::Name;
 use api::fields::{Ignored, PoolRef};
 use api::requests;
 use clap::Args;
+use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use ctl_core::args::{
     DryRun, Family, MetadataFlags, ReclaimPolicy, Strategy, name, pair, pool_ref, to_api_enum, word,
 };
@@ -96,7 +97,7 @@ pub(crate) struct PoolCreate {
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) exclude: Vec<String>,
     /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated
-    #[arg(long = "dhcp-range", value_name = "ADDRESSES")]
+    #[arg(long = "dhcp-range", value_parser = NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-")), value_name = "ADDRESSES")]
     pub(crate) dhcp_ranges: Vec<String>,
     /// On-link prefix that holders configure
     #[arg(long, value_name = "CIDR")]
@@ -200,7 +201,7 @@ pub(crate) struct PoolEdit {
     #[arg(long)]
     pub(crate) exclude_nothing: bool,
     /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated; replaces the current list
-    #[arg(long = "dhcp-range", group = "dhcp", value_name = "ADDRESSES")]
+    #[arg(long = "dhcp-range", value_parser = NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-")), group = "dhcp", value_name = "ADDRESSES")]
     pub(crate) dhcp_ranges: Vec<String>,
     /// Remove all DHCP ranges
     #[arg(long, group = "dhcp")]

@@ -83,6 +83,7 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     if edit.about.editor || patch.contains_key("dhcpRanges") {
         pool_notes::print_former_dhcp_ranges(pool);
     }
+    pool_notes::warn_of_holders_out_of_policy(pool);
     if edit.dry_run.dry_run {
         pool_notes::warn_of_next_hop(pool);
     } else {

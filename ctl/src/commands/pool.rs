@@ -36,6 +36,7 @@ pub(super) async fn run_pool_command(
             let pool = context.client.pool_show(tenant?, &name).await?.body;
             super::plan::print_alias_note(&pool);
             pool_notes::print_former_addresses(&pool);
+            pool_notes::warn_of_holders_out_of_policy(&pool);
             pool_notes::warn_of_next_hop(&pool);
             context.output.one(&pool)
         }

@@ -11,7 +11,7 @@ use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::current_gateways;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{Address, NetworkConfig, Obstacle, Prefix, Rejection};
+use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
 
 use super::draft::format_truncated_list;
 use super::placement::ValidatedPlan;
@@ -149,6 +149,35 @@ impl State {
         Ok(())
     }
 
+    /// The tenant's child pools that share a subnet with their parent now, but not after the change.
+    fn children_keeping_old_subnet(&self, plan: &ValidatedPlan) -> BTreeSet<&Name> {
+        let mut names = BTreeSet::new();
+        for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+            for source in &draft.sources {
+                for (cidr, child_id) in &self.pool_index(*source).usage.children {
+                    let child = self.tables.pool(*child_id);
+                    let [own, before, after] = [
+                        child,
+                        self.tables.pool(*source),
+                        self.pool_after_plan(plan, *id),
+                    ]
+                    .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
+                    let stays = child.tenant == plan.draft.tenant
+                        && !plan.draft.removed_pools.contains_key(child_id);
+                    if stays
+                        && own == before
+                        && own != Some(*cidr)
+                        && after.is_some()
+                        && after != own
+                    {
+                        names.insert(&child.spec.name);
+                    }
+                }
+            }
+        }
+        names
+    }
+
     /// Says for which pools more changes than masks, gateways and routes, and for which a CNI configuration wins.
     pub(super) fn network_change_notes(&self, plan: &ValidatedPlan) -> Vec<String> {
         let (mut inheriting, mut of_cni) = (Vec::new(), Vec::new());
@@ -176,6 +205,10 @@ impl State {
                 "The holders in and below {} inherit other DNS settings, another MTU or other parameters.",
                 format_truncated_list(inheriting)
             ));
+        }
+        let left_behind = self.children_keeping_old_subnet(plan);
+        if !left_behind.is_empty() {
+            notes.push(format!("The child pools {} keep their parent's former subnet. If they are on the same link, edit their subnet too: a DHCP server cannot serve nested subnets.", format_truncated_list(left_behind)));
         }
         if !of_cni.is_empty() {
             notes.push(format!(

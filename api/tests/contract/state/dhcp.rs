@@ -141,3 +141,12 @@ fn repeated_request_of_a_released_client_matches_a_pool_with_ranges() {
         pool lan {'cidrs':['10.3.0.0/24'],'gateway':'first','formerAddresses':[]} => 409",
     );
 }
+
+#[test]
+fn resize_names_the_child_pool_that_keeps_the_old_subnet() {
+    check(
+        "edit lan {'dhcpRanges':['10.3.0.200/29']}
+        insert iot {'parent':'lan','cidrs':['10.3.0.192/27']} => !former subnet
+        resize lan {'prefixLength':23} => child pools iot keep",
+    );
+}

@@ -91,3 +91,14 @@ async fn guest_reclaims_the_block_that_its_claim_has_moved_from() -> Result<()> 
     terminal.run_ok("guest", "claim create h --pool t/lan --cidr 10.3.0.5; claim move h --pool t/lan --cidr 10.3.0.6;
         allocation reclaim 10.3.0.5 --yes; claim release h --yes; tenant delete guest --yes").map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn range_over_a_host_causes_a_warning() -> Result<()> {
+    let (_cluster, terminal) = start(&[LAN, "claim create h --cidr 10.3.0.70"]).await?;
+    check_transcript(
+        &terminal,
+        "
+        pool edit lan --dhcp-range 10.3.0.64/26 | 0 | has 1 holder out of policy
+        pool show lan | 0 | has 1 holder out of policy",
+    )
+}

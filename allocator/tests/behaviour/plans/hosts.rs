@@ -314,9 +314,6 @@ fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
         }))
     };
     harness.assert_rejected(with_marker("test/2", "x"), "plan_blocked");
-    harness.assert_rejected(
-        with_marker("prod/1", &format!("cni.{:040x}", 2)),
-        "invalid_field name",
-    );
+    harness.assert_rejected(with_marker("prod/1", "cni.probe"), "invalid_field name");
     harness.ok(with_marker("prod/1", "x"));
 }

@@ -91,11 +91,11 @@ impl ApiHarness {
             "reclaim" => {
                 body = lookup()
                     .map(|it| json!({ "cidr": it.cidr.to_string(), "generation": it.generation }))
-                    .unwrap()
+                    .unwrap();
             }
             "pool" | "claim" => body["name"] = json!(name),
             "claim-move" | "claim-rename" | "grow" => {
-                body["generation"] = json!(self.state.claim(&tenant, &name).unwrap().generation)
+                body["generation"] = json!(self.state.claim(&tenant, &name).unwrap().generation);
             }
             "restore" => drop(self.state.restore(RestoreOptions {
                 keep_tokens: true,

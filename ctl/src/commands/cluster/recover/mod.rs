@@ -242,17 +242,17 @@ async fn apply_recovery(
     release_claims(client, tenant, &differences.blockers).await?;
     let mut results = send_in_batches(client, tenant, operations.clone()).await?;
     // A host that the files list at a reserved address must not stay leasable, nor be freed with a former range.
-    let (mut places, mut placed) = (Vec::new(), Vec::new());
+    let (mut indexes, mut placed) = (Vec::new(), Vec::new());
     for (index, (wanted, operation)) in differences.claims.iter().zip(operations).enumerate() {
         let refused = operation.create_claim.zip(results[index].problem.as_ref());
         if let Some(claim) =
             refused.and_then(|(claim, problem)| wanted.with_placement(claim, problem))
         {
-            places.push(index);
+            indexes.push(index);
             placed.push(create_claim_operation(claim));
         }
     }
-    for (index, result) in places
+    for (index, result) in indexes
         .into_iter()
         .zip(send_in_batches(client, tenant, placed).await?)
     {

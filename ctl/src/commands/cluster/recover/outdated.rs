@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::FormerUse;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
-use api::address_range;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
 use serde_json::{Map, Value, json};

@@ -59,7 +59,7 @@ impl RecoveryClaim {
         ) {
             ("FormerDhcpRange", _) | ("DhcpRange", false) => claim.in_dhcp_range = true,
             ("Gateway", false) if self.location.reason_to_skip(problem).is_some() => {
-                claim.router = true
+                claim.router = true;
             }
             _ => return None,
         }

@@ -364,10 +364,18 @@ fn pool_conditions(view: &PoolView) -> Vec<Condition> {
 fn unreachable_next_hop_condition(view: &PoolView) -> Option<Condition> {
     let is_of_hosts = view.default_prefix_length == Some(view.family.bits());
     view.cidrs.iter().filter(|_| is_of_hosts).find_map(|one| {
-let route = view.network_config.first_unreachable_route(one.subnet)?;
-let message = format!("the next hop {} of the route to {} is not in the subnet {}, not link-local, and not reached directly by an earlier route", route.gw?, route.dst, one.subnet);
-Some(Condition::new_true(UNREACHABLE_NEXT_HOP_CONDITION, "NotOnLink", message, view.updated_at_ms))
-})
+        let route = view.network_config.first_unreachable_route(one.subnet)?;
+        let message = format!(
+            "the next hop {} of the route to {} is not in the subnet {}, not link-local, and not reached directly by an earlier route",
+            route.gw?, route.dst, one.subnet
+        );
+        Some(Condition::new_true(
+            UNREACHABLE_NEXT_HOP_CONDITION,
+            "NotOnLink",
+            message,
+            view.updated_at_ms,
+        ))
+    })
 }
 
 impl From<&view::PoolCidrView> for ResolvedCidr {

@@ -97,7 +97,7 @@ pub(crate) struct PoolCreate {
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) exclude: Vec<String>,
     /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated
-    #[arg(long = "dhcp-range", value_parser = NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-")), value_name = "ADDRESSES")]
+    #[arg(long = "dhcp-range", value_parser = dhcp_range_parser(), value_name = "ADDRESSES")]
     pub(crate) dhcp_ranges: Vec<String>,
     /// On-link prefix that holders configure
     #[arg(long, value_name = "CIDR")]
@@ -201,7 +201,7 @@ pub(crate) struct PoolEdit {
     #[arg(long)]
     pub(crate) exclude_nothing: bool,
     /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated; replaces the current list
-    #[arg(long = "dhcp-range", value_parser = NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-")), group = "dhcp", value_name = "ADDRESSES")]
+    #[arg(long = "dhcp-range", value_parser = dhcp_range_parser(), group = "dhcp", value_name = "ADDRESSES")]
     pub(crate) dhcp_ranges: Vec<String>,
     /// Remove all DHCP ranges
     #[arg(long, group = "dhcp")]
@@ -445,6 +445,11 @@ fn add_network_config_patch(
         patch.insert(field.to_owned(), Value::Null);
     }
     Ok(())
+}
+
+/// Also accepts Kea's notation, `FIRST - LAST`.
+fn dhcp_range_parser() -> impl TypedValueParser<Value = String> {
+    NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-"))
 }
 
 fn parse_text_or_none(text: &str) -> Option<&str> {

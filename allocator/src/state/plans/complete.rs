@@ -110,16 +110,20 @@ impl State {
             len_to_u64(spec.aliases.len()),
             len_to_u64(Alias::PER_POOL_MAX),
         )?;
-        let mut fields = ResolvedPoolFields { next_hops: Vec::new(), space,
+        let mut fields = ResolvedPoolFields {
+            next_hops: Vec::new(),
+            space,
             family,
             depth,
             blocks: draft.blocks.clone(),
-            bounds: PrefixLengthBounds::validated_from_spec(&spec, family, widest).map_err(|_| {
-                plan_blocked_rejection(format!(
-                    "The default or maximum prefix length of the pool {} does not fit into a /{widest}. Edit the pool first.",
-                    spec.name
-                ))
-            })?,
+            bounds: PrefixLengthBounds::validated_from_spec(&spec, family, widest).map_err(
+                |_| {
+                    plan_blocked_rejection(format!(
+                        "The default or maximum prefix length of the pool {} does not fit into a /{widest}. Edit the pool first.",
+                        spec.name
+                    ))
+                },
+            )?,
         };
         let routes = self
             .routes_after_plan(redraft, id)

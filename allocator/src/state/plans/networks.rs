@@ -113,9 +113,11 @@ impl State {
             .filter(|_| view.is_some());
         Err(Rejection::PlanBlocked(Box::new(Obstacle {
             reason: match range {
-                Some(range) => format!(
-                    "{gateway} would be a gateway, but lies in the DHCP range {range}. Change the range first."
-                ),
+                Some(range) => {
+                    format!(
+                        "{gateway} would be a gateway, but lies in the DHCP range {range}. Change the range first."
+                    )
+                }
                 None => format!("{gateway} would be a gateway, but a claim holds it."),
             },
             holders: Vec::from_iter(view),
@@ -208,7 +210,10 @@ impl State {
         }
         let left_behind = self.children_keeping_old_subnet(plan);
         if !left_behind.is_empty() {
-            notes.push(format!("The child pools {} keep their parent's former subnet. If they are on the same link, edit their subnet too: a DHCP server cannot serve nested subnets.", format_truncated_list(left_behind)));
+            notes.push(format!(
+                "The child pools {} keep their parent's former subnet. If they are on the same link, edit their subnet too: a DHCP server cannot serve nested subnets.",
+                format_truncated_list(left_behind)
+            ));
         }
         if !of_cni.is_empty() {
             notes.push(format!(

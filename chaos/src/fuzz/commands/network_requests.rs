@@ -105,9 +105,10 @@ fn random_routes(choices: &mut FuzzChoices<'_>, cidr: Prefix) -> Value {
     }
     let whole = choices.whole_address_range();
     let routes = (0..choices.below(3)).map(|priority| {
-let block = if choices.one_in(3) { whole } else { cidr };
-json!({ "dst": whole.to_string(), "gw": choices.random_address_in(block), "priority": priority })
-});
+        let block = if choices.one_in(3) { whole } else { cidr };
+        let next_hop = choices.random_address_in(block);
+        json!({ "dst": whole.to_string(), "gw": next_hop, "priority": priority })
+    });
     routes.collect()
 }
 

@@ -13,10 +13,13 @@ const LOOKALIKE_POOL: &str = "{name: text, cidrs: [10.4.0.0/24], graceSeconds: 3
 async fn every_format_carries_the_marks_and_invents_none() -> Result<()> {
     let (_cluster, terminal) = start(&[LAN, NEW_FIELDS, MARKS]).await?;
     terminal.write("text.yaml", &format!("---\n{LOOKALIKE_POOL}"))?;
-    terminal.run_ok("t", "apply -f text.yaml; claim create gone --pool text --annotation ipamd/moved=true; claim release gone --yes;
+    terminal.run_ok(
+        "t",
+        "apply -f text.yaml; claim create gone --pool text --annotation ipamd/moved=true; claim release gone --yes;
         pool create own --parent lan --cidr 10.3.0.64/28 --no-routes --dns-domain example.org --label tenant=a --label name=b;
         pool edit lan --remove-label site; tenant create t-yaml;
-        pool list -o yaml > pools.yaml; claim list -o yaml > claims.yaml; claim list --phase Released -o yaml > released.yaml")?;
+        pool list -o yaml > pools.yaml; claim list -o yaml > claims.yaml; claim list --phase Released -o yaml > released.yaml",
+    )?;
     let original = terminal.tenant_contents("t").await?;
     terminal.run_ok("t-yaml", "import pools.yaml claims.yaml released.yaml")?;
     check_same_contents(&original, &terminal.tenant_contents("t-yaml").await?)?;
@@ -106,7 +109,10 @@ async fn apply_tells_former_gateways_by_their_mark() -> Result<()> {
     ])
     .await?;
     terminal.write("text.yaml", &format!("---\n{LOOKALIKE_POOL}"))?;
-    terminal.write("empty.yaml", "---\n{name: text, cidrs: [10.4.0.0/24], exclude: []}\n---\n{name: lan, cidrs: [10.3.0.0/24], exclude: []}")?;
+    terminal.write(
+        "empty.yaml",
+        "---\n{name: text, cidrs: [10.4.0.0/24], exclude: []}\n---\n{name: lan, cidrs: [10.3.0.0/24], exclude: []}",
+    )?;
     check_transcript(
         &terminal,
         "
@@ -119,8 +125,12 @@ async fn apply_tells_former_gateways_by_their_mark() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_an_explicit_request_changes_the_manager() -> Result<()> {
-    let (_cluster, terminal) = start(&[LAN, "claim create tf --cidr 10.3.0.5 --annotation terraform.ipamd/marker=w/1 --annotation old=1;
-        claim create pod --cidr 10.3.0.6 --label from-pod-ip=true"]).await?;
+    let (_cluster, terminal) = start(&[
+        LAN,
+        "claim create tf --cidr 10.3.0.5 --annotation terraform.ipamd/marker=w/1 --annotation old=1;
+        claim create pod --cidr 10.3.0.6 --label from-pod-ip=true",
+    ])
+    .await?;
     terminal.write(
         "rows.csv",
         "name,cidr,labels,annotations\ntf,10.3.0.5,a=1,b=2\npod,10.3.0.6,a=1,b=2\n",
@@ -152,7 +162,10 @@ async fn only_an_explicit_request_changes_the_manager() -> Result<()> {
 async fn import_update_sets_and_clears_placements() -> Result<()> {
     let (_cluster, terminal) =
         start(&[LAN, "claim create early --cidr 10.3.0.110", NEW_FIELDS]).await?;
-    terminal.write("rows.csv", "name,cidr,isRouter,inDhcpRange,Manager\nearly,10.3.0.110,,TRUE,Ann\ngw,10.3.0.1,false,,Bob\nhop,10.3.0.3,true,false,\n")?;
+    terminal.write(
+        "rows.csv",
+        "name,cidr,isRouter,inDhcpRange,Manager\nearly,10.3.0.110,,TRUE,Ann\ngw,10.3.0.1,false,,Bob\nhop,10.3.0.3,true,false,\n",
+    )?;
     check_transcript(
         &terminal,
         "
@@ -166,11 +179,14 @@ async fn import_update_sets_and_clears_placements() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plan_accepts_claims_that_need_an_earlier_edit_of_their_pool() -> Result<()> {
     let (_cluster, terminal) = start(&[LAN, "claim create early --cidr 10.3.0.71"]).await?;
-    terminal.write("all.yaml", "
+    terminal.write(
+        "all.yaml",
+        "
 - {name: lan, cidrs: [10.3.0.0/24], dhcpRanges: [10.3.0.64/26], routes: [{dst: 10.50.0.0/16, gw: 10.3.0.3}]}
 - {name: early, pool: lan, inDhcpRange: true}
 - {name: hop, pool: lan, cidr: 10.3.0.3, router: true}
-- {name: fixed, pool: lan, cidr: 10.3.0.70, inDhcpRange: true}")?;
+- {name: fixed, pool: lan, cidr: 10.3.0.70, inDhcpRange: true}",
+    )?;
     terminal
         .run_ok("t", "plan -f all.yaml; apply -f all.yaml")
         .map(drop)
@@ -185,7 +201,10 @@ async fn sheets_and_scans_may_list_dhcp_clients_and_routers() -> Result<()> {
         "claim edit gw --mac 02:00:00:00:00:01",
     ])
     .await?;
-    terminal.write("hosts.csv", "IP,Hostname\n10.3.0.1,gw\n10.3.0.4,hop\n10.3.0.101,laptop\n10.3.0.120,fixed\n10.3.0.20,web\n")?;
+    terminal.write(
+        "hosts.csv",
+        "IP,Hostname\n10.3.0.1,gw\n10.3.0.4,hop\n10.3.0.101,laptop\n10.3.0.120,fixed\n10.3.0.20,web\n",
+    )?;
     terminal.write("former.csv", "IP,Hostname\n10.3.0.190,late\n")?;
     terminal.write(
         "arp.txt",

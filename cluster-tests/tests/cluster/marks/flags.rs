@@ -7,7 +7,9 @@ use super::{LAN, NEW_FIELDS, check_transcript, shown, start};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn addresses_that_leave_a_range_stay_reserved_until_reclaimed() -> Result<()> {
     let (_cluster, terminal) = start(&[LAN, NEW_FIELDS]).await?;
-    check_transcript(&terminal, "
+    check_transcript(
+        &terminal,
+        "
         pool create b --cidr 10.4.0.0/24 --dhcp-range 10.4.0.64/26 | 0 | 10.4.0.64/26
         pool create c --cidr 10.5.0.0/24 --return-by-name -o yaml | 0 | returnByName: true
         pool edit lan --exclude 10.3.0.110 | 6 | lies in the DHCP range
@@ -23,7 +25,8 @@ async fn addresses_that_leave_a_range_stay_reserved_until_reclaimed() -> Result<
         pool edit lan --no-routes | 0 | updated
         pool show lan | 0 | 10.3.0.3 stays reserved as a former gateway
         allocation reclaim 10.3.0.3 --yes | 0 | reclaimed
-        claim create c --cidr 10.3.0.3 | 0 | created")
+        claim create c --cidr 10.3.0.3 | 0 | created",
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -51,7 +54,11 @@ async fn placements_and_managers_are_shown_and_edited() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_warn_of_unreachable_next_hops() -> Result<()> {
-    let (_cluster, terminal) = start(&[LAN, "pool create site --cidr 10.8.0.0/16 --default-length 24; pool create kid --parent site --length 24 --default-length 32"]).await?;
+    let (_cluster, terminal) = start(&[
+        LAN,
+        "pool create site --cidr 10.8.0.0/16 --default-length 24; pool create kid --parent site --length 24 --default-length 32",
+    ])
+    .await?;
     for (file, name, cidr) in [
         ("new", "b", "10.5.0.0/24"),
         ("row", "c", "10.6.0.0/24"),
@@ -60,14 +67,17 @@ async fn writes_warn_of_unreachable_next_hops() -> Result<()> {
         let pool = serde_json::json!({ "name": name, "cidrs": [cidr], "routes": [{ "dst": "10.50.0.0/16", "gw": "10.9.0.1" }] });
         terminal.write(&format!("{file}.json"), &pool.to_string())?;
     }
-    check_transcript(&terminal, "
+    check_transcript(
+        &terminal,
+        "
         pool create a --cidr 10.4.0.0/24 --route 10.50.0.0/16,gw=10.9.0.1 | 0 | warning: pool a: the next hop 10.9.0.1
         pool edit lan --route 10.50.0.0/16,gw=10.9.0.2 | 0 | warning: pool lan: the next hop
         pool edit site --route 10.50.0.0/16,gw=10.9.0.1 | 0 | warning: pool kid: the next hop
         pool resize kid --length 23 | 0 | warning: pool kid: the next hop
         apply -f new.json | 0 | warning: pool b: the next hop
         apply -f edit.json | 0 | warning: pool lan: the next hop
-        import row.json | 0 | warning: pool c: the next hop")
+        import row.json | 0 | warning: pool c: the next hop",
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,9 +97,15 @@ async fn moving_a_taken_in_host_to_its_former_pool_reports_no_change() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guest_reclaims_the_block_that_its_claim_has_moved_from() -> Result<()> {
-    let (_cluster, terminal) = start(&["tenant create t; tenant create guest; pool create lan --cidr 10.3.0.0/24 --share-with guest"]).await?;
-    terminal.run_ok("guest", "claim create h --pool t/lan --cidr 10.3.0.5; claim move h --pool t/lan --cidr 10.3.0.6;
-        allocation reclaim 10.3.0.5 --yes; claim release h --yes; tenant delete guest --yes").map(drop)
+    let (_cluster, terminal) =
+        start(&["tenant create t; tenant create guest; pool create lan --cidr 10.3.0.0/24 --share-with guest"]).await?;
+    terminal
+        .run_ok(
+            "guest",
+            "claim create h --pool t/lan --cidr 10.3.0.5; claim move h --pool t/lan --cidr 10.3.0.6;
+        allocation reclaim 10.3.0.5 --yes; claim release h --yes; tenant delete guest --yes",
+        )
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

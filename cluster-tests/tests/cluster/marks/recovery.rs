@@ -58,7 +58,14 @@ async fn complete_export_restores_everything_exactly() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_frees_no_former_range_without_release_unlisted() -> Result<()> {
-    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, "pool edit lan --dhcp-range 10.3.0.100-10.3.0.179", BACKUP, "pool edit lan --dhcp-range 10.3.0.100-10.3.0.149 --dhcp-grace 1d --reclaim 10.3.0.180-10.3.0.199"]).await?;
+    let (_lost, mut terminal) = start(&[
+        LAN,
+        NEW_FIELDS,
+        "pool edit lan --dhcp-range 10.3.0.100-10.3.0.179",
+        BACKUP,
+        "pool edit lan --dhcp-range 10.3.0.100-10.3.0.149 --dhcp-grace 1d --reclaim 10.3.0.180-10.3.0.199",
+    ])
+    .await?;
     let files = terminal.export("t", "csv")?;
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
@@ -76,8 +83,17 @@ async fn export_frees_no_former_range_without_release_unlisted() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sheet_keeps_routers_fixed_hosts_and_managers() -> Result<()> {
-    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, "claim create tf --pool lan --manager Terraform; claim create cni.example.org --cidr 10.3.0.9 --label node=n", BACKUP]).await?;
-    terminal.write("hosts.csv", "IP,Hostname\n10.3.0.1,gw\n10.3.0.3,hop\n10.3.0.101,laptop\n10.3.0.120,printer\n10.3.0.20,tf\n10.3.0.9,cni.example.org\n")?;
+    let (_lost, mut terminal) = start(&[
+        LAN,
+        NEW_FIELDS,
+        "claim create tf --pool lan --manager Terraform; claim create cni.example.org --cidr 10.3.0.9 --label node=n",
+        BACKUP,
+    ])
+    .await?;
+    terminal.write(
+        "hosts.csv",
+        "IP,Hostname\n10.3.0.1,gw\n10.3.0.3,hop\n10.3.0.101,laptop\n10.3.0.120,printer\n10.3.0.20,tf\n10.3.0.9,cni.example.org\n",
+    )?;
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
     check_transcript(
@@ -130,15 +146,22 @@ async fn listed_hosts_in_a_range_become_fixed_and_mere_leases_do_not() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn complete_export_releases_the_reservation_that_a_range_has_replaced() -> Result<()> {
-    let (_lost, mut terminal) = start(&[LAN,
-"claim create h --pool lan; claim create spare --cidr 10.3.0.9 --reservation",
-"claim create dyn --cidr 10.3.0.64/26 --reservation --label dhcp-range=true", BACKUP,
-"pool edit lan --dhcp-range 10.3.0.64/26; claim release dyn --yes; claim release spare --yes",
-"pool edit lan --dhcp-range 10.3.0.64/27"]).await?;
+    let (_lost, mut terminal) = start(&[
+        LAN,
+        "claim create h --pool lan; claim create spare --cidr 10.3.0.9 --reservation",
+        "claim create dyn --cidr 10.3.0.64/26 --reservation --label dhcp-range=true",
+        BACKUP,
+        "pool edit lan --dhcp-range 10.3.0.64/26; claim release dyn --yes; claim release spare --yes",
+        "pool edit lan --dhcp-range 10.3.0.64/27",
+    ])
+    .await?;
     let files = terminal.export("t", "csv")?;
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
-    check_transcript(&terminal, &format!("
+    check_transcript(
+        &terminal,
+        &format!("
         cluster recover --release-unlisted {files} | 0 | the reservation spare at 10.3.0.9/32 is in the backup
-        lookup 10.3.0.100 | 0 | former DHCP range"))
+        lookup 10.3.0.100 | 0 | former DHCP range"),
+    )
 }

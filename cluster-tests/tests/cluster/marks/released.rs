@@ -139,7 +139,10 @@ async fn state_version_5_takes_new_files_unless_they_use_new_features() -> Resul
         }
     }
     terminal.switch_to(&new);
-    terminal.run_ok("t", "pool edit far --dhcp-range 10.4.1.64/26; pool edit far --no-dhcp-ranges; export pools > pools.csv")?;
+    terminal.run_ok(
+        "t",
+        "pool edit far --dhcp-range 10.4.1.64/26; pool edit far --no-dhcp-ranges; export pools > pools.csv",
+    )?;
     terminal.switch_to(&old);
     check_transcript(
         &terminal,
@@ -156,7 +159,10 @@ async fn ipamctl_0_4_0_leaves_the_new_fields_alone() -> Result<()> {
     for (copy, commands) in save(&terminal)?.iter().take(2) {
         terminal.run_ok(copy, commands)?;
     }
-    terminal.write("edit.yaml", "---\n{name: lan, cidrs: [10.3.0.0/24], description: applied, exclude: []}\n---\n{name: gw, pool: lan, description: applied}")?;
+    terminal.write(
+        "edit.yaml",
+        "---\n{name: lan, cidrs: [10.3.0.0/24], description: applied, exclude: []}\n---\n{name: gw, pool: lan, description: applied}",
+    )?;
     terminal.write(
         "rows.csv",
         "name,cidr,pool,description\ngw,10.3.0.1,lan,imported\n",

@@ -25,8 +25,8 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
     (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
     (Bug::VoteNotSynced, 1, "votes are kept"),
     (Bug::PurgedForgotten, 1, "the log cannot be used"),
-    (Bug::AppliedTwice, 9, "the same state at the same index"),
-    (Bug::LastCommandSkipped, 1, "what was acknowledged stays"),
+    (Bug::AppliedTwice, 11, "the same state at the same index"),
+    (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
     (
         Bug::EndedATickEarly,
         1,

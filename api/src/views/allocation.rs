@@ -113,6 +113,11 @@ impl Allocation {
         }
     }
 
+    /// Whether a DHCP server may lease the block.
+    pub fn is_dhcp_range(&self) -> bool {
+        self.reserved_as.as_deref() == Some("DhcpRange")
+    }
+
     /// Whether the block has left a DHCP range.
     pub fn is_former_dhcp_range(&self) -> bool {
         self.reserved_as.as_deref() == Some("FormerDhcpRange")

@@ -228,6 +228,9 @@ pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
         }
         spaced.push(*letter);
     }
+    // A capital may also be inside a word, as in `iLO`.
+    spaced.push(' ');
+    spaced.extend(letters);
     let parts = spaced.split(|one: char| !one.is_alphabetic());
     let whole = normalize_heading(heading);
     parts

@@ -15,6 +15,7 @@ mod args;
 mod claim_requests;
 mod class_requests;
 mod columns;
+mod dhcp_ranges;
 mod export;
 mod export_claims;
 mod exported_pool;
@@ -46,6 +47,7 @@ mod systems;
 
 pub use apply::run as import;
 pub use args::{Compare, Export, ExportFormat, Exported, Import, Source};
+pub use dhcp_ranges::leased_ranges;
 pub use export::run as export;
 pub use observed::{Observed, Sighting, rows_for_import};
 pub use pipeline::ImportPipeline;

@@ -4,7 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
 use allocator::prefix::{Address, Family, Prefix};
+use api::requests::PoolCreate;
 use api::views::Pool;
+
+use crate::address::AddressSpan;
+use crate::dhcp_ranges::PoolDhcpRanges;
 
 /// One block of a pool.
 #[derive(Debug, Clone)]
@@ -14,6 +18,7 @@ pub(crate) struct PoolBlock {
     pub(crate) gateway: Option<Address>,
     /// The subnet whose network and broadcast addresses the pool reserves.
     usable_only_subnet: Option<Prefix>,
+    dhcp_ranges: PoolDhcpRanges,
     /// It does not exist yet.
     pub(crate) is_pending: bool,
     /// The files name its network.
@@ -30,6 +35,7 @@ impl PoolBlock {
             name: name.to_owned(),
             gateway,
             usable_only_subnet,
+            dhcp_ranges: PoolDhcpRanges::default(),
             is_pending: true,
             is_declared: false,
         }
@@ -51,6 +57,7 @@ impl PoolBlock {
                 usable_only_subnet: resolved
                     .filter(|_| pool.usable_only)
                     .map(|one| one.subnet.0),
+                dhcp_ranges: PoolDhcpRanges::of(pool),
                 is_pending: false,
                 is_declared: false,
             };
@@ -123,6 +130,13 @@ impl ImportPoolIndex {
             .or_default()
             .entry(block)
             .or_insert(pool);
+    }
+
+    /// Adds the ranges of a row to the existing or pending pool that has the block.
+    pub(crate) fn add_dhcp_ranges(&mut self, space: &Name, block: Prefix, row: &PoolCreate) {
+        if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
+            pool.dhcp_ranges.add_row(row);
+        }
     }
 
     /// Forgets a pending pool.
@@ -204,11 +218,39 @@ impl ImportPoolIndex {
         space: &Name,
         block: Prefix,
     ) -> impl Iterator<Item = Address> {
-        let inside = self.pools_within(space, block).map(|(_, pool)| pool);
-        let pools = inside.chain(self.pool_for_block(space, block).map(|(_, pool)| pool));
-        pools
+        self.pools_of_block(space, block)
             .flat_map(PoolBlock::reserved_addresses)
             .map(|(address, _)| address)
+    }
+
+    /// The DHCP ranges of the pools of a span.
+    pub(crate) fn dhcp_ranges(
+        &self,
+        space: &Name,
+        span: AddressSpan,
+    ) -> impl Iterator<Item = &PoolDhcpRanges> {
+        self.pools_of_block(space, span.smallest_enclosing_block())
+            .map(|pool| &pool.dhcp_ranges)
+    }
+
+    /// Whether a span overlaps a current or former DHCP range.
+    pub(crate) fn overlaps_dhcp_range(&self, space: &Name, span: AddressSpan) -> bool {
+        let mut ranges = self.dhcp_ranges(space, span).flat_map(|it| &it.whole);
+        ranges.any(|range| range.overlaps(span))
+    }
+
+    /// Whether a span is exactly such a range. A single address is more likely a host.
+    pub(crate) fn is_dhcp_range(&self, space: &Name, span: AddressSpan) -> bool {
+        span.first != span.last
+            && self
+                .dhcp_ranges(space, span)
+                .any(|it| it.whole.contains(&span))
+    }
+
+    /// The pools inside a block, and the one around it.
+    fn pools_of_block(&self, space: &Name, block: Prefix) -> impl Iterator<Item = &PoolBlock> {
+        let inside = self.pools_within(space, block).map(|(_, pool)| pool);
+        inside.chain(self.pool_for_block(space, block).map(|(_, pool)| pool))
     }
 
     /// Halves a block until no part has a smaller pool in it.

@@ -135,8 +135,8 @@ pub struct RowRef {
     pub(crate) is_from_text: bool,
     /// The row is about something else, and only mentions this subnet, gateway or range.
     pub is_implied: bool,
-    /// The row is a DHCP lease, and no other file lists its address as that of a host.
-    pub is_only_leased: bool,
+    /// The row is a DHCP lease or a dynamic range, so it needs no claim in a DHCP range.
+    pub is_for_dhcp_clients: bool,
     /// The row is from an export, and stands for another tenant's block.
     pub is_of_other_tenant: bool,
     /// The fields that the row sets to `false`, which its request omits.
@@ -166,7 +166,7 @@ impl RowRef {
             is_from_sheet: false,
             is_from_text: false,
             is_implied: false,
-            is_only_leased: false,
+            is_for_dhcp_clients: false,
             is_of_other_tenant: false,
             false_fields: Vec::new(),
             suggested_space: None,
@@ -188,7 +188,7 @@ impl RowRef {
         let block: Prefix = held["cidr"].as_str()?.parse().ok()?;
         let reason = match held["reservedAs"].as_str()? {
             // The server could lease the address of any other host to a second client.
-            "DhcpRange" if self.is_only_leased => "it is a lease in a DHCP range",
+            "DhcpRange" if self.is_for_dhcp_clients => "it is left to the DHCP server",
             "Gateway" => {
                 "it is a gateway or next hop; 'ipamctl claim create --router' records the router"
             }

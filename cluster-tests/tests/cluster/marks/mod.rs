@@ -2,6 +2,7 @@
 
 mod files;
 mod flags;
+mod leasable;
 mod recovery;
 mod released;
 

@@ -165,3 +165,23 @@ async fn complete_export_releases_the_reservation_that_a_range_has_replaced() ->
         lookup 10.3.0.100 | 0 | former DHCP range"),
     )
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_name_of_a_lease_ends_no_claim_of_another_address() -> Result<()> {
+    let shrink = "pool edit lan --dhcp-range 10.3.0.100-10.3.0.149";
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, shrink, BACKUP]).await?;
+    terminal.write(
+        "dnsmasq.leases",
+        "4102444800 02:00:00:00:00:01 10.3.0.160 fixed *\n",
+    )?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        "
+        cluster recover --keep-closed dnsmasq.leases | 0 | 1 added, 0 replaced
+        cluster recover dnsmasq.leases | 0 | 1 unchanged, 0 added
+        claim show fixed | 0 | 10.3.0.120
+        claim show fixed-10.3.0.160 | 0 | InDhcpRange",
+    )
+}

@@ -275,7 +275,7 @@ fn is_already_imported(location: &RowRef, problem: &Problem) -> bool {
         .zip(location.cidr.parse().ok())
         .is_some_and(|(block, wanted)| block.contains(wanted));
     is_renamed
-        || ((location.is_implied || location.is_from_text)
+        || ((location.is_implied || (location.is_from_text && held["reservedAs"] != "DhcpRange"))
             && covers
             && held["phase"] != "Released"
             && held["reservedAs"] != "FormerDhcpRange")

@@ -33,6 +33,11 @@ pub(super) enum AddressRole {
 }
 
 impl AddressRole {
+    /// Whether the addresses are claimed as they are, whatever else the cluster has there.
+    pub(super) fn is_host(self) -> bool {
+        matches!(self, Self::Native | Self::Host | Self::Extra)
+    }
+
     /// Whether the addresses have no row of their own, and become reservations.
     pub(super) fn is_implied_reservation(self) -> bool {
         matches!(self, Self::Gateway | Self::Reserved | Self::Mentioned)

@@ -83,8 +83,7 @@ impl ImportTables {
             let entry = &self.entries[at];
             let location = RowRef {
                 is_from_sheet: true,
-                is_only_leased: table.is_of_dhcp_leases()
-                    && !self.leases_of_listed_hosts.contains(&to_u32_index(at)),
+                is_for_dhcp_clients: self.is_for_dhcp_clients(entry, pools),
                 is_from_text: table.grid.origin == TableSource::FreeText,
                 is_implied: entry.role.is_implied_reservation(),
                 ..location.clone()

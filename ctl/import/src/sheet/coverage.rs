@@ -9,14 +9,14 @@ use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;
 use super::status_words::only_refers_to_address;
 use super::table::ClassifiedTable;
-use super::{ImportTables, RowSkipReason, to_u32_index};
+use super::{AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::grid::TableSource;
 use crate::headings::ColumnMeaning;
 use crate::pools::ImportPoolIndex;
 
 /// Addresses of a column that are kept, to be looked up in the cluster.
-const EXAMPLE_ADDRESSES_MAX: usize = 50;
+pub(super) const EXAMPLE_ADDRESSES_MAX: usize = 50;
 
 /// Addresses of one column that would stay free.
 #[derive(Debug)]
@@ -203,13 +203,28 @@ impl ImportTables {
         pools: &ImportPoolIndex,
     ) -> Option<bool> {
         let (span, name) = (item.span(), &self.spaces[space as usize]);
-        let gaps = self.assigned.gaps(space, span).into_iter();
-        let (_, pool) = gaps.flat_map(AddressSpan::blocks).find_map(|block| {
-            let pool = pools.pool_for_block(name, block);
-            pool.filter(|(_, pool)| {
-                !block.is_single() || pool.reservation_reason(block.first()).is_none()
-            })
-        })?;
+        if pools.is_dhcp_range(name, span) {
+            return None;
+        }
+        let mut gaps = self.assigned.gaps(space, span);
+        // Another row's lease or dynamic range does not protect an item that its own row leaves out.
+        let mut entries = self.entries[self.entry_indexes_of_row(row)].iter();
+        if !entries.any(|it| {
+            it.role != AddressRole::Network
+                && it.disposition != EntryDisposition::Dropped
+                && it.span.overlaps(span)
+        }) {
+            gaps.extend(self.leasable_parts(space, span, pools));
+        }
+        let (_, pool) = gaps
+            .into_iter()
+            .flat_map(AddressSpan::blocks)
+            .find_map(|block| {
+                let pool = pools.pool_for_block(name, block);
+                pool.filter(|(_, pool)| {
+                    !block.is_single() || pool.reservation_reason(block.first()).is_none()
+                })
+            })?;
         if let AddressItem::Network(block) = item {
             // It names a pool, or a network around pools or around the row.
             let mut own = self.entries[self.entry_indexes_of_row(row)]

@@ -3,7 +3,7 @@
 //! 1. All tables of an import are resolved together, before anything is changed.
 //! 2. Every address in a cell that lies in a pool ends as a claim, a gateway or a reservation, or is in a row that is skipped as
 //!    unused, or only refers to something else. Otherwise [`coverage`] stops the import. [`accounting`] does so for an item
-//!    that no row has received, inside or outside of the pools.
+//!    that no row has received, inside or outside of the pools, and [`leasable`] for an address that a DHCP server could lease.
 //! 3. Every address goes to one row. A range is claimed around the hosts in it.
 //!
 //! [`classify`] reads the columns and [`cells`] a row; [`networks`] lays out the pools, and [`claims`] makes the requests.
@@ -18,6 +18,7 @@ mod coverage;
 mod damage;
 mod free_rows;
 mod host_labels;
+mod leasable;
 mod mentions;
 mod names;
 mod networks;
@@ -85,8 +86,6 @@ pub(super) struct ImportTables {
     tables: Vec<ClassifiedTable>,
     /// The parts of the files that the readers leave out on purpose.
     ignored: Vec<ImportTable>,
-    /// The entries of lease files whose address another file lists too.
-    leases_of_listed_hosts: HashSet<u32>,
     /// The first is the space of rows that name none.
     spaces: Vec<Name>,
     space_indexes: HashMap<String, u32>,
@@ -110,7 +109,6 @@ impl ImportTables {
         let mut sheets = Self {
             tables: Vec::new(),
             ignored: Vec::new(),
-            leases_of_listed_hosts: HashSet::new(),
             spaces: vec![space.clone()],
             space_indexes: HashMap::from([(String::new(), 0), (space.to_string(), 0)]),
             entries: Vec::new(),
@@ -292,11 +290,19 @@ impl ImportTables {
     /// Decides which entry gets each address.
     fn assign_addresses(&mut self, pools: &ImportPoolIndex) {
         let mut order: Vec<u32> = (0..to_u32_index(self.entries.len())).collect();
-        // A narrow range goes before a wide one.
+        // A narrow range goes before a wide one. In a DHCP range, a listed host goes before a lease.
         order.sort_by_cached_key(|at| {
             let entry = &self.entries[*at as usize];
+            let is_dhcp_client = entry.role.is_host()
+                && pools.overlaps_dhcp_range(&self.spaces[entry.space as usize], entry.span)
+                && self.is_for_dhcp_clients(entry, pools);
             (
-                entry.role,
+                if is_dhcp_client {
+                    AddressRole::Extra
+                } else {
+                    entry.role
+                },
+                is_dhcp_client,
                 std::cmp::Reverse(entry.span.smallest_enclosing_block().length()),
             )
         });
@@ -328,17 +334,6 @@ impl ImportTables {
                 .map_or(disposition, EntryDisposition::SameAs);
             if disposition == EntryDisposition::Import {
                 self.assigned.assign_gaps(entry.space, entry.span, at);
-            }
-            let is_lease = |at: u32| {
-                self.locate_row(self.entries[at as usize].row)
-                    .0
-                    .is_of_dhcp_leases()
-            };
-            if let EntryDisposition::SameAs(first) = disposition
-                && is_lease(first)
-                && !is_lease(at)
-            {
-                self.leases_of_listed_hosts.insert(first);
             }
             self.entries[at as usize].disposition = disposition;
         }

@@ -263,7 +263,7 @@ async fn apply_recovery(
         match result.problem {
             Some(problem)
                 if (wanted.is_implied && problem.known_code() == Some(Code::AddressTaken))
-                    || (wanted.location.is_only_leased
+                    || (wanted.location.is_for_dhcp_clients
                         && wanted.location.reason_to_skip(&problem).is_some()) =>
             {
                 "reserved already".clone_into(&mut line.detail);

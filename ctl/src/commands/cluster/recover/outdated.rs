@@ -6,9 +6,10 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
+use ctl_import::leased_ranges;
 use serde_json::{Map, Value, json};
 
-use super::reserved::{is_typed_export, leased_ranges};
+use super::reserved::is_typed_export;
 use crate::commands::inventory::Inventory;
 
 /// The fields that decide where a pool and its gateways lie. An edit would not restore them exactly. `reserved`

@@ -1,6 +1,6 @@
 //! Gives a restored pool the exclusions, DHCP ranges and former addresses of its row.
 
-use allocator::command::{FormerUse, Range};
+use allocator::command::FormerUse;
 use api::address_range;
 use api::diff::Document;
 use api::fields::Exclusion;
@@ -14,19 +14,6 @@ const DEADLINE_TOLERANCE_MS: u64 = 1_000;
 /// Whether the row is an export with the fields of state version 6. In any other row, their absence means nothing.
 pub(super) fn is_typed_export(row: &PoolCreate) -> bool {
     !row.resolved_cidrs.is_empty() && row.former_addresses.is_some()
-}
-
-/// The current and former DHCP ranges of a row.
-pub(super) fn leased_ranges(row: &PoolCreate) -> impl Iterator<Item = Range> {
-    let former = row
-        .former_addresses
-        .iter()
-        .flatten()
-        .filter(|it| it.was == FormerUse::DhcpRange.as_str());
-    row.dhcp_ranges
-        .iter()
-        .chain(former.map(|it| &it.addresses))
-        .filter_map(|text| address_range(text))
 }
 
 /// The merge patch after which the pool reserves exactly what its export has.

@@ -14,13 +14,12 @@ use api::problem::Problem;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
-use ctl_import::{RowRef, is_name_of_row};
+use ctl_import::{RowRef, is_name_of_row, leased_ranges};
 use serde_json::Value;
 
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims,
 };
-use super::reserved::leased_ranges;
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
 /// A recovery claim to send.
@@ -55,7 +54,7 @@ impl RecoveryClaim {
         }
         match (
             problem.facts.get("held")?["reservedAs"].as_str()?,
-            self.location.is_only_leased,
+            self.location.is_for_dhcp_clients,
         ) {
             ("FormerDhcpRange", _) | ("DhcpRange", false) => claim.in_dhcp_range = true,
             ("Gateway", false) if self.location.reason_to_skip(problem).is_some() => {
@@ -175,7 +174,8 @@ impl<'a> RecoveryDiff<'a> {
         if claim.exported.is_some_and(|it| it.phase == Phase::Released) {
             return self.compare_released_row(location, claim, &blocking);
         }
-        if location.is_only_leased && blocking.is_empty() && self.stays_leasable(&pool, block) {
+        if location.is_for_dhcp_clients && blocking.is_empty() && self.stays_leasable(&pool, block)
+        {
             self.unchanged += 1;
             return;
         }
@@ -194,6 +194,10 @@ impl<'a> RecoveryDiff<'a> {
                     && (location.is_unnamed() || is_name_of_row(location, &held.name)) =>
             {
                 held.name.clone()
+            }
+            // A DHCP client chooses its own host name, which must not end the claim of another address.
+            _ if location.is_for_dhcp_clients && self.inventory.claims.contains_key(&name) => {
+                format!("{name}-{}", block.first())
             }
             _ => name,
         };

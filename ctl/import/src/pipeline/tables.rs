@@ -1,0 +1,208 @@
+//! Checks the tables against the cluster, and turns their rows into steps.
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use allocator::view::Purpose;
+use api::views::Allocation;
+use client::Filter;
+use ctl_core::context::collect;
+use ctl_core::failure::CliError;
+
+use super::ImportPipeline;
+use crate::address::AddressSpan;
+use crate::open::FROM_TEXT_HINT;
+use crate::read::has_extension;
+use crate::scanner::ScannedAddresses;
+use crate::sheet::{AddressesLeftFree, UnvalidatedRequest};
+use crate::step::ImportStep;
+
+impl ImportPipeline<'_> {
+    pub(super) async fn resolve_tables(
+        &mut self,
+        scanned: &[ScannedAddresses],
+    ) -> Result<(), CliError> {
+        for space in self.sheets.spaces() {
+            self.spaces.load(space).await?;
+        }
+        self.spaces.load_forced_pool().await?;
+        for (location, parsed) in self.sheets.parse_native_pool_rows(self.context.tenant()?) {
+            self.process_parsed_row(location, parsed).await?;
+        }
+        let queued = self
+            .sheets
+            .resolve_rows(&mut self.spaces.pools, &self.import.columns);
+        let mut stops = self.sheets.unreadable_row_messages();
+        // `compare` only reads.
+        if !self.import.accepts_text {
+            stops.extend(self.sheets.leasable_address_messages(&self.spaces.pools));
+        }
+        for mut finding in self.sheets.find_addresses_left_free(&self.spaces.pools) {
+            self.drop_allocated_addresses(&mut finding).await?;
+            let list = if finding.is_fatal {
+                &mut stops
+            } else {
+                &mut self.sheets.notes
+            };
+            list.extend(finding.message());
+        }
+        let account = self.sheets.account_for_addresses(
+            scanned,
+            &self.spaces.pools,
+            self.import.report.is_some(),
+        );
+        // The items of a row that cannot be read need no second message.
+        if stops.is_empty() {
+            stops = account.fatal_errors;
+        }
+        if !stops.is_empty() {
+            for stop in stops {
+                self.progress.note(&format!("error: {stop}"));
+            }
+            if self.import.from.is_none()
+                && !self.sheets.has_free_text_table()
+                && self
+                    .import
+                    .files
+                    .iter()
+                    .any(|file| !has_extension(file, &["csv", "tsv", "xlsx", "xlsb", "xls", "ods"]))
+            {
+                self.progress.note(FROM_TEXT_HINT);
+            }
+            let reason = if self.import.accepts_text {
+                "addresses that may be in use would be missed: nothing was compared"
+            } else {
+                "the import would leave addresses free that may be in use: nothing was changed"
+            };
+            return Err(CliError::File(reason.to_owned()));
+        }
+        self.ready_steps
+            .extend(account.summary.into_iter().map(ImportStep::Note));
+        self.ready_steps.extend(
+            account
+                .skipped
+                .into_iter()
+                .map(|(location, reason)| ImportStep::SkippedAddress(location, reason)),
+        );
+        // The tables of one file may have the same remarks.
+        self.sheets.notes.dedup();
+        self.ready_steps
+            .extend(self.sheets.notes.drain(..).map(ImportStep::Note));
+        for queued in queued {
+            self.process_request(queued).await?;
+        }
+        Ok(())
+    }
+
+    /// An address that is allocated already cannot stay free.
+    async fn drop_allocated_addresses(
+        &self,
+        finding: &mut AddressesLeftFree,
+    ) -> Result<(), CliError> {
+        if !finding.examples_are_exhaustive() {
+            return Ok(());
+        }
+        for (at, space, span) in std::mem::take(&mut finding.examples) {
+            let held = self
+                .list_allocations(&space, "contains", span.first.to_string())
+                .await?;
+            if !held
+                .iter()
+                .filter(|one| one.cidr.0.contains_address(span.last))
+                .any(|one| {
+                    one.purpose != Purpose::Child && !one.awaits_reclaim() && !one.is_dhcp_range()
+                })
+            {
+                finding.examples.push((at, space, span));
+            }
+        }
+        Ok(())
+    }
+
+    async fn list_allocations(
+        &self,
+        space: &Name,
+        relation: &'static str,
+        addresses: String,
+    ) -> Result<Vec<Allocation>, CliError> {
+        let (client, tenant) = (&self.context.client, self.context.tenant()?);
+        let mut filter = Filter::new().by(relation, addresses);
+        if self.import.pool.is_none() {
+            filter = filter.by("space", space.as_str());
+        } else if let Some(pool) = self
+            .import
+            .pool
+            .as_ref()
+            .filter(|pool| pool.tenant.is_none())
+        {
+            filter = filter.by("pool", pool.name.as_str());
+        } else {
+            return Ok(Vec::new());
+        }
+        let page = |filter: Filter| async move { client.allocation_list(tenant, &filter).await };
+        Ok(collect(filter, None, page).await?.0)
+    }
+
+    pub(super) async fn process_next_table_row(&mut self) -> Result<(), CliError> {
+        let row = self.table_row;
+        self.table_row += 1;
+        self.show_progress();
+        let (space, ranges) = self.sheets.row_space_and_ranges(row);
+        self.spaces.load(space).await?;
+        let mut held = Vec::new();
+        for block in ranges.into_iter().flat_map(covering_blocks) {
+            let pool = self.spaces.pools.pool_for_block(space, block);
+            if pool.is_none_or(|(_, pool)| !pool.is_pending) {
+                // A single address may be inside a larger block.
+                let (relation, addresses) = if block.is_single() {
+                    ("contains", block.first().to_string())
+                } else {
+                    ("within", block.to_string())
+                };
+                held.extend(self.list_allocations(space, relation, addresses).await?);
+            }
+        }
+        held.sort_by_key(|one| one.cidr.0);
+        held.dedup();
+        for queued in
+            self.sheets
+                .row_requests(row, &self.spaces.pools, &held, self.context.tenant()?)
+        {
+            self.process_request(queued).await?;
+        }
+        Ok(())
+    }
+
+    async fn process_request(&mut self, queued: UnvalidatedRequest) -> Result<(), CliError> {
+        match queued {
+            UnvalidatedRequest::Pool(location, fields) => {
+                self.validate_and_add_pool(location, fields)?;
+            }
+            UnvalidatedRequest::Row(location, parsed) => {
+                self.process_parsed_row(location, parsed).await?;
+            }
+            UnvalidatedRequest::Step(step) => self.ready_steps.push_back(step),
+        }
+        Ok(())
+    }
+}
+
+/// One or two blocks that cover a range, and not much more.
+fn covering_blocks(range: AddressSpan) -> Vec<Prefix> {
+    let whole = range.smallest_enclosing_block();
+    if whole.family().bits() - whole.length() <= 8 {
+        return vec![whole];
+    }
+    let half = |end| Prefix::around(end, whole.length() + 1).unwrap_or(whole);
+    let low = AddressSpan {
+        last: half(range.first).last(),
+        ..range
+    };
+    let high = AddressSpan {
+        first: half(range.last).first(),
+        ..range
+    };
+    vec![
+        low.smallest_enclosing_block(),
+        high.smallest_enclosing_block(),
+    ]
+}

@@ -1,0 +1,122 @@
+//! Finds addresses in use that a DHCP server could lease to a second client.
+//!
+//! A DHCP range keeps ipamd from allocating an address, but not the server from leasing it. So it accounts only for leases, and for
+//! the range itself. Any other address in it must belong to a host, whose claim becomes a fixed host or is refused.
+
+use super::assignment::subtract_spans;
+use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
+use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
+use crate::address::AddressSpan;
+use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
+use crate::pools::ImportPoolIndex;
+
+const DYNAMIC_KEYWORDS: &str = "dhcp dynamic";
+/// In a cell, these may mean something else, such as a VPN's pool.
+const DYNAMIC_HEADINGS: &str = "pool pools scope";
+/// They outweigh the others, as in "DHCP exclusion".
+const STATIC_KEYWORDS: &str = "reservation exclu static fixed no not non";
+
+impl ImportTables {
+    /// One message for each of the first entries whose addresses would stay leasable. They stop the import.
+    pub(crate) fn leasable_address_messages(&self, pools: &ImportPoolIndex) -> Vec<String> {
+        let entries = self.entries.iter().filter(|entry| {
+            (entry.role == AddressRole::Range || entry.role.is_implied_reservation())
+                && entry.disposition != EntryDisposition::Dropped
+                && !self
+                    .leasable_parts(entry.space, entry.span, pools)
+                    .is_empty()
+                && !self.is_for_dhcp_clients(entry, pools)
+        });
+        let messages = entries.map(|entry| self.leasable_address_message(entry));
+        messages.take(EXAMPLE_ADDRESSES_MAX).collect()
+    }
+
+    fn leasable_address_message(&self, entry: &AddressEntry) -> String {
+        let (table, column) = (self.locate_row(entry.row).0, entry.column as usize);
+        let otherwise = if entry.role == AddressRole::Range {
+            "delete this row if it stands for DHCP clients".to_owned()
+        } else {
+            let (heading, field) = (
+                table.grid.heading(column),
+                column_flag_field_name(table, column),
+            );
+            format!("add --column '{heading}={field}' if that column has no fixed hosts")
+        };
+        let (at, span) = (self.location(entry.row).at(), entry.span);
+        format!(
+            "{at}: {span} overlaps a current or former DHCP range, so another client could get it. Give each fixed host a row of its own, or {otherwise}"
+        )
+    }
+
+    /// The parts of a span that are leasable, and that no host of the files has.
+    pub(super) fn leasable_parts(
+        &self,
+        space: u32,
+        span: AddressSpan,
+        pools: &ImportPoolIndex,
+    ) -> Vec<AddressSpan> {
+        let name = &self.spaces[space as usize];
+        let ranges = pools.dhcp_ranges(name, span).flat_map(|it| &it.leasable);
+        let parts = ranges
+            .filter(|range| range.overlaps(span))
+            .flat_map(|range| {
+                let part = AddressSpan {
+                    first: range.first.max(span.first),
+                    last: range.last.min(span.last),
+                };
+                let hosts = self
+                    .assigned
+                    .overlapping(space, part)
+                    .filter(|(_, holder)| {
+                        let holder = &self.entries[*holder as usize];
+                        holder.role.is_host() && !self.is_for_dhcp_clients(holder, pools)
+                    });
+                let reserved = pools.reserved_addresses(name, part.smallest_enclosing_block());
+                let mut holes: Vec<AddressSpan> = reserved.map(AddressSpan::single).collect();
+                holes.extend(hosts.map(|(host, _)| host));
+                holes.sort_by_key(|hole| hole.first);
+                subtract_spans(part, holes)
+            });
+        parts.collect()
+    }
+
+    /// Whether an entry is a lease, a dynamic range, or an end of one such as "DHCP start".
+    pub(super) fn is_for_dhcp_clients(
+        &self,
+        entry: &AddressEntry,
+        pools: &ImportPoolIndex,
+    ) -> bool {
+        let (table, row) = self.locate_row(entry.row);
+        if table.is_of_dhcp_leases() {
+            return true;
+        }
+        let space = &self.spaces[entry.space as usize];
+        if !pools.overlaps_dhcp_range(space, entry.span) {
+            return false;
+        }
+        let (cells, column) = (table.cells(row), entry.column as usize);
+        let is_range = entry.span.first != entry.span.last;
+        let may_be_dynamic = match entry.role {
+            AddressRole::Host => table.range_bound_named_in_text(&cells).is_some(),
+            // Kea writes a range of one address as `A-A`.
+            AddressRole::Range | AddressRole::Reserved => {
+                is_range || cells.at(column).matches(&entry.span.to_string()).count() == 2
+            }
+            _ => false,
+        };
+        // The other cells describe only the row's own addresses.
+        let is_own =
+            self.entries[self.entry_indexes_of_row(entry.row).start].column == entry.column;
+        let heading = table.grid.heading(column);
+        let has_any = |words| {
+            let mut texts = cells.non_empty().filter(|(at, _)| is_own || *at == column);
+            heading_has_any_word(&heading, words)
+                || texts.any(|(_, cell)| heading_has_any_word(cell, words))
+        };
+        let is_called_dynamic = has_any(DYNAMIC_KEYWORDS)
+            || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading));
+        may_be_dynamic
+            && (pools.is_dhcp_range(space, entry.span)
+                || (is_called_dynamic && !has_any(STATIC_KEYWORDS)))
+    }
+}

@@ -137,6 +137,8 @@ pub struct RowRef {
     pub is_implied: bool,
     /// The row is a DHCP lease or a dynamic range, so it needs no claim in a DHCP range.
     pub is_for_dhcp_clients: bool,
+    /// The row may be a lease, whose name the DHCP client has chosen.
+    pub may_be_lease: bool,
     /// The row is from an export, and stands for another tenant's block.
     pub is_of_other_tenant: bool,
     /// The fields that the row sets to `false`, which its request omits.
@@ -167,6 +169,7 @@ impl RowRef {
             is_from_text: false,
             is_implied: false,
             is_for_dhcp_clients: false,
+            may_be_lease: false,
             is_of_other_tenant: false,
             false_fields: Vec::new(),
             suggested_space: None,

@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 
 use super::{shown, start};
 
-const CASES: u8 = 90;
+const CASES: u8 = 108;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -24,12 +24,21 @@ enum Form {
 }
 
 /// `<a>` and `<b>` are neighbors in the range .100 to .109 of the network `<net>`. `<own>` is outside of the range.
-const FILES: [(Form, &str); 15] = [
+const FILES: [(Form, &str); 18] = [
     (Form::Host, "IP,Hostname\n<a>,<name>"),
+    (
+        Form::Host,
+        "IPAddress,AddressState,HostName,LeaseExpiryTime\n<a>,Active,<kept>,12/31/2099",
+    ),
     (Form::Host, "IP,Hostname,iLO\n<own>,<name>,<a>"),
     (Form::Mention, "IP,Hostname\n<a>-<b>,<name>"),
     (Form::Mention, "IP,Comment\n<a>-<b>,VPN pool"),
-    (Form::Mention, "IP,Comment\n<a>-<b>,DHCP exclusion"),
+    (Form::Mention, "IP,Comment\n<a>-<b>,DHCP disabled"),
+    (Form::Mention, "IP,Hostname\n<a>-<b>,dhcp-servers"),
+    (
+        Form::Mention,
+        "Subnet,DHCP,Firewall\n<net>.0/24,<net>.100-<net>.109,<a>",
+    ),
     (Form::Mention, "IP,Hostname,Firewall\n<own>,<name>,<a>"),
     (Form::Mention, "IP,Hostname,Reserved\n<own>,<name>,<a>"),
     (Form::Mention, "IP,Hostname,Gateway\n<own>,<name>,<a>"),

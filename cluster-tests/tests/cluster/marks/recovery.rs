@@ -185,3 +185,34 @@ async fn host_name_of_a_lease_ends_no_claim_of_another_address() -> Result<()> {
         claim show fixed-10.3.0.160 | 0 | InDhcpRange",
     )
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn claims_in_a_range_of_hosts_or_in_another_cell_are_not_unlisted() -> Result<()> {
+    let hosts = [20, 21, 30, 40].map(|host| format!("claim create h{host} --cidr 10.3.0.{host}"));
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, &hosts.join(";"), BACKUP]).await?;
+    let rows = [
+        "IP,Hostname,Comment,Firewall",
+        "10.3.0.20-10.3.0.22,cams,,",
+        "10.3.0.5,web,also uses 10.3.0.120,10.3.0.30",
+        "10.3.0.6,db,was 10.3.0.40,",
+    ];
+    terminal.write("hosts.csv", &rows.join("\n"))?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        "
+        cluster recover --release-unlisted hosts.csv | 0 | 1 released, 0 unlisted
+        claim list --phase Released | 0 | h40",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dynamic_range_in_a_former_range_makes_no_fixed_host() -> Result<()> {
+    let shrink = "pool edit lan --dhcp-range 10.3.0.101-10.3.0.199";
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, shrink, BACKUP]).await?;
+    terminal.write("old.csv", "IP,Comment\n10.3.0.100-10.3.0.199,DHCP\n")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(&terminal, "cluster recover old.csv | 5 | 0 added")
+}

@@ -4,7 +4,7 @@
 
 mod tables;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -59,6 +59,8 @@ pub struct ImportPipeline<'a> {
     streamed_rows: usize,
     pub(crate) accepts_exports: Option<bool>,
     marks: MarkSupport,
+    /// The claims that hold addresses of a range or a mention. No step asks for those addresses.
+    pub covering_claims: BTreeSet<Name>,
 }
 
 impl<'a> ImportPipeline<'a> {
@@ -89,6 +91,7 @@ impl<'a> ImportPipeline<'a> {
             streamed_rows: 0,
             accepts_exports: None,
             marks: MarkSupport::default(),
+            covering_claims: BTreeSet::new(),
         };
         for (location, parsed) in leading_rows {
             let location = pipeline.assign_row_number(location, &parsed);

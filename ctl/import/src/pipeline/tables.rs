@@ -95,7 +95,7 @@ impl ImportPipeline<'_> {
 
     /// An address that is allocated already cannot stay free.
     async fn drop_allocated_addresses(
-        &self,
+        &mut self,
         finding: &mut AddressesLeftFree,
     ) -> Result<(), CliError> {
         if !finding.examples_are_exhaustive() {
@@ -105,6 +105,9 @@ impl ImportPipeline<'_> {
             let held = self
                 .list_allocations(&space, "contains", span.first.to_string())
                 .await?;
+            if finding.is_fatal {
+                self.record_covering_claims(&held, &[span]);
+            }
             if !held
                 .iter()
                 .filter(|one| one.cidr.0.contains_address(span.last))
@@ -116,6 +119,14 @@ impl ImportPipeline<'_> {
             }
         }
         Ok(())
+    }
+
+    fn record_covering_claims(&mut self, held: &[Allocation], spans: &[AddressSpan]) {
+        let covering = held.iter().filter(|one| {
+            !one.awaits_reclaim() && spans.iter().any(|span| span.overlaps(one.cidr.0.into()))
+        });
+        self.covering_claims
+            .extend(covering.filter_map(|one| one.claim.clone()));
     }
 
     async fn list_allocations(
@@ -149,7 +160,7 @@ impl ImportPipeline<'_> {
         let (space, ranges) = self.sheets.row_space_and_ranges(row);
         self.spaces.load(space).await?;
         let mut held = Vec::new();
-        for block in ranges.into_iter().flat_map(covering_blocks) {
+        for block in ranges.iter().copied().flat_map(covering_blocks) {
             let pool = self.spaces.pools.pool_for_block(space, block);
             if pool.is_none_or(|(_, pool)| !pool.is_pending) {
                 // A single address may be inside a larger block.
@@ -163,6 +174,7 @@ impl ImportPipeline<'_> {
         }
         held.sort_by_key(|one| one.cidr.0);
         held.dedup();
+        self.record_covering_claims(&held, &ranges);
         for queued in
             self.sheets
                 .row_requests(row, &self.spaces.pools, &held, self.context.tenant()?)

@@ -84,6 +84,7 @@ impl ImportTables {
             let location = RowRef {
                 is_from_sheet: true,
                 is_for_dhcp_clients: self.is_for_dhcp_clients(entry, pools),
+                may_be_lease: entry.role.is_host() && table.may_have_leases(),
                 is_from_text: table.grid.origin == TableSource::FreeText,
                 is_implied: entry.role.is_implied_reservation(),
                 ..location.clone()

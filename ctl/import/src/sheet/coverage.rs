@@ -9,7 +9,7 @@ use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;
 use super::status_words::only_refers_to_address;
 use super::table::ClassifiedTable;
-use super::{AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index};
+use super::{EntryDisposition, ImportTables, RowSkipReason, to_u32_index};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::grid::TableSource;
 use crate::headings::ColumnMeaning;
@@ -171,7 +171,8 @@ impl ImportTables {
             if is_title || is_own || is_listed_free {
                 continue;
             }
-            let Some(is_declared) = self.stays_free_in_declared_pool(item, space, row, pools)
+            let Some(is_declared) =
+                self.stays_free_in_declared_pool(item, space, row, column, pools)
             else {
                 continue;
             };
@@ -200,6 +201,7 @@ impl ImportTables {
         item: AddressItem,
         space: u32,
         row: u32,
+        column: usize,
         pools: &ImportPoolIndex,
     ) -> Option<bool> {
         let (span, name) = (item.span(), &self.spaces[space as usize]);
@@ -207,10 +209,10 @@ impl ImportTables {
             return None;
         }
         let mut gaps = self.assigned.gaps(space, span);
-        // Another row's lease or dynamic range does not protect an item that its own row leaves out.
+        // A lease or a dynamic range does not protect an item that has no entry.
         let mut entries = self.entries[self.entry_indexes_of_row(row)].iter();
         if !entries.any(|it| {
-            it.role != AddressRole::Network
+            (it.role.is_host() || it.column as usize == column)
                 && it.disposition != EntryDisposition::Dropped
                 && it.span.overlaps(span)
         }) {

@@ -7,14 +7,14 @@ use super::assignment::subtract_spans;
 use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
-use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
+use crate::headings::{normalize_heading, word_list_contains};
 use crate::pools::ImportPoolIndex;
 
-const DYNAMIC_KEYWORDS: &str = "dhcp dynamic";
+const DYNAMIC_WORDS: &str = "dhcp dynamic";
+/// Any other word may reverse the meaning, as in "DHCP disabled".
+const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to";
 /// In a cell, these may mean something else, such as a VPN's pool.
 const DYNAMIC_HEADINGS: &str = "pool pools scope";
-/// They outweigh the others, as in "DHCP exclusion".
-const STATIC_KEYWORDS: &str = "reservation exclu static fixed no not non";
 
 impl ImportTables {
     /// One message for each of the first entries whose addresses would stay leasable. They stop the import.
@@ -108,15 +108,20 @@ impl ImportTables {
         let is_own =
             self.entries[self.entry_indexes_of_row(entry.row).start].column == entry.column;
         let heading = table.grid.heading(column);
-        let has_any = |words| {
-            let mut texts = cells.non_empty().filter(|(at, _)| is_own || *at == column);
-            heading_has_any_word(&heading, words)
-                || texts.any(|(_, cell)| heading_has_any_word(cell, words))
-        };
-        let is_called_dynamic = has_any(DYNAMIC_KEYWORDS)
-            || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading));
+        let mut texts = cells.non_empty().filter(|(at, _)| is_own || *at == column);
         may_be_dynamic
             && (pools.is_dhcp_range(space, entry.span)
-                || (is_called_dynamic && !has_any(STATIC_KEYWORDS)))
+                || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
+                || says_only_dynamic(&heading)
+                || texts.any(|(_, cell)| says_only_dynamic(cell)))
     }
+}
+
+fn says_only_dynamic(text: &str) -> bool {
+    let text = text.to_lowercase();
+    let words = text.split(|it: char| !it.is_alphabetic());
+    let mut words = words
+        .filter(|word| !word.is_empty() && !word_list_contains(NEUTRAL_WORDS, word))
+        .peekable();
+    words.peek().is_some() && words.all(|word| word_list_contains(DYNAMIC_WORDS, word))
 }

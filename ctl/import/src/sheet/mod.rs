@@ -293,9 +293,9 @@ impl ImportTables {
         // A narrow range goes before a wide one. In a DHCP range, a listed host goes before a lease.
         order.sort_by_cached_key(|at| {
             let entry = &self.entries[*at as usize];
-            let is_dhcp_client = entry.role.is_host()
-                && pools.overlaps_dhcp_range(&self.spaces[entry.space as usize], entry.span)
-                && self.is_for_dhcp_clients(entry, pools);
+            let is_host_in_range = entry.role.is_host()
+                && pools.overlaps_dhcp_range(&self.spaces[entry.space as usize], entry.span);
+            let is_dhcp_client = is_host_in_range && self.is_for_dhcp_clients(entry, pools);
             (
                 if is_dhcp_client {
                     AddressRole::Extra
@@ -303,6 +303,7 @@ impl ImportTables {
                     entry.role
                 },
                 is_dhcp_client,
+                is_host_in_range && self.locate_row(entry.row).0.may_have_leases(),
                 std::cmp::Reverse(entry.span.smallest_enclosing_block().length()),
             )
         });

@@ -152,6 +152,13 @@ impl ClassifiedTable {
         self.columns.has_column_meaning(&ColumnMeaning::Expires)
     }
 
+    /// Whether its rows may be leases. Those of Windows come mixed with reservations.
+    pub(super) fn may_have_leases(&self) -> bool {
+        self.is_lease_log()
+            || self.columns.has_column_meaning(&ColumnMeaning::ExpiresText)
+            || self.grid.origin == TableSource::FreeText
+    }
+
     /// Whether it has the leases of Kea, dhcpd or dnsmasq.
     pub(super) fn is_of_dhcp_leases(&self) -> bool {
         (self.is_kea || self.grid.origin == TableSource::HostsOrLeases)

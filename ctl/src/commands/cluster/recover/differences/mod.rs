@@ -56,7 +56,8 @@ impl RecoveryClaim {
             problem.facts.get("held")?["reservedAs"].as_str()?,
             self.location.is_for_dhcp_clients,
         ) {
-            ("FormerDhcpRange", _) | ("DhcpRange", false) => claim.in_dhcp_range = true,
+            ("FormerDhcpRange" | "DhcpRange", false) => claim.in_dhcp_range = true,
+            ("FormerDhcpRange", true) if self.location.may_be_lease => claim.in_dhcp_range = true,
             ("Gateway", false) if self.location.reason_to_skip(problem).is_some() => {
                 claim.router = true;
             }
@@ -196,7 +197,7 @@ impl<'a> RecoveryDiff<'a> {
                 held.name.clone()
             }
             // A DHCP client chooses its own host name, which must not end the claim of another address.
-            _ if location.is_for_dhcp_clients && self.inventory.claims.contains_key(&name) => {
+            _ if location.may_be_lease && self.inventory.claims.contains_key(&name) => {
                 format!("{name}-{}", block.first())
             }
             _ => name,
@@ -275,6 +276,11 @@ impl<'a> RecoveryDiff<'a> {
         let moved = namesake.filter(|held| held.pool != pool && location.generation.is_none());
         self.moves
             .extend(moved.map(|held| (self.lines.len() - 1, held)));
+    }
+
+    /// Keeps the claims whose addresses the files name without a row for them.
+    pub(super) fn keep_claims(&mut self, names: &'a BTreeSet<Name>) {
+        self.matched_claims.extend(names.iter().map(Name::as_str));
     }
 
     /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool

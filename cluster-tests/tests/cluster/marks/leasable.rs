@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 
 use super::{shown, start};
 
-const CASES: u8 = 108;
+const CASES: u8 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -24,8 +24,9 @@ enum Form {
 }
 
 /// `<a>` and `<b>` are neighbors in the range .100 to .109 of the network `<net>`. `<own>` is outside of the range.
-const FILES: [(Form, &str); 18] = [
+const FILES: [(Form, &str); 20] = [
     (Form::Host, "IP,Hostname\n<a>,<name>"),
+    (Form::Host, "IP,Name,Lease Expiration\n<a>,<kept>,tomorrow"),
     (
         Form::Host,
         "IPAddress,AddressState,HostName,LeaseExpiryTime\n<a>,Active,<kept>,12/31/2099",
@@ -34,7 +35,8 @@ const FILES: [(Form, &str); 18] = [
     (Form::Mention, "IP,Hostname\n<a>-<b>,<name>"),
     (Form::Mention, "IP,Comment\n<a>-<b>,VPN pool"),
     (Form::Mention, "IP,Comment\n<a>-<b>,DHCP disabled"),
-    (Form::Mention, "IP,Hostname\n<a>-<b>,dhcp-servers"),
+    (Form::Mention, "IP,Hostname\n<a>-<b>,dhcp1-2"),
+    (Form::Mention, "IP,Status,Role\n<a>-<b>,static,DHCP"),
     (
         Form::Mention,
         "Subnet,DHCP,Firewall\n<net>.0/24,<net>.100-<net>.109,<a>",

@@ -193,7 +193,7 @@ async fn claims_in_a_range_of_hosts_or_in_another_cell_are_not_unlisted() -> Res
     let rows = [
         "IP,Hostname,Comment,Firewall",
         "10.3.0.20-10.3.0.22,cams,,",
-        "10.3.0.5,web,also uses 10.3.0.120,10.3.0.30",
+        "10.3.0.5,fixed,also uses 10.3.0.120,10.3.0.30",
         "10.3.0.6,db,was 10.3.0.40,",
     ];
     terminal.write("hosts.csv", &rows.join("\n"))?;
@@ -202,7 +202,7 @@ async fn claims_in_a_range_of_hosts_or_in_another_cell_are_not_unlisted() -> Res
     check_transcript(
         &terminal,
         "
-        cluster recover --release-unlisted hosts.csv | 0 | 1 released, 0 unlisted
+        cluster recover --release-unlisted hosts.csv | 0 | 0 replaced, 1 released, 0 unlisted
         claim list --phase Released | 0 | h40",
     )
 }

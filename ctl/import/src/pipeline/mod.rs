@@ -60,7 +60,7 @@ pub struct ImportPipeline<'a> {
     pub(crate) accepts_exports: Option<bool>,
     marks: MarkSupport,
     /// The claims that hold addresses of a range or a mention. No step asks for those addresses.
-    pub covering_claims: BTreeSet<Name>,
+    pub covering_claims: BTreeSet<String>,
 }
 
 impl<'a> ImportPipeline<'a> {

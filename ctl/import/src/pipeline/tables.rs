@@ -126,7 +126,7 @@ impl ImportPipeline<'_> {
             !one.awaits_reclaim() && spans.iter().any(|span| span.overlaps(one.cidr.0.into()))
         });
         self.covering_claims
-            .extend(covering.filter_map(|one| one.claim.clone()));
+            .extend(covering.filter_map(|one| one.claim.as_ref().map(Name::to_string)));
     }
 
     async fn list_allocations(

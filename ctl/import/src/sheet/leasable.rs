@@ -7,10 +7,11 @@ use super::assignment::subtract_spans;
 use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
-use crate::headings::{normalize_heading, word_list_contains};
+use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
 use crate::pools::ImportPoolIndex;
 
 const DYNAMIC_WORDS: &str = "dhcp dynamic";
+const STATIC_WORDS: &str = "static fixed";
 /// Any other word may reverse the meaning, as in "DHCP disabled".
 const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to";
 /// In a cell, these may mean something else, such as a VPN's pool.
@@ -108,18 +109,19 @@ impl ImportTables {
         let is_own =
             self.entries[self.entry_indexes_of_row(entry.row).start].column == entry.column;
         let heading = table.grid.heading(column);
-        let mut texts = cells.non_empty().filter(|(at, _)| is_own || *at == column);
+        let texts = || cells.non_empty().filter(|(at, _)| is_own || *at == column);
         may_be_dynamic
+            && !texts().any(|(_, cell)| heading_has_any_word(cell, STATIC_WORDS))
             && (pools.is_dhcp_range(space, entry.span)
                 || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
                 || says_only_dynamic(&heading)
-                || texts.any(|(_, cell)| says_only_dynamic(cell)))
+                || texts().any(|(_, cell)| says_only_dynamic(cell)))
     }
 }
 
 fn says_only_dynamic(text: &str) -> bool {
     let text = text.to_lowercase();
-    let words = text.split(|it: char| !it.is_alphabetic());
+    let words = text.split(|it: char| !it.is_alphanumeric());
     let mut words = words
         .filter(|word| !word.is_empty() && !word_list_contains(NEUTRAL_WORDS, word))
         .peekable();

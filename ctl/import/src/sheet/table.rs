@@ -32,6 +32,8 @@ pub(super) struct ClassifiedTable {
     /// The number of its first row among those of all tables.
     pub(super) first_row: usize,
     pub(super) is_kea: bool,
+    /// A heading suggests that a DHCP server wrote it.
+    has_lease_heading: bool,
     /// Every row has the state `available`, which then cannot mean that a network is unused.
     pub(super) is_all_available: bool,
     /// Networks that are named above the headings.
@@ -113,6 +115,10 @@ impl ClassifiedTable {
                 .headings
                 .iter()
                 .any(|heading| normalize_heading(heading) == "validlifetime"),
+            has_lease_heading: grid
+                .headings
+                .iter()
+                .any(|it| headings::heading_has_any_word(it, "lease clientid addressstate")),
             is_all_available: false,
             title_networks: Vec::new(),
             grid,
@@ -154,9 +160,7 @@ impl ClassifiedTable {
 
     /// Whether its rows may be leases. Those of Windows come mixed with reservations.
     pub(super) fn may_have_leases(&self) -> bool {
-        self.is_lease_log()
-            || self.columns.has_column_meaning(&ColumnMeaning::ExpiresText)
-            || self.grid.origin == TableSource::FreeText
+        self.is_lease_log() || self.has_lease_heading || self.grid.origin == TableSource::FreeText
     }
 
     /// Whether it has the leases of Kea, dhcpd or dnsmasq.

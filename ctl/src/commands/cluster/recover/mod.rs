@@ -69,9 +69,12 @@ pub(super) async fn run_recover_command(
     if recover.release_unlisted {
         delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }
-    let mut differences = RecoveryDiff::new(&inventory, recover.release_unlisted);
+    let mut differences = RecoveryDiff::new(
+        &inventory,
+        &pipeline.covering_claims,
+        recover.release_unlisted,
+    );
     let unreadable = compare_rows_with_state(steps, &mut differences);
-    differences.keep_claims(&pipeline.covering_claims);
     differences.finish();
     // A pool cannot be replaced once a claim was recovered in it.
     let is_dry = recover.import.dry_run.dry_run || differences.has_replaceable_pool;

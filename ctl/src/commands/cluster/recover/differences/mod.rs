@@ -71,6 +71,8 @@ impl RecoveryClaim {
 #[derive(Debug)]
 pub(super) struct RecoveryDiff<'a> {
     inventory: &'a Inventory,
+    /// The claims whose addresses the files name without a row for them. They are in use.
+    covering_claims: &'a BTreeSet<String>,
     /// The files are said to list everything.
     is_complete: bool,
     pub(super) lines: Vec<RecoveryReportRow>,
@@ -115,9 +117,14 @@ pub(super) struct RecoveryDiff<'a> {
 }
 
 impl<'a> RecoveryDiff<'a> {
-    pub(super) fn new(inventory: &'a Inventory, is_complete: bool) -> Self {
+    pub(super) fn new(
+        inventory: &'a Inventory,
+        covering_claims: &'a BTreeSet<String>,
+        is_complete: bool,
+    ) -> Self {
         Self {
             inventory,
+            covering_claims,
             is_complete,
             lines: Vec::new(),
             unchanged: 0,
@@ -196,8 +203,7 @@ impl<'a> RecoveryDiff<'a> {
             {
                 held.name.clone()
             }
-            // A DHCP client chooses its own host name, which must not end the claim of another address.
-            _ if location.may_be_lease && self.inventory.claims.contains_key(&name) => {
+            _ if self.namesake_stays(location, &name) => {
                 format!("{name}-{}", block.first())
             }
             _ => name,
@@ -278,14 +284,18 @@ impl<'a> RecoveryDiff<'a> {
             .extend(moved.map(|held| (self.lines.len() - 1, held)));
     }
 
-    /// Keeps the claims whose addresses the files name without a row for them.
-    pub(super) fn keep_claims(&mut self, names: &'a BTreeSet<Name>) {
-        self.matched_claims.extend(names.iter().map(Name::as_str));
+    /// Whether the row must not end the claim that has its name: a DHCP client may have chosen that name, or the files also list
+    /// that claim's address.
+    fn namesake_stays(&self, location: &RowRef, name: &str) -> bool {
+        (location.may_be_lease && self.inventory.claims.contains_key(name))
+            || (location.generation.is_none() && self.covering_claims.contains(name))
     }
 
     /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
     /// only if the files cover that pool, too.
     pub(super) fn finish(&mut self) {
+        self.matched_claims
+            .extend(self.covering_claims.iter().map(String::as_str));
         for (line, held) in std::mem::take(&mut self.moves) {
             if self.pools_with_claims.contains(&held.pool) {
                 continue;

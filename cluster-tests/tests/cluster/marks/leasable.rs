@@ -47,7 +47,7 @@ const FILES: [(Form, &str); 20] = [
     (Form::Mention, "IP,Comment\n<own>,also uses <a>"),
     (Form::Dynamic, "4102444800 02:00:00:00:00:01 <a> <kept> *"),
     (Form::Dynamic, "IP,Comment\n<net>.100-<net>.109,guests"),
-    (Form::Dynamic, "IP,Comment\n<a>-<b>,DHCP"),
+    (Form::Mention, "IP,Comment\n<a>-<b>,DHCP"),
     (Form::Dynamic, "IP,Comment\n<a>,DHCP start\n<b>,DHCP end"),
     (Form::Dynamic, "Subnet,DHCP range\n<net>.0/24,<a>-<b>"),
     (

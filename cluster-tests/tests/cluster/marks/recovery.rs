@@ -211,8 +211,9 @@ async fn claims_in_a_range_of_hosts_or_in_another_cell_are_not_unlisted() -> Res
 async fn dynamic_range_in_a_former_range_makes_no_fixed_host() -> Result<()> {
     let shrink = "pool edit lan --dhcp-range 10.3.0.101-10.3.0.199";
     let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, shrink, BACKUP]).await?;
-    terminal.write("old.csv", "IP,Comment\n10.3.0.100-10.3.0.199,DHCP\n")?;
+    let kea = r#"[{"subnet":"10.3.0.0/24","pools":[{"pool":"10.3.0.100 - 10.3.0.199"}]}]"#;
+    terminal.write("old.json", kea)?;
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
-    check_transcript(&terminal, "cluster recover old.csv | 5 | 0 added")
+    check_transcript(&terminal, "cluster recover old.json | 5 | 0 added")
 }

@@ -97,8 +97,10 @@ impl ImportTables {
         }
         let (cells, column) = (table.cells(row), entry.column as usize);
         let is_range = entry.span.first != entry.span.last;
+        // In any other row, a cell "DHCP" may be the role of its hosts.
+        let is_range_bound = table.range_bound_named_in_text(&cells).is_some();
         let may_be_dynamic = match entry.role {
-            AddressRole::Host => table.range_bound_named_in_text(&cells).is_some(),
+            AddressRole::Host => is_range_bound,
             // Kea writes a range of one address as `A-A`.
             AddressRole::Range | AddressRole::Reserved => {
                 is_range || cells.at(column).matches(&entry.span.to_string()).count() == 2
@@ -115,7 +117,7 @@ impl ImportTables {
             && (pools.is_dhcp_range(space, entry.span)
                 || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
                 || says_only_dynamic(&heading)
-                || texts().any(|(_, cell)| says_only_dynamic(cell)))
+                || (is_range_bound && texts().any(|(_, cell)| says_only_dynamic(cell))))
     }
 }
 

@@ -108,6 +108,7 @@ impl ModelComparison {
             model: AllocatorModel {
                 strategy,
                 retry_ignores_omitted: version >= 2,
+                own_block_returns_first: version >= 6,
                 pools,
                 ..AllocatorModel::default()
             },
@@ -531,6 +532,25 @@ proptest! {
         let mut run = ModelComparison::new(strategy, rules::NEWEST);
         for one in &commands {
             run.step(one);
+        }
+        run.assert_final_state();
+    }
+}
+
+proptest! {
+    #![proptest_config(crate::prelude::property_test_config(200))]
+
+    /// With the many names of the other tests, a claim seldom returns while its owner has several released blocks.
+    #[test]
+    fn returning_claims_match_reference_model(
+        choices in prop::collection::vec((0_u8..5, 1_u8..3), 0..30), version in rules::FIRST..=rules::NEWEST,
+    ) {
+        let mut run = ModelComparison::new(Strategy::FirstFit, version);
+        for choice in choices {
+            run.step(&match choice {
+                (0, owner) => RandomOp::OwnerRelease { owner, prefix: false, revisions_ago: 0, limit: None },
+                (name, owner) => RandomOp::Owned { name, owner },
+            });
         }
         run.assert_final_state();
     }

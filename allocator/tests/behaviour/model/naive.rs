@@ -12,6 +12,8 @@ pub(super) type EndedBlocks = BTreeMap<(String, u64), Prefix>;
 pub(super) struct AllocatorModel {
     /// A retry compares only the fields that it sets.
     pub(super) retry_ignores_omitted: bool,
+    /// A claim gets its own block back before its owner's other blocks.
+    pub(super) own_block_returns_first: bool,
     pub(super) strategy: Strategy,
     pub(super) pools: Vec<ModelPool>,
     pub(super) claims: Vec<ModelClaim>,
@@ -64,6 +66,7 @@ pub(super) struct ModelLease {
 pub(super) struct GraceBlock {
     /// The owner, or the claim's name.
     pub(super) key: Result<String, String>,
+    pub(super) claim_name: String,
     pub(super) pool: String,
     pub(super) block: Prefix,
     pub(super) reclaim_ms: Option<u64>,
@@ -220,6 +223,7 @@ impl AllocatorModel {
         if kept_for != Some(0) {
             self.grace_blocks.push(GraceBlock {
                 key: holder_key(&claim.name, claim.owner.as_ref()),
+                claim_name: claim.name,
                 pool: claim.pool,
                 block: claim.block,
                 reclaim_ms: kept_for.map(|grace| self.now_ms + u64::from(grace) * 1_000),
@@ -273,6 +277,35 @@ impl AllocatorModel {
             && spec.prefix_length.unwrap_or(there.block.length()) == there.block.length()
             && spec.lifecycle.grace_seconds.unwrap_or(grace) == grace
             && spec.lifecycle.reclaim_policy.unwrap_or(policy) == policy
+    }
+
+    /// The grace block that a claim gets back.
+    fn returning_block_position(
+        &self,
+        spec: &ClaimSpec,
+        pool: &ModelPool,
+        length: u8,
+    ) -> Option<usize> {
+        let owner = spec.owner.as_ref().map(ToString::to_string);
+        let key = holder_key(spec.name.as_str(), owner.as_ref());
+        let is_returnable = |kept: &GraceBlock| {
+            let fits = match spec.cidr {
+                Some(cidr) => kept.block == cidr,
+                None => kept.block.length() == length,
+            };
+            let reserved_blocks = |there: &Prefix| there.overlaps(kept.block);
+            kept.pool == pool.name
+                && kept.key == key
+                && fits
+                && is_block_within_ranges(kept.block, &spec.within)
+                && !pool.reserved_blocks.iter().any(reserved_blocks)
+        };
+        let own = self.grace_blocks.iter().rposition(|kept| {
+            self.own_block_returns_first
+                && kept.claim_name == spec.name.as_str()
+                && is_returnable(kept)
+        });
+        own.or_else(|| self.grace_blocks.iter().rposition(is_returnable))
     }
 
     pub(super) fn create_claim(
@@ -344,19 +377,7 @@ impl AllocatorModel {
         {
             return Err("outside");
         }
-        let key = holder_key(&text, owner.as_ref());
-        let back = self.grace_blocks.iter().rposition(|kept| {
-            let fits = match spec.cidr {
-                Some(cidr) => kept.block == cidr,
-                None => kept.block.length() == length,
-            };
-            let reserved_blocks = |there: &Prefix| there.overlaps(kept.block);
-            kept.pool == from
-                && kept.key == key
-                && fits
-                && is_block_within_ranges(kept.block, &spec.within)
-                && !pool.reserved_blocks.iter().any(reserved_blocks)
-        });
+        let back = self.returning_block_position(spec, pool, length);
         if back.is_none() && pool.drain {
             return Err("draining");
         }

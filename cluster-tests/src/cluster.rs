@@ -21,6 +21,10 @@ use crate::wait;
 /// The deadline for a cluster to form or a node to restart.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The flags for a test that an election would fail. With the default profile, a leader steps down if a sync takes 200 ms, which
+/// happens while other tests share the disk.
+pub const STABLE_LEADER_FLAGS: &[&str] = &["--profile", "slow-disk"];
+
 /// Set to keep the logs and data of every cluster, not only of one whose test panicked.
 pub const KEEP_FILES_ENV_VAR: &str = "IPAM_TESTS_KEEP";
 

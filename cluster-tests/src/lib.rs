@@ -8,6 +8,7 @@
 //! 1. Tests do not rely on sleeps: every wait is for a condition, and has a deadline.
 //! 2. Every process is killed by its process id, at the latest when its owner is dropped.
 //! 3. No two clusters share a port, even across test binaries.
+//! 4. A test tolerates an election at any time, or starts its nodes with [`STABLE_LEADER_FLAGS`].
 
 pub mod access;
 pub mod binary;
@@ -28,7 +29,7 @@ pub mod tenant;
 pub mod terminal;
 pub mod wait;
 
-pub use cluster::TestCluster;
+pub use cluster::{STABLE_LEADER_FLAGS, TestCluster};
 
 /// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`. Otherwise returns `default`, which keeps a test short.
 pub fn quick_or_full<T>(default: T, full: T) -> T {

@@ -332,7 +332,7 @@ async fn recreated_tenant_cannot_see_history_of_deleted_tenant() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
-    let (cluster, _folder) = start_secured_cluster(3, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(3, cluster_tests::STABLE_LEADER_FLAGS).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     admin
         .post("/v1/tenants", &json!({ "name": "acme" }))

@@ -5,11 +5,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::TestCluster;
 use cluster_tests::requirements::{Requirement, print_uncaptured, require};
 use cluster_tests::syscalls::{claim_response_sent_at, claim_synced_at, read_strace_files};
 use cluster_tests::tenant::Tenant;
-use cluster_tests::wait;
+use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;
@@ -22,7 +21,7 @@ const STRACE_SYSCALL_FILTER: &str =
 #[ignore = "needs strace"]
 async fn wal_is_synced_on_a_quorum_before_the_response() -> Result<()> {
     require(&[Requirement::Program("strace"), Requirement::Ptrace])?;
-    let cluster = TestCluster::three_nodes().await?;
+    let cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/24"] });
     let tenant = Tenant::with_pool(&mut connection, "traced", &pool).await?;

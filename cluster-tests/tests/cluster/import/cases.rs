@@ -490,6 +490,7 @@ const ADDRESS_NOTATION_CASES: &[(&str, &str)] = &[
         "IP,Hostname\n10.0.0.100,DHCP start\n...,\n10.0.0.200,DHCP end",
         "100-200",
     ),
+    ("IP,Host\n10.0.0.8,Cams start\n10.0.0.11,cams end", "8-11"),
     ("Name,Start IP,Count\npool,10.0.0.100,50", "100-149"),
     ("IP,Host\n10.0.0.5,a\n10.0.0.1O,b", ""),
     ("IP,Host\n10.0.0.5,a\n10.0.0.200+,b", ""),

@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 
 use super::{shown, start};
 
-const CASES: u8 = 100;
+const CASES: u8 = 115;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -24,7 +24,7 @@ enum Form {
 }
 
 /// `<a>` and `<b>` are neighbors in the range .100 to .109 of the network `<net>`. `<own>` is outside of the range.
-const FILES: [(Form, &str); 20] = [
+const FILES: [(Form, &str); 23] = [
     (Form::Host, "IP,Hostname\n<a>,<name>"),
     (Form::Host, "IP,Name,Lease Expiration\n<a>,<kept>,tomorrow"),
     (
@@ -48,6 +48,9 @@ const FILES: [(Form, &str); 20] = [
     (Form::Dynamic, "4102444800 02:00:00:00:00:01 <a> <kept> *"),
     (Form::Dynamic, "IP,Comment\n<net>.100-<net>.109,guests"),
     (Form::Mention, "IP,Comment\n<a>-<b>,DHCP"),
+    (Form::Mention, "Name,Pool,Comment\n<name>,<a>-<b>,on device"),
+    (Form::Mention, "Name,DHCP\n<name>,<a>-<b>"),
+    (Form::Mention, "Subnet,Pool\n<net>.0/24,<a>-<b>"),
     (Form::Dynamic, "IP,Comment\n<a>,DHCP start\n<b>,DHCP end"),
     (Form::Dynamic, "Subnet,DHCP range\n<net>.0/24,<a>-<b>"),
     (

@@ -145,6 +145,22 @@ async fn listed_hosts_in_a_range_become_fixed_and_mere_leases_do_not() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn start_and_end_of_one_group_enclose_its_hosts() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, NEW_FIELDS, BACKUP]).await?;
+    let rows = "IP,Comment\n10.3.0.101,cams start\n10.3.0.104";
+    terminal.write("group.csv", &format!("{rows},cams end\n"))?;
+    terminal.write("hosts.csv", &format!("{rows},front end\n"))?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        "
+        cluster recover group.csv | 1 | 10.3.0.101-10.3.0.104 overlaps a current or former DHCP range
+        cluster recover hosts.csv | 0 | 2 added",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn complete_export_releases_the_reservation_that_a_range_has_replaced() -> Result<()> {
     let (_lost, mut terminal) = start(&[
         LAN,

@@ -73,15 +73,19 @@ pub(super) enum RowSkipReason {
 pub(super) struct RowAddresses {
     pub(super) spans: Vec<RowAddressSpan>,
     pub(super) skip_reason: Option<RowSkipReason>,
-    /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does.
-    pub(super) range_bound: Option<ColumnMeaning>,
+    /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does, and the
+    /// name that the other end must have. It is empty if the text itself speaks of a range.
+    pub(super) range_bound: Option<(ColumnMeaning, String)>,
 }
 
 impl ClassifiedTable {
     pub(super) fn row_addresses(&self, row: usize) -> RowAddresses {
         let cells = self.cells(row);
         let mut record = RowAddresses {
-            range_bound: self.range_bound_named_in_text(&cells),
+            range_bound: self
+                .range_bound_named_in_text(&cells)
+                .map(|bound| (bound, String::new()))
+                .or_else(|| self.group_bound_named_in_text(&cells)),
             ..RowAddresses::default()
         };
         if let Err(reason) = self.read_row_addresses(row, &cells, &mut record) {

@@ -7,6 +7,7 @@ use super::assignment::subtract_spans;
 use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
+use crate::grid::TableSource;
 use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
 use crate::pools::ImportPoolIndex;
 
@@ -14,7 +15,7 @@ const DYNAMIC_WORDS: &str = "dhcp dynamic";
 const STATIC_WORDS: &str = "static fixed";
 /// Any other word may reverse the meaning, as in "DHCP disabled".
 const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to";
-/// In a cell, these may mean something else, such as a VPN's pool.
+/// In a cell or a hand-written heading, these may mean something else, such as a VPN's pool.
 const DYNAMIC_HEADINGS: &str = "pool pools scope";
 
 impl ImportTables {
@@ -34,7 +35,8 @@ impl ImportTables {
 
     fn leasable_address_message(&self, entry: &AddressEntry) -> String {
         let (table, column) = (self.locate_row(entry.row).0, entry.column as usize);
-        let otherwise = if entry.role == AddressRole::Range {
+        // Ignoring the column of the rows' own addresses would drop every host.
+        let otherwise = if entry.role == AddressRole::Range || self.is_in_own_column(entry) {
             "delete this row if it stands for DHCP clients".to_owned()
         } else {
             let (heading, field) = (
@@ -47,6 +49,11 @@ impl ImportTables {
         format!(
             "{at}: {span} overlaps a current or former DHCP range, so another client could get it. Give each fixed host a row of its own, or {otherwise}"
         )
+    }
+
+    /// Whether an entry comes from the cell that has its row's own addresses.
+    fn is_in_own_column(&self, entry: &AddressEntry) -> bool {
+        self.entries[self.entry_indexes_of_row(entry.row).start].column == entry.column
     }
 
     /// The parts of a span that are leasable, and that no host of the files has.
@@ -108,15 +115,20 @@ impl ImportTables {
             _ => false,
         };
         // The other cells describe only the row's own addresses.
-        let is_own =
-            self.entries[self.entry_indexes_of_row(entry.row).start].column == entry.column;
+        let is_own = self.is_in_own_column(entry);
         let heading = table.grid.heading(column);
         let texts = || cells.non_empty().filter(|(at, _)| is_own || *at == column);
+        // A hand-written row whose own addresses are the range may be a group of hosts, whatever the heading says.
+        let has_dynamic_heading = if table.grid.origin == TableSource::Sheet {
+            !is_own && says_only_dynamic(&heading)
+        } else {
+            word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
+                || says_only_dynamic(&heading)
+        };
         may_be_dynamic
             && !texts().any(|(_, cell)| heading_has_any_word(cell, STATIC_WORDS))
             && (pools.is_dhcp_range(space, entry.span)
-                || word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
-                || says_only_dynamic(&heading)
+                || has_dynamic_heading
                 || (is_range_bound && texts().any(|(_, cell)| says_only_dynamic(cell))))
     }
 }

@@ -78,6 +78,23 @@ impl ClassifiedTable {
         Ok(())
     }
 
+    /// Which end of a group of hosts a row is, as in "cameras start", and the name that both ends share.
+    pub(super) fn group_bound_named_in_text(
+        &self,
+        cells: &RowCells<'_>,
+    ) -> Option<(ColumnMeaning, String)> {
+        let is_text = |index: usize| self.columns.columns[index].meaning.is_free_text();
+        cells.non_empty().find_map(|(index, cell)| {
+            let (group, word) = cell.rsplit_once(' ').filter(|_| is_text(index))?;
+            let bound = match word.to_lowercase().as_str() {
+                "start" => ColumnMeaning::First,
+                "end" => ColumnMeaning::Last,
+                _ => return None,
+            };
+            Some((bound, group.trim().to_lowercase()))
+        })
+    }
+
     /// Which end of a reserved range the text of a row says it is.
     pub(super) fn range_bound_named_in_text(&self, cells: &RowCells<'_>) -> Option<ColumnMeaning> {
         let texts = cells.non_empty().filter(|(index, cell)| {

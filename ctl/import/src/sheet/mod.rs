@@ -204,7 +204,7 @@ impl ImportTables {
         let table = &self.tables[table];
         // Every host of a network may name its gateway.
         let mut mentioned = HashSet::new();
-        let mut range_start = None;
+        let mut range_starts = HashMap::new();
         for row in 0..table.grid.len() {
             let mut record = match table.grid.origin {
                 TableSource::FreeText => table.text_row_addresses(row),
@@ -215,11 +215,15 @@ impl ImportTables {
                 .first()
                 .copied()
                 .filter(|own| own.role == AddressRole::Host);
-            match (&record.range_bound, own) {
-                (Some(ColumnMeaning::First), Some(own)) => range_start = Some(own.span.first),
-                (Some(ColumnMeaning::Last), Some(own)) => {
+            match (record.range_bound, own) {
+                (Some((ColumnMeaning::First, name)), Some(own)) => {
+                    range_starts.insert(name, own.span.first);
+                }
+                (Some((ColumnMeaning::Last, name)), Some(own)) => {
                     let last = own.span.last;
-                    let span = range_start.take().map(|first| AddressSpan { first, last });
+                    let span = range_starts
+                        .remove(&name)
+                        .map(|first| AddressSpan { first, last });
                     let span = span.filter(|span| {
                         span.first < last
                             && span.first.is_ipv4() == last.is_ipv4()

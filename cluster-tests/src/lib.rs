@@ -8,7 +8,6 @@
 //! 1. Tests do not rely on sleeps: every wait is for a condition, and has a deadline.
 //! 2. Every process is killed by its process id, at the latest when its owner is dropped.
 //! 3. No two clusters share a port, even across test binaries.
-//! 4. A test tolerates an election at any time, or starts its nodes with [`STABLE_LEADER_FLAGS`].
 
 pub mod access;
 pub mod binary;

@@ -211,9 +211,9 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
             let claimed = wait::until("a claim is answered", READY_TIMEOUT, || async {
                 for address in &addresses {
                     let mut connection = Connection::new(*address);
-                    // A stopping node answers 503, and a starting node does not answer.
+                    // A stopping node answers 503, a starting node does not answer, and an election may cause 504.
                     if let Ok(reply) = tenant.claim(&mut connection, &claim).await
-                        && reply.status != 503
+                        && ![503, 504].contains(&reply.status)
                     {
                         return Some(reply);
                     }

@@ -87,8 +87,14 @@ async fn advance_log_clock(to: &mut Connection, ms: u64) -> Result<Value> {
 }
 
 /// A cluster with the tenant and its pool `p`.
+fn unstarted_cluster(size: u64) -> Result<TestCluster> {
+    let mut cluster = TestCluster::unstarted(size, &["--test-clock", "--insecure"], None)?;
+    cluster.add_flags(cluster_tests::STABLE_LEADER_FLAGS);
+    Ok(cluster)
+}
+
 async fn start_cluster_with_pool(size: u64) -> Result<(TestCluster, Tenant)> {
-    let cluster = TestCluster::unstarted(size, &["--test-clock", "--insecure"], None)?;
+    let cluster = unstarted_cluster(size)?;
     let cluster = cluster.start_and_wait().await?;
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/26"], "graceSeconds": 600 });
     let tenant = Tenant::with_pool(&mut cluster.connection(1), TENANT, &pool).await?;
@@ -106,7 +112,7 @@ async fn download_backup(cluster: &TestCluster, folder: &TempDir) -> Result<Path
 }
 
 async fn start_restored_cluster(file: &Path, size: u64) -> Result<TestCluster> {
-    let cluster = TestCluster::unstarted(size, &["--test-clock", "--insecure"], None)?;
+    let cluster = unstarted_cluster(size)?;
     let mut restore = Command::new(binary::ipamd_path()?);
     restore.args(["restore", "--from"]).arg(file);
     let output = restore

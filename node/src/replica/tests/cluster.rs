@@ -356,13 +356,14 @@ impl TestCluster {
             .await
     }
 
-    /// Proposes a command that must succeed. It retries unknown outcomes, since the leader may change at any time on a
+    /// Proposes a command that must succeed. It retries during an election, since the leader may change at any time on a
     /// busy host.
     pub(super) async fn propose_ok(&self, id: u64, command: Command) -> (Outcome, Proposed) {
         let limit = Instant::now() + WAIT_TIMEOUT;
         let proposed = loop {
             match self.propose(id, command.clone()).await {
-                Err(ProposeError::OutcomeUnknown) if Instant::now() < limit => {}
+                Err(ProposeError::OutcomeUnknown | ProposeError::NoLeader)
+                    if Instant::now() < limit => {}
                 answer => break answer.expect("there is an answer"),
             }
         };

@@ -176,7 +176,8 @@ async fn membership_change_is_retried_on_the_next_leader() {
     let remove = MemberChange::remove(4);
     let removed = kill_leader_during_change(&mut cluster, remove, |roles| !is_member(roles)).await;
     assert_eq!(removed, Ok(()));
-    let left = member_roles_seen_by(&cluster, cluster.leader().await);
+    // A removed node does not learn of later leaders.
+    let left = member_roles_seen_by(&cluster, cluster.leader_ignoring_node(4).await);
     assert!(!is_member(&left), "{left:?}");
 }
 

@@ -150,8 +150,7 @@ impl ModelComparison {
         // The model does not order two items that are due at the same time.
         if let Command::Expire { holds_max } = &mut command
             && *holds_max > 0
-            && (self.model.has_equal_grace_deadlines()
-                || self.model.expired_empty_pools().len() > 1)
+            && (self.model.has_equal_deadlines() || self.model.expired_empty_pools().len() > 1)
         {
             *holds_max = 1_000;
         }

@@ -73,13 +73,13 @@ impl AllocatorModel {
         }
     }
 
-    /// All due timers, earliest first.
-    fn due_timers(&self) -> Vec<Timer> {
-        let mut due_timers = Vec::new();
+    /// All timers, earliest first.
+    fn timers(&self) -> Vec<Timer> {
+        let mut timers = Vec::new();
         for (position, claim) in self.claims.iter().enumerate() {
             let Some(lease) = claim.lease else { continue };
             let over = lease.expires_ms < self.now_ms;
-            due_timers.push(Timer {
+            timers.push(Timer {
                 // Leases here are short, so the warning is a second before the end. An expired lease gets none.
                 at_ms: lease.expires_ms - if lease.warned { 0 } else { 1_000 },
                 end_ms: lease.expires_ms,
@@ -92,29 +92,27 @@ impl AllocatorModel {
             });
         }
         for (position, kept) in self.grace_blocks.iter().enumerate() {
-            due_timers.extend(kept.reclaim_ms.map(|end_ms| Timer {
+            timers.extend(kept.reclaim_ms.map(|end_ms| Timer {
                 at_ms: end_ms,
                 end_ms,
                 action: TimerAction::Reclaim(position),
                 pool: kept.pool.clone(),
             }));
         }
-        due_timers.retain(|one| one.at_ms < self.now_ms);
-        due_timers.sort_by_key(|one| one.at_ms);
-        due_timers
+        timers.sort_by_key(|one| one.at_ms);
+        timers
     }
 
-    /// Two kept blocks are due at one moment.
-    pub(super) fn has_equal_grace_deadlines(&self) -> bool {
-        let mut ends: Vec<u64> = self
-            .grace_blocks
-            .iter()
-            .filter_map(|kept| kept.reclaim_ms)
-            .collect();
-        let all = ends.len();
-        ends.sort_unstable();
-        ends.dedup();
-        ends.len() < all
+    fn due_timers(&self) -> Vec<Timer> {
+        let mut timers = self.timers();
+        timers.retain(|one| one.at_ms < self.now_ms);
+        timers
+    }
+
+    /// Two timers, of leases or grace periods, are due at one moment.
+    pub(super) fn has_equal_deadlines(&self) -> bool {
+        let timers = self.timers();
+        timers.windows(2).any(|pair| pair[0].at_ms == pair[1].at_ms)
     }
 
     fn run_timer(

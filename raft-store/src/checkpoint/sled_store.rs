@@ -340,7 +340,13 @@ mod tests {
                 sweeper: SledCacheSweeper::new(u64::MAX),
                 has_completed_marker: false,
             });
-            assert_eq!(open().is_ok(), is_let_go, "its lock, synced by {synced}");
+            // sled's background threads may hold the lock for a moment after the drop.
+            let attempts = if is_let_go { 1_000 } else { 10 };
+            let has_reopened = (0..attempts).any(|_| {
+                std::thread::sleep(std::time::Duration::from_millis(10));
+                open().is_ok()
+            });
+            assert_eq!(has_reopened, is_let_go, "its lock, synced by {synced}");
         }
     }
 }

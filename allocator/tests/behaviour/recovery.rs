@@ -1,6 +1,7 @@
 //! Tests of restoring a backup: pools close to new claims, and clients re-register the blocks that they still use.
 
 use allocator::access::{Bearer, TokenHash};
+use allocator::plan::{PlanAction, PlanChange, PoolPlace};
 use allocator::recovery::RecoveryReport;
 use allocator::state::RestoreOptions;
 
@@ -239,9 +240,22 @@ fn pools_that_the_backup_lacks_start_closed_until_the_recovery_ends() {
     harness.ok(pool_open_command("q"));
     harness.create_pool(of_plugin("first-use", "10.1.0.0/24"));
     harness.create_pool(root_pool_spec("new", "10.2.0.0/24"));
-    let closed = ["sub", "lost", "first-use", "new"].map(|pool| is_pool_closed(&harness, pool));
-    assert_eq!(closed, [true, true, true, false]);
-    assert_eq!(harness.state.recovery().closed_pools, 3);
+    harness.ok(Command::PlanChange(Box::new(PlanChange {
+        tenant: root_pool_spec("inserted", "10.5.0.0/24").tenant,
+        pool: name("inserted"),
+        action: PlanAction::Insert {
+            at: PoolPlace::Top(None),
+            cidrs: vec!["10.5.0.0/24".parse().unwrap()],
+        },
+        at_revision: None,
+    })));
+    for pool in ["sub", "lost", "first-use", "new", "inserted"] {
+        assert!(is_pool_closed(&harness, pool), "{pool}");
+    }
+    assert_eq!(harness.state.recovery().closed_pools, 5);
+    harness.ok(pool_open_command("new"));
+    harness.create_pool(child_pool_spec("kid", "new", "10.2.0.0/28"));
+    assert!(!is_pool_closed(&harness, "kid"));
 
     harness.ok(Command::RecoveryEnd);
     harness.create_pool(of_plugin("later", "10.4.0.0/24"));

@@ -32,6 +32,16 @@ pub fn warn_of_next_hop(pool: &Pool) {
     }
 }
 
+/// Warns if a pool that was just created accepts no claims yet.
+pub fn warn_if_created_closed(pool: &Pool) {
+    if pool.is_closed() {
+        let name = &pool.name;
+        note(&format!(
+            "warning: pool {name} is closed until 'ipamctl cluster recover' records its addresses in use; if it is really new, 'ipamctl pool drain {name} --end' opens it"
+        ));
+    }
+}
+
 /// Warns of these changed pools and of their descendants, which inherit routes.
 pub async fn warn_of_next_hops_in_trees(client: &Client, tenant: &Name, changed: &[&Name]) {
     let reader = &client.with_consistency(Consistency::Linearizable);

@@ -29,6 +29,7 @@ pub(super) async fn run_pool_command(
             }
             let answer = answer?;
             pool_notes::warn_of_next_hop(&answer.body);
+            pool_notes::warn_if_created_closed(&answer.body);
             context.created("pool", &answer, create.dry_run)
         }
         PoolCommand::List(asked) => pool_list(context, asked).await,

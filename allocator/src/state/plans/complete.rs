@@ -12,6 +12,7 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
+use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::layout::{
     self, ReservedBlocks, current_and_former_gateways, default_claim_mode,
     gateway_roles_within_blocks, is_positional_gateway, resolve_gateway, shortest_prefix_length,
@@ -194,6 +195,9 @@ impl State {
 
     /// The closure of the source that opened last, since its claims were promised a full lease from then on.
     fn latest_source_closed_state(&self, draft: &PoolDraft) -> Closure {
+        if draft.sources.is_empty() && draft.parent.is_none() {
+            return self.new_pool_closed_state(&draft.spec, None, PoolCreationOrigin::Request);
+        }
         let closures = draft.sources.iter().map(|id| self.tables.pool(*id).closure);
         let latest = closures.max_by_key(|closure| match closure {
             Closure::Never => 0,

@@ -2,7 +2,8 @@
 //!
 //! A restore closes every pool, because any of its blocks may have been reallocated after the backup was taken. A
 //! closed pool accepts only releases and recovery claims (for blocks that clients already use), and nothing in it
-//! expires. A pod network that is installed under running pods starts with a closed pool, too.
+//! expires. Until the recovery ends, new root pools start closed, too. So does the pool of a pod network that is
+//! installed under running pods.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -83,7 +84,7 @@ impl State {
     }
 
     /// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
-    pub(super) fn new_pool_closed_state(
+    pub(crate) fn new_pool_closed_state(
         &self,
         spec: &PoolSpec,
         parent: Option<PoolId>,
@@ -97,7 +98,10 @@ impl State {
                 let is_in_use = origin == PoolCreationOrigin::Recovery;
                 let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
                 if self.meta.recovering {
-                    is_in_use || has_pods
+                    is_in_use
+                        || has_pods
+                        || (parent.is_none()
+                            && self.is_rule_active(VersionedRule::NewRootsStartClosed))
                 } else {
                     is_in_use
                         && has_pods

@@ -75,6 +75,7 @@ impl MemoryFootprint for Arc<str> {
 
 impl MemoryFootprint for Tenant {
     fn footprint(&self) -> u64 {
+        let entry = |name: &Name| saturating_sum([96, arc_string_footprint(name.as_str())]);
         let reports = self.reports.iter().map(|(host, report)| {
             let messages = report
                 .messages
@@ -84,6 +85,8 @@ impl MemoryFootprint for Tenant {
                 192,
                 arc_string_footprint(host.as_str()),
                 saturating_sum(messages),
+                saturating_sum(report.details.gateways.iter().map(|(pool, ..)| entry(pool))),
+                saturating_sum(report.details.other_host_ids.iter().map(entry)),
             ])
         });
         saturating_sum([
@@ -93,6 +96,7 @@ impl MemoryFootprint for Tenant {
             label_map_footprint(&self.spec.annotations),
             boxed_string_footprint(&self.spec.description),
             saturating_sum(reports),
+            saturating_sum(self.roll_call.iter().map(entry)),
         ])
     }
 }

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -24,4 +25,7 @@ pub(crate) struct Tenant {
     /// The reports of its hosts since the last restore.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) reports: Arc<BTreeMap<Name, HostReport>>,
+    /// The hosts that are asked for their addresses. Empty unless a roll call runs.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) roll_call: Arc<Vec<Name>>,
 }

@@ -448,7 +448,7 @@ impl State {
                     is_own && self.node_may_use_pool(grant, node, parent)
                 }
             },
-            Command::RecoveryReport(report) => report.node == *node,
+            Command::RecoveryReport(report) => report.node == *node && report.roll_call.is_none(),
             Command::PoolDelete { pool, .. } => self.node_owns_pool(tenant, node, pool),
             _ => false,
         }

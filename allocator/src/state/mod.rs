@@ -253,7 +253,7 @@ impl State {
             Command::CredentialsUsed { uses } => Ok(self.record_credential_uses(uses)),
             Command::PoolRecover(spec) => self.pool_recover(actor, spec),
             Command::PoolOpen { tenant, pool } => self.pool_open(actor, tenant, pool),
-            Command::RecoveryReport(report) => self.store_host_recovery_report(report),
+            Command::RecoveryReport(report) => self.store_host_recovery_report(actor, report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
             Command::RecoveryEnd => Ok(self.recovery_end(actor)),
             Command::MemoryBudget { node, bytes } => {

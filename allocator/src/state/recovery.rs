@@ -1,6 +1,9 @@
 //! Tracks the recovery after a restore from a backup: whether it is active, which CNI hosts have re-registered their
 //! pods' addresses, and which revisions were lost.
 //!
+//! A tenant that may have been reinstalled under running pods has a *roll call* instead. Until it ends, the CNI plugin's
+//! new pools start closed, and pods get no address from a pool that nobody has opened.
+//!
 //! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
 
 use alloc::boxed::Box;
@@ -12,11 +15,12 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, Tenant};
 use crate::rules::VersionedRule;
 use crate::types::{
-    CONFLICT_MESSAGES_MAX, Compacted, HostReport, Name, Outcome, PresentedCredential, REPORTS_MAX,
-    RecoveryReport, RecoveryView, Rejection, Restore, len_to_u64,
+    CONFLICT_MESSAGES_MAX, Compacted, HOST_DETAILS_MAX, HostDetails, HostReport, Name, Outcome,
+    PresentedCredential, REPORTS_MAX, RecoveryReport, RecoveryView, Rejection, Restore, len_to_u64,
 };
 
 use super::State;
+use super::store::RequestActor;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
 /// An upper bound on how many revisions a member can lag behind its cluster.
@@ -60,6 +64,26 @@ impl State {
             .filter(|(node, _)| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
             .map(|(node, report)| (node.clone(), report.clone()))
             .collect()
+    }
+
+    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
+    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
+        let Ok(id) = self.tenant_find_or_reject(tenant) else {
+            return Vec::new();
+        };
+        let record = self.tables.tenant(id);
+        let asked = record.roll_call.iter();
+        asked
+            .filter(|node| !record.reports.contains_key(*node))
+            .filter(|node| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
+            .cloned()
+            .collect()
+    }
+
+    /// Whether the tenant's hosts are being asked for their addresses.
+    pub fn has_roll_call(&self, tenant: &Name) -> bool {
+        let id = self.tenant_find_or_reject(tenant);
+        id.is_ok_and(|id| !self.tables.tenant(id).roll_call.is_empty())
     }
 
     /// How many addresses of running pods the hosts of all tenants could not recover.
@@ -106,6 +130,7 @@ impl State {
 
     pub(super) fn store_host_recovery_report(
         &mut self,
+        actor: RequestActor<'_>,
         report: &RecoveryReport,
     ) -> Result<Outcome, Rejection> {
         let id = self.tenant_find_or_reject(&report.tenant)?;
@@ -120,7 +145,20 @@ impl State {
             return Err(invalid_field_rejection("restoreRevision", problem, allowed));
         }
         let mut tenant: Tenant = self.tables.tenant(id).clone();
+        let details = &report.details;
+        let longest = details.gateways.len().max(details.other_host_ids.len());
+        count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
+        let had_roll_call = !tenant.roll_call.is_empty();
+        if let Some(hosts) = &report.roll_call {
+            count_limit_check("hosts", len_to_u64(hosts.len()), REPORTS_MAX)?;
+            tenant.roll_call = Arc::new(hosts.clone());
+        }
+        let has_roll_call = !tenant.roll_call.is_empty();
         let reports = Arc::make_mut(&mut tenant.reports);
+        // An earlier report is no answer.
+        if has_roll_call && !had_roll_call && !self.meta.recovering {
+            reports.clear();
+        }
         reports.remove(&report.node);
         count_limit_check(
             "hosts",
@@ -134,14 +172,26 @@ impl State {
             recovered: report.recovered,
             conflicts: len_to_u64(report.conflicts.len()),
             messages: report.conflicts.iter().take(room).cloned().collect(),
+            details: details.clone(),
         };
         // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
-        let is_empty = host.recovered == 0 && host.conflicts == 0;
-        if !(is_empty && reports_any_time && !self.meta.recovering) {
+        let is_empty =
+            host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
+        let is_answer = (self.meta.recovering || has_roll_call) && report.roll_call.is_none();
+        if is_answer || !is_empty || !reports_any_time {
             reports.insert(report.node.clone(), host.clone());
         }
         self.ensure_command_revision();
         self.tenant_replace(id, tenant);
+        if had_roll_call && !has_roll_call && !self.meta.recovering {
+            let pools = self
+                .tables
+                .pools
+                .iter()
+                .filter(|(_, pool)| pool.tenant == id);
+            let pools = pools.map(|(pool, _)| pool).collect();
+            self.pools_open(actor, pools);
+        }
         Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
     }
 }

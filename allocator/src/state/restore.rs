@@ -142,14 +142,22 @@ impl State {
         dropped
     }
 
-    /// Drops the hosts' reports about the previous restore.
+    /// Drops the hosts' reports about the previous restore, and any roll call.
     fn recovery_reports_drop(&mut self) {
         let tenants = self.tables.tenants.iter();
-        let reported = tenants.filter(|(_, tenant)| !tenant.reports.is_empty());
+        let reported = tenants
+            .filter(|(_, tenant)| !tenant.reports.is_empty() || !tenant.roll_call.is_empty());
         let reported: Vec<_> = reported.map(|(id, tenant)| (id, tenant.clone())).collect();
         for (id, tenant) in reported {
-            let reports = Arc::default();
-            self.tenant_replace(id, Tenant { reports, ..tenant });
+            let (reports, roll_call) = (Arc::default(), Arc::default());
+            self.tenant_replace(
+                id,
+                Tenant {
+                    reports,
+                    roll_call,
+                    ..tenant
+                },
+            );
         }
     }
 

@@ -47,6 +47,7 @@ impl State {
             revision,
             created_revision: revision,
             reports: Arc::default(),
+            roll_call: Arc::default(),
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
         });

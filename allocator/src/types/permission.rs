@@ -19,6 +19,7 @@ impl Command {
             | Self::MemoryBudget { .. }
             | Self::CredentialsUsed { .. } => return None,
             Self::ClaimCreate(spec) if overrides_policy(spec) => Permission::Manage,
+            Self::RecoveryReport(report) if report.roll_call.is_some() => Permission::Manage,
             Self::ClaimEdit(edit)
             | Self::IfRevision {
                 change: Conditional::ClaimEdit(edit),

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::name::Name;
+use super::prefix::{Address, Prefix};
 
 /// Maximum number of host reports per tenant, which is the maximum size of a Kubernetes cluster.
 pub const REPORTS_MAX: u64 = 5_000;
@@ -13,6 +14,8 @@ pub const REPORTS_MAX: u64 = 5_000;
 pub const CONFLICT_MESSAGES_MAX: usize = 1_000;
 /// Longest conflict message, in bytes.
 pub const CONFLICT_MESSAGE_BYTES_MAX: usize = 256;
+/// Maximum number of entries in each list of [`HostDetails`].
+pub const HOST_DETAILS_MAX: usize = 256;
 
 /// A restore from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +58,23 @@ pub struct RecoveryReport {
     pub recovered: u64,
     /// One message for each address that it could not recover.
     pub conflicts: Vec<Box<str>>,
+    /// What else the host knows.
+    #[serde(with = "crate::versioned::v6")]
+    pub details: HostDetails,
+    /// Starts or continues a roll call of these hosts. An empty list ends it.
+    #[serde(with = "crate::versioned::v6")]
+    pub roll_call: Option<Vec<Name>>,
+}
+
+/// The facts that a host reports to its controller. The state machine only stores them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostDetails {
+    /// The gateways of its pods, each with their pool and their subnet.
+    pub gateways: Vec<(Name, Prefix, Address)>,
+    /// The IDs of other installations that have claims under its name.
+    pub other_host_ids: Vec<Name>,
+    /// The CNI plugin was never installed on it before.
+    pub first_install: bool,
 }
 
 /// A report as it is stored.
@@ -68,4 +88,7 @@ pub struct HostReport {
     pub conflicts: u64,
     /// The messages about them, within [`CONFLICT_MESSAGES_MAX`].
     pub messages: Vec<Box<str>>,
+    /// What else the host knows.
+    #[serde(with = "crate::versioned::v6")]
+    pub details: HostDetails,
 }

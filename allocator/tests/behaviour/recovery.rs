@@ -2,7 +2,7 @@
 
 use allocator::access::{Bearer, TokenHash};
 use allocator::plan::{PlanAction, PlanChange, PoolPlace};
-use allocator::recovery::RecoveryReport;
+use allocator::recovery::{HostDetails, RecoveryReport};
 use allocator::state::RestoreOptions;
 
 use crate::prelude::*;
@@ -322,6 +322,8 @@ fn recovery_report_applies_to_one_restore_only() {
             restore_revision,
             recovered: 3,
             conflicts: vec![Box::from("taken"); 1_001],
+            details: HostDetails::default(),
+            roll_call: None,
         }))
     };
     let mut harness = restore_from_backup(populated_harness(), 1);
@@ -343,6 +345,8 @@ fn host_can_report_and_clear_conflicts_without_a_restore() {
             restore_revision: 0,
             recovered: 0,
             conflicts: vec![Box::from("taken"); count],
+            details: HostDetails::default(),
+            roll_call: None,
         }))
     };
     let mut harness = populated_harness();
@@ -369,6 +373,52 @@ fn recovered_pool_of_cni_network_starts_closed_without_a_restore() {
     harness.assert_rejected(twin, "address_taken");
     harness.ok(pool_open_command("net"));
     harness.claim(node_block_claim_spec("h1", "new", ""));
+}
+
+#[test]
+fn roll_call_keeps_pods_out_of_every_pool_until_it_is_opened() {
+    let report = |node, hosts: Option<&[&str]>| {
+        Command::RecoveryReport(Box::new(RecoveryReport {
+            tenant: name(TENANT),
+            node: name(node),
+            restore_revision: 0,
+            recovered: 0,
+            conflicts: Vec::new(),
+            details: HostDetails::default(),
+            roll_call: hosts.map(|hosts| hosts.iter().map(|host| name(host)).collect()),
+        }))
+    };
+    let pod = |number: u8, pool| claim_request(&format!("cni.{number:040}"), pool, "");
+    let mut harness = populated_harness();
+    harness.ok(report("controller", Some(&["h1", "h2"])));
+    let mut range = root_pool_spec("range", "10.2.0.0/24");
+    range.labels.insert("cni.network".into(), "net".into());
+    harness.create_pool(range);
+    assert!(is_pool_closed(&harness, "range"));
+    harness.assert_rejected(pod(1, "p"), "pool_closed");
+    harness.claim(claim_request("imported", "p", ""));
+    harness.ok(pool_open_command("p"));
+    harness.claim(pod(1, "p"));
+
+    harness.ok(report("h1", None));
+    assert_eq!(
+        harness.state.awaited_hosts(&name(TENANT), None),
+        [name("h2")]
+    );
+    harness.assert_rejected(pod(2, "range"), "pool_closed");
+    harness.ok(report("controller", Some(&[])));
+    harness.claim(pod(2, "range"));
+
+    harness.ok(report("controller", Some(&["h1"])));
+    assert_eq!(
+        harness.state.awaited_hosts(&name(TENANT), None),
+        [name("h1")]
+    );
+    assert!(
+        !restore_from_backup(harness, 1)
+            .state
+            .has_roll_call(&name(TENANT))
+    );
 }
 
 #[test]

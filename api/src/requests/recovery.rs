@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::problem::Problem;
 use crate::validation::RequestValidator;
-use crate::views::TenantRecovery;
+use crate::views::{HostDetails, HostReport, TenantRecovery};
 use crate::{json, parse};
 
 /// Reports that a host has recovered the addresses that it uses. It replaces the host's previous report.
@@ -24,12 +24,44 @@ pub struct RecoveryReport {
     /// One message for each address that it could not recover. The first 256 bytes of each are kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
+    /// What else the host knows. It needs state version 6.
+    #[serde(default, skip_serializing_if = "HostDetails::is_empty")]
+    pub details: HostDetails,
+    /// Starts or continues a roll call of these hosts: the CNI plugin gets no new address from a pool that nobody has opened.
+    /// An empty list ends it, and opens the tenant's pools. It needs the role `operator` and state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
+    pub roll_call: Option<Vec<Name>>,
 }
 
 impl TenantRecovery {
+    /// The name under which `ipam-kube controller` reports.
+    pub const CONTROLLER: &str = "ipamd-controller";
+
+    /// Whether the hosts are being asked for their addresses.
+    pub fn has_roll_call(&self) -> bool {
+        self.roll_call == Some(true)
+    }
+
+    /// The stored report of a host.
+    pub fn report_of(&self, node: &str) -> Option<&HostReport> {
+        self.hosts.iter().find(|host| host.node.as_str() == node)
+    }
+
+    /// The report that makes the roll call wait for these hosts, or ends it if there are none. No host reports under an
+    /// invalid name, so those are left out.
+    pub fn roll_call_report<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> RecoveryReport {
+        RecoveryReport {
+            node: Self::CONTROLLER.to_owned(),
+            restore_revision: self.restore_revision.unwrap_or(0),
+            roll_call: Some(hosts.into_iter().flat_map(Name::new).collect()),
+            ..RecoveryReport::default()
+        }
+    }
+
     /// The report that makes these the conflicts of a host, or `None` if they are already.
     pub fn conflict_report(&self, node: &str, conflicts: Vec<String>) -> Option<RecoveryReport> {
-        let stored = self.hosts.iter().find(|host| host.node.as_str() == node);
+        let stored = self.report_of(node);
         // The stored messages may be fewer, and shorter.
         let is_stored = stored.map_or(conflicts.is_empty(), |host| {
             let mut pairs = conflicts.iter().zip(&host.conflicts);
@@ -41,6 +73,7 @@ impl TenantRecovery {
             restore_revision: self.restore_revision.unwrap_or(0),
             recovered: stored.map_or(0, |host| host.recovered),
             conflicts,
+            ..RecoveryReport::default()
         })
     }
 }
@@ -55,12 +88,21 @@ impl RecoveryReport {
             let end = text.floor_char_boundary(CONFLICT_MESSAGE_BYTES_MAX);
             Box::from(&text[..end])
         };
+        let gateways = document.details.gateways.into_iter();
         let report = recovery::RecoveryReport {
             tenant: tenant.clone(),
             node: check.finish(node)?,
             restore_revision: document.restore_revision,
             recovered: document.recovered,
             conflicts: document.conflicts.iter().map(shortened).collect(),
+            details: recovery::HostDetails {
+                gateways: gateways
+                    .map(|one| (one.pool, one.subnet.0, one.address))
+                    .collect(),
+                other_host_ids: document.details.other_host_ids,
+                first_install: document.details.first_install,
+            },
+            roll_call: document.roll_call,
         };
         Ok(Command::RecoveryReport(Box::new(report)))
     }

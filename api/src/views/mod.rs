@@ -60,7 +60,7 @@ pub use plan::{
     HolderChange, HolderNetwork, PlanChange, PlanPool, RoutesChange, SettingDifference,
 };
 pub use reconcile::{Reconciled, ReleasedHolding, Suspect};
-pub use recovery::{HostReport, Recovery, Restore, TenantRecovery};
+pub use recovery::{HostDetails, HostGateway, HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};
 pub use settings::Settings;
 pub use tenant::{Quota, Tenant, TenantStatus, Usage};

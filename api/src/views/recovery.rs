@@ -1,11 +1,12 @@
 //! Response types for the recovery after a restore from backup: closed pools, past restores and hosts' reports.
 
 use allocator::name::Name;
+use allocator::prefix::Address;
 use allocator::recovery;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::scalar::Time;
+use crate::scalar::{Cidr, Time};
 
 /// The recovery state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -44,6 +45,12 @@ pub struct TenantRecovery {
     pub restore_revision: Option<u64>,
     /// The hosts that have reported since then, by name. The role `node` sees only its own host.
     pub hosts: Vec<HostReport>,
+    /// The hosts are being asked for their addresses, and new pods wait. Absent before state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roll_call: Option<bool>,
+    /// The hosts that have yet to answer the roll call.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_for: Vec<String>,
 }
 
 /// A host's report that it has recovered its addresses.
@@ -61,6 +68,42 @@ pub struct HostReport {
     pub conflict_count: u64,
     /// The messages about those addresses. A tenant keeps at most 1,000 for all its hosts.
     pub conflicts: Vec<String>,
+    /// What else the host knows.
+    #[serde(default, skip_serializing_if = "HostDetails::is_empty")]
+    pub details: HostDetails,
+}
+
+/// The facts that a host reports to its controller. Each list has at most 256 entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct HostDetails {
+    /// The gateways of its pods.
+    pub gateways: Vec<HostGateway>,
+    /// The IDs of other installations that have claims under its name.
+    #[schema(value_type = Vec<String>)]
+    pub other_host_ids: Vec<Name>,
+    /// The CNI plugin was never installed on it before.
+    pub first_install: bool,
+}
+
+/// A gateway that running pods use.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HostGateway {
+    /// The pool of their addresses.
+    #[schema(value_type = String)]
+    pub pool: Name,
+    /// The subnet of their interfaces.
+    pub subnet: Cidr,
+    /// The gateway.
+    #[schema(value_type = String)]
+    pub address: Address,
+}
+
+impl HostDetails {
+    /// Whether it says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl From<&recovery::RecoveryView> for Recovery {
@@ -82,12 +125,23 @@ impl From<&recovery::RecoveryView> for Recovery {
 impl HostReport {
     /// The stored report of a host.
     pub fn of(node: &Name, report: &recovery::HostReport) -> Self {
+        let gateways = report.details.gateways.iter().cloned();
+        let gateways = gateways.map(|(pool, subnet, address)| HostGateway {
+            pool,
+            subnet: Cidr(subnet),
+            address,
+        });
         Self {
             node: node.clone(),
             reported_at: Time(report.at_ms),
             recovered: report.recovered,
             conflict_count: report.conflicts,
             conflicts: report.messages.iter().map(ToString::to_string).collect(),
+            details: HostDetails {
+                gateways: gateways.collect(),
+                other_host_ids: report.details.other_host_ids.clone(),
+                first_install: report.details.first_install,
+            },
         }
     }
 }

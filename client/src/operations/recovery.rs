@@ -5,7 +5,7 @@ use api::requests::{PoolCreate, RecoveryReport};
 use api::views::{HostReport, Pool, Recovery, TenantRecovery};
 
 use crate::request::{Request, RetrySafety};
-use crate::{Answer, Client, Error};
+use crate::{Answer, Client, Consistency, Error};
 
 impl Client {
     /// Shows whether a recovery is active, and lists the restores.
@@ -28,6 +28,18 @@ impl Client {
     ) -> Result<Answer<TenantRecovery>, Error> {
         self.read(Request::get(format!("/v1/tenants/{tenant}/recovery")))
             .await
+    }
+
+    /// Makes new pods wait until `ipam-kube controller` has asked every host for its addresses. It does nothing while the hosts
+    /// are being asked already, in a roll call or after a restore.
+    pub async fn roll_call_start(&self, tenant: &Name) -> Result<(), Error> {
+        let client = self.with_consistency(Consistency::Linearizable);
+        let state = client.tenant_recovery_show(tenant).await?.body;
+        if !state.active && !state.has_roll_call() {
+            let report = state.roll_call_report([TenantRecovery::CONTROLLER]);
+            self.recovery_report(tenant, &report).await?;
+        }
+        Ok(())
     }
 
     /// Reports that a host has recovered its addresses.

@@ -192,6 +192,7 @@ async fn recover_after_restore(
         restore_revision,
         recovered: outcome.recovered,
         conflicts: outcome.conflicts,
+        ..RecoveryReport::default()
     };
     let key = (first.tenant.to_string(), first.node.clone());
     if reports.0.get(&key) != Some(&report) {

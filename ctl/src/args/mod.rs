@@ -201,6 +201,9 @@ pub(crate) enum TenantCommand {
 pub(crate) struct TenantCreate {
     /// Tenant name
     pub(crate) name: String,
+    /// Make new pods wait until the controller of a Kubernetes cluster has asked every host for its addresses
+    #[arg(long)]
+    pub(crate) ask_hosts: bool,
     /// Maximum number of pools
     #[arg(long, value_name = "COUNT")]
     pub(crate) quota_pools: Option<u64>,

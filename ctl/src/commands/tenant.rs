@@ -19,6 +19,9 @@ pub(super) async fn run_tenant_command(
                 .writer(create.dry_run)
                 .tenant_create(&tenant_create_request(&create))
                 .await?;
+            if create.ask_hosts && !create.dry_run.dry_run {
+                context.client.roll_call_start(&answer.body.name).await?;
+            }
             context.created("tenant", &answer, create.dry_run)
         }
         TenantCommand::List(asked) => {

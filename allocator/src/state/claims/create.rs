@@ -13,7 +13,7 @@ use crate::record::{
 };
 use crate::state::State;
 use crate::state::managers::check_manager_agrees;
-use crate::state::pools::closing::check_pool_open;
+use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
 use crate::state::pools::constraints;
 use crate::state::pools::constraints::{
     check_family_matches_pool, check_pool_not_draining, reservation_prefix_length,
@@ -22,8 +22,8 @@ use crate::state::pools::constraints::{
 use crate::state::store::RequestActor;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, Outcome, Phase, Placement, Prefix,
-    Rejection,
+    ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, Manager, Outcome, Phase,
+    Placement, Prefix, Rejection,
 };
 
 use super::decision::{BlockRequest, ClaimDecision};
@@ -99,7 +99,15 @@ impl State {
         let tenant = self.tenant_find_or_reject(&spec.tenant)?;
         let existing = self.claim_find(tenant, &spec.name);
         if self.is_recovering() && !spec.recovery {
-            self.check_claim_pools_open(spec, tenant, existing)?;
+            self.check_claim_pools_open(spec, tenant, existing, check_pool_open)?;
+        }
+        if !self.tables.tenant(tenant).roll_call.is_empty()
+            && existing.is_none()
+            && !spec.recovery
+            && spec.exported.is_none()
+            && legacy::claim_manager(spec) == Some(Manager::Cni)
+        {
+            self.check_claim_pools_open(spec, tenant, None, check_pool_open_to_pods)?;
         }
         if let Some(id) = existing {
             return match self.first_differing_claim_field(id, spec) {
@@ -142,6 +150,7 @@ impl State {
         spec: &ClaimSpec,
         tenant: TenantId,
         existing: Option<AllocationId>,
+        check: fn(&Pool) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
         let pools = match (existing, &spec.from) {
             (Some(id), _) => vec![self.tables.allocation(id).pool],
@@ -153,7 +162,7 @@ impl State {
             }
         };
         let mut pools = pools.into_iter();
-        pools.try_for_each(|id| check_pool_open(self.tables.pool(id)))
+        pools.try_for_each(|id| check(self.tables.pool(id)))
     }
 
     /// Decides a claim in one pool.

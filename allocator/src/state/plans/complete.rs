@@ -12,12 +12,12 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::layout::{
     self, ReservedBlocks, current_and_former_gateways, default_claim_mode,
     gateway_roles_within_blocks, is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
+use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::pools::fields::{self, POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::types::{

@@ -20,10 +20,22 @@ pub(crate) fn check_pool_open(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_closed() {
         return Ok(());
     }
-    Err(Rejection::PoolClosed {
+    Err(pool_closed_rejection(pool))
+}
+
+/// During a roll call: fails unless the pool was opened. A host's block follows its parent.
+pub(crate) fn check_pool_open_to_pods(pool: &Pool) -> Result<(), Rejection> {
+    if pool.closure == Closure::Never && !pool.is_host_block() {
+        return Err(pool_closed_rejection(pool));
+    }
+    check_pool_open(pool)
+}
+
+fn pool_closed_rejection(pool: &Pool) -> Rejection {
+    Rejection::PoolClosed {
         tenant: pool.spec.tenant.clone(),
         pool: pool.spec.name.clone(),
-    })
+    }
 }
 
 impl State {
@@ -40,6 +52,11 @@ impl State {
 
     /// Opens a closed pool and its hosts' blocks.
     pub(crate) fn pool_open_commit(&mut self, actor: RequestActor<'_>, id: PoolId) {
+        let pool = self.tables.pool(id);
+        if pool.closure == Closure::Never && self.has_roll_call(&pool.spec.tenant) {
+            let (at_ms, revision) = (self.meta.clock.now_ms(), self.ensure_command_revision());
+            self.pool_closed_state_set(actor, id, Closure::Reopened { at_ms, revision });
+        }
         if !self.tables.pool(id).is_closed() {
             return;
         }
@@ -60,7 +77,7 @@ impl State {
         Outcome::RecoveryEnded(self.recovery())
     }
 
-    fn pools_open(&mut self, actor: RequestActor<'_>, pools: Vec<PoolId>) {
+    pub(crate) fn pools_open(&mut self, actor: RequestActor<'_>, pools: Vec<PoolId>) {
         let at_ms = self.meta.clock.now_ms();
         for id in pools {
             if self.tables.pool(id).is_closed() {
@@ -103,7 +120,7 @@ impl State {
                         || (parent.is_none()
                             && self.is_rule_active(VersionedRule::NewRootsStartClosed))
                 } else {
-                    is_in_use
+                    (is_in_use || self.has_roll_call(&spec.tenant))
                         && has_pods
                         && self.is_rule_active(VersionedRule::PodsRecoverWithoutRestore)
                 }

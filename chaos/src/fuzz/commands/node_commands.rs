@@ -9,7 +9,7 @@ use allocator::filter::AllocationFilter;
 use allocator::name::Owner;
 use allocator::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
 use allocator::reconcile::{Live, Reconcile, Scope};
-use allocator::recovery::RecoveryReport;
+use allocator::recovery::{HostDetails, RecoveryReport};
 use allocator::settings::{SettingChange, SettingsEdit};
 use allocator::view::{Phase, ReservedAs};
 
@@ -125,6 +125,8 @@ pub(super) fn random_node_or_admin_command(
             restore_revision: state.restores().last().map_or(0, |it| it.revision),
             recovered: 1,
             conflicts: Vec::new(),
+            details: HostDetails::default(),
+            roll_call: None,
         })),
         23 => {
             let mut commands = (0..8)

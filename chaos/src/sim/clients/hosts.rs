@@ -9,7 +9,7 @@ use allocator::access::{
 use allocator::answer::{Outcome, Rejection};
 use allocator::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
 use allocator::name::{Name, Owner};
-use allocator::recovery::RecoveryReport;
+use allocator::recovery::{HostDetails, RecoveryReport};
 use anyhow::{Result, anyhow, bail, ensure};
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -237,6 +237,8 @@ impl SimClient {
             restore_revision: restore.revision,
             recovered: 0,
             conflicts: Vec::new(),
+            details: HostDetails::default(),
+            roll_call: None,
         };
         let open = Command::PoolOpen {
             tenant: parse_name(POD_TENANT)?,

@@ -40,10 +40,13 @@ pub(super) async fn tenant_recovery_show(server: &Server, call: ApiRequest) -> H
     let (document, stamp) = read_state(server, &call, reading, Viewer::Tenant(&tenant), |state| {
         let reports = state.host_reports(&tenant, credential);
         let hosts = reports.iter();
+        let awaited = state.awaited_hosts(&tenant, credential);
         Ok(TenantRecovery {
             active: state.is_recovering(),
             restore_revision: state.restores().last().map(|restore| restore.revision),
             hosts: hosts.map(|(node, one)| HostReport::of(node, one)).collect(),
+            roll_call: (state.version() >= 6).then(|| state.has_roll_call(&tenant)),
+            waiting_for: awaited.iter().map(ToString::to_string).collect(),
         })
     })
     .await?;

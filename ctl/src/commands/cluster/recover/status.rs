@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use allocator::command::Manager;
+use allocator::name::Name;
 use api::plural::counted;
 use api::views::{HostReport, Recovery, TenantRecovery};
 use client::Filter;
@@ -28,16 +29,24 @@ struct RecoveryStatus {
     tenants: Vec<TenantRecoveryStatus>,
 }
 
+impl RecoveryStatus {
+    fn is_active(&self) -> bool {
+        self.cluster.active || self.tenants.iter().any(|tenant| tenant.roll_call)
+    }
+}
+
 /// A tenant that has closed pools or reports.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct TenantRecoveryStatus {
-    name: String,
+    name: Name,
     /// Without the blocks of hosts.
     closed_pools: BTreeSet<String>,
     /// Those of them that no CNI agent recovers.
     pools_without_agents: BTreeSet<String>,
-    /// Hosts that have pods in closed pools according to the backup, and have not reported.
+    /// Its hosts are being asked for their addresses after an installation.
+    roll_call: bool,
+    /// Hosts that have not reported: those of the roll call, and those with pods in closed pools according to the backup.
     waiting_for: BTreeSet<String>,
     hosts: Vec<HostReport>,
 }
@@ -46,7 +55,7 @@ pub(in crate::commands::cluster) async fn show_recovery_status(
     context: &Context,
 ) -> Result<(), CliError> {
     let status = load_recovery_status(context).await?;
-    let name = if status.cluster.active {
+    let name = if status.is_active() {
         "active"
     } else {
         "inactive"
@@ -62,7 +71,7 @@ pub(in crate::commands::cluster) async fn end_recovery(
     dry_run: DryRun,
 ) -> Result<(), CliError> {
     let status = load_recovery_status(context).await?;
-    if !status.cluster.active {
+    if !status.is_active() {
         output::note("no recovery is active");
         return Ok(());
     }
@@ -81,7 +90,15 @@ pub(in crate::commands::cluster) async fn end_recovery(
         open_blockers.is_empty() || yes || dry_run.dry_run,
     )
     .await?;
-    context.writer(dry_run).recovery_end().await?;
+    let writer = context.writer(dry_run);
+    for tenant in status.tenants.iter().filter(|tenant| tenant.roll_call) {
+        let state = context.client.tenant_recovery_show(&tenant.name).await?;
+        let end = state.body.roll_call_report([]);
+        writer.recovery_report(&tenant.name, &end).await?;
+    }
+    if status.cluster.active {
+        writer.recovery_end().await?;
+    }
     let pools = counted(status.cluster.closed_pools, "pool");
     output::note(&if dry_run.dry_run {
         format!("the recovery would end, and {pools} would be opened (dry run)")
@@ -114,6 +131,7 @@ fn unreported_hosts_by_pool(
             .get(&held.pool)
             .is_some_and(|pool| !pool.is_closed());
         if let Some(host) = &held.host
+            && state.active
             && !is_open
             && !reported.contains(host.as_str())
         {
@@ -126,18 +144,26 @@ fn unreported_hosts_by_pool(
 
 async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliError> {
     let client = &context.client;
-    let cluster = client.recovery_show().await?.body;
+    let mut cluster = client.recovery_show().await?.body;
     let mut tenants = Vec::new();
     let restore_revision = cluster.restores.last().map(|restore| restore.revision);
     let page = |filter| async move { client.tenant_list(&filter).await };
     for tenant in collect(Filter::new(), None, page).await?.0 {
         let state = client.tenant_recovery_show(&tenant.name).await?.body;
-        if restore_revision.is_none() && state.hosts.is_empty() {
-            continue;
+        if !cluster.active {
+            let name = &tenant.name;
+            let page = |filter| async move { client.pool_list(name, &filter).await };
+            let pools = collect(Filter::new(), None, page).await?.0;
+            let closed: u64 = pools.iter().map(|pool| u64::from(pool.is_closed())).sum();
+            // The server counts them only after a restore.
+            cluster.closed_pools += closed;
+            if closed == 0 && state.hosts.is_empty() && !state.has_roll_call() {
+                continue;
+            }
         }
         let since = restore_revision.unwrap_or(0);
         let inventory = Inventory::load(client, &tenant.name, since).await?;
-        let tenant = tenant_recovery_status(tenant.name.as_str(), &inventory, state);
+        let tenant = tenant_recovery_status(&tenant.name, &inventory, state);
         let is_done = tenant.closed_pools.is_empty() && tenant.waiting_for.is_empty();
         tenants.extend((!is_done || !tenant.hosts.is_empty()).then_some(tenant));
     }
@@ -145,7 +171,7 @@ async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliEr
 }
 
 fn tenant_recovery_status(
-    name: &str,
+    name: &Name,
     inventory: &Inventory,
     state: TenantRecovery,
 ) -> TenantRecoveryStatus {
@@ -160,12 +186,14 @@ fn tenant_recovery_status(
     let without_agents = closed()
         .filter(|(name, pool)| !with_pods.contains(*name) && pool.manager() != Some(Manager::Cni));
     TenantRecoveryStatus {
-        name: name.to_owned(),
+        name: name.clone(),
+        roll_call: state.has_roll_call(),
         closed_pools: closed().map(|(name, _)| name.clone()).collect(),
         pools_without_agents: without_agents.map(|(name, _)| name.clone()).collect(),
         waiting_for: unreported_hosts_by_pool(inventory, &state)
             .into_values()
             .flatten()
+            .chain(state.waiting_for)
             .collect(),
         hosts: state.hosts,
     }
@@ -220,6 +248,12 @@ fn format_recovery_status(status: &RecoveryStatus) -> String {
     }
     for tenant in &status.tenants {
         line(format!("Tenant {}", tenant.name));
+        if tenant.roll_call {
+            line(
+                "  roll call: new pods wait until every host has reported without conflicts"
+                    .to_owned(),
+            );
+        }
         for pool in &tenant.closed_pools {
             line(format!("  pool {pool}: closed"));
         }
@@ -232,6 +266,11 @@ fn format_recovery_status(status: &RecoveryStatus) -> String {
             line(format!(
                 "  host {node}: reported at {at}, {recovered} recovered, {conflicts}"
             ));
+            for id in &host.details.other_host_ids {
+                line(format!(
+                    "    another installation of this host has claims, with the label machine={id}"
+                ));
+            }
             for conflict in &host.conflicts {
                 line(format!("    {conflict}"));
             }

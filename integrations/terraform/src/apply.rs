@@ -11,6 +11,7 @@ use crate::convert::{self, differing_attributes, parse_cidr_or_address};
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::existing::{require_adoptable, require_existing_matches_plan};
 use crate::marker::{self, ObjectOwnership};
+use crate::recovery::find_unless_deleted;
 use crate::refresh::{unconfigured_lease_warning, without_automatic_changes};
 use crate::remote::RemoteObject;
 use crate::reshape::{self, ReshapeStep};
@@ -251,7 +252,7 @@ async fn read_owned_object(
     remote: &mut RemoteObject<'_>,
     state: &Value,
 ) -> Result<Value, ProviderError> {
-    if let Some((object, ObjectOwnership::Own)) = remote.find_with_ownership(state).await? {
+    if let Some((object, ObjectOwnership::Own)) = find_unless_deleted(remote, state).await? {
         return Ok(object);
     }
     let detail = format!(
@@ -273,8 +274,12 @@ pub(crate) async fn destroy_resource(
     prior: &Value,
 ) -> Result<(), ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, prior)?;
-    for _ in 0..WRITE_ATTEMPTS_MAX {
-        let Some((object, ObjectOwnership::Own)) = remote.find_with_ownership(prior).await? else {
+    for attempt in 0..WRITE_ATTEMPTS_MAX {
+        let found = match attempt {
+            0 => find_unless_deleted(&mut remote, prior).await?,
+            _ => remote.find_with_ownership(prior).await?,
+        };
+        let Some((object, ObjectOwnership::Own)) = found else {
             return Ok(());
         };
         let status = &object["status"];

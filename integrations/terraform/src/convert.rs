@@ -243,6 +243,12 @@ pub(crate) fn parse_cidr_or_address(text: &Value) -> Option<Prefix> {
         .ok()
 }
 
+/// The blocks of a pool or claim.
+pub(crate) fn resource_blocks(resource: &Value) -> Vec<Prefix> {
+    let blocks = list_items(&resource["allocated_cidrs"]).chain([&resource["cidr"]]);
+    blocks.filter_map(parse_cidr_or_address).collect()
+}
+
 /// Checks a create request with the server's own parser.
 pub(crate) fn parse_create_request(
     kind: ResourceKind,

@@ -18,6 +18,7 @@ mod plan;
 mod plugin;
 mod private;
 mod provider;
+mod recovery;
 mod refresh;
 mod remote;
 mod replacement;

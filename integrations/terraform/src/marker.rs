@@ -58,6 +58,14 @@ pub(crate) fn identity_attributes(resource: &Value) -> Value {
     names.map(|name| (name, resource[name].clone())).collect()
 }
 
+/// The marker that `ipamctl cluster recover` gives an imported object, since it cannot restore a generation or a creation time.
+fn recovered_import_marker(state: &Value) -> String {
+    match state["created_at"].as_str() {
+        Some(time) => format!("imported-{time}"),
+        None => format!("imported-{}", state["generation"]),
+    }
+}
+
 /// Compares the state of a resource with an object and its current attributes.
 pub(crate) fn determine_ownership(
     state: &Value,
@@ -65,7 +73,8 @@ pub(crate) fn determine_ownership(
     current: &Value,
 ) -> ObjectOwnership {
     let same = |name: &str| state[name] == current[name];
-    let is_own = match creator_workspace(current) {
+    let is_own = match current["marker"].as_str() {
+        Some(marker) if state["marker"].is_null() => marker == recovered_import_marker(state),
         Some(_) => same("marker"),
         // It was imported, or an edit has removed the annotation.
         None => same("generation") && same("created_at"),

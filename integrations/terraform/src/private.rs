@@ -8,7 +8,7 @@ use crate::diagnostic::Diagnostic;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ResourcePrivateState {
-    /// From a refresh: why the object no longer belongs to the resource. The refresh itself cannot fail, because it also runs
+    /// From a refresh: why the object no longer belongs to the resource. The refresh itself does not fail, because it also runs
     /// for resources that were removed from the configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Diagnostic>,

@@ -9,6 +9,7 @@ use crate::convert::{differing_attributes, items_mut};
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::private::ResourcePrivateState;
+use crate::recovery::{find_unless_deleted, may_be_older_than_state, unrecovered_error};
 use crate::remote::RemoteObject;
 use crate::reshape::POOL_PLACEMENT_ATTRIBUTES;
 use crate::schema::AttributeRole;
@@ -24,10 +25,14 @@ pub(crate) async fn refresh_state(
 ) -> Result<(Value, ResourcePrivateState), ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, state)?;
     let mut private = ResourcePrivateState::default();
-    let Some((object, relation)) = remote.find_with_ownership(state).await? else {
+    let Some((object, relation)) = find_unless_deleted(&mut remote, state).await? else {
         return Ok((Value::Null, private));
     };
     if relation != ObjectOwnership::Own {
+        if may_be_older_than_state(&remote, state, &object).await? {
+            let finding = "is not the one in the state";
+            return Err(unrecovered_error(kind, state, finding));
+        }
         private.lost = Some(lost_ownership_error(kind, state, &object, relation));
         return Ok((state.clone(), private));
     }
@@ -57,6 +62,15 @@ pub(crate) async fn refresh_state(
         && object["class"].is_null();
     if names_pool && state["pool"].is_string() && current["pool"] != state["pool"] {
         private.pool = std::mem::replace(&mut current["pool"], state["pool"].clone());
+    }
+    if current != *state && may_be_older_than_state(&remote, state, &object).await? {
+        // Outputs also differ without a restore, as those of a claim do after a change of its pool.
+        let mut changed = differing_attributes(kind, state, &current).into_iter();
+        if let Some(input) = changed.find(|one| one.role != AttributeRole::Output) {
+            let finding = format!("differs from the state in {}", input.name);
+            return Err(unrecovered_error(kind, state, &finding));
+        }
+        return Ok((state.clone(), private));
     }
     Ok((current, private))
 }

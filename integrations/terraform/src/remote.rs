@@ -93,6 +93,18 @@ impl<'a> RemoteObject<'a> {
         }
     }
 
+    /// The first revision after the last restore, while its recovery is active.
+    pub(crate) async fn active_restore_revision(&self) -> Result<Option<u64>, ProviderError> {
+        let client = self.session.client()?;
+        let answer = client.tenant_recovery_show(&self.tenant).await;
+        match self.session.record_reachability(answer) {
+            Ok(Answer { body, .. }) => Ok(body.restore_revision.filter(|_| body.active)),
+            // A server before 0.3.0 lacks the route.
+            Err(failure) if failure.code() == Some(Code::NotFound) => Ok(None),
+            Err(failure) => Err(failure),
+        }
+    }
+
     pub(crate) async fn create(&self, request: Value) -> Result<Value, ProviderError> {
         self.send_create(&self.session.client()?, request).await
     }
@@ -211,8 +223,7 @@ impl<'a> RemoteObject<'a> {
     ) -> Result<Option<u64>, ProviderError> {
         let generation = state["generation"].as_u64().unwrap_or_default();
         // An imported claim keeps the marker of the workspace that created it, whose state may still have it.
-        let is_own =
-            marker::creator_workspace(state).is_some_and(|it| self.session.workspace == it);
+        let is_own = marker::creator_workspace(state).is_none_or(|it| self.session.workspace == it);
         let marker = state["marker"].as_str().filter(|_| is_own);
         self.session.record_reachability(
             step.send(client, &self.tenant, &self.name, generation, marker)

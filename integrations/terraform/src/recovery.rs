@@ -1,0 +1,65 @@
+//! Protects the state during the recovery after a restore, when it may be the only record of the addresses in use.
+//!
+//! 1. A missing object is an error, because it may be newer than the backup.
+//! 2. An object that may be older than the state never changes the state.
+
+use api::views::Pool;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::attributes::ResourceKind;
+use crate::convert::resource_blocks;
+use crate::diagnostic::{Diagnostic, ProviderError};
+use crate::marker::ObjectOwnership;
+use crate::remote::RemoteObject;
+
+/// Like [`RemoteObject::find_with_ownership`], but `None` means that the object was deleted, and not lost in a restore.
+pub(crate) async fn find_unless_deleted(
+    remote: &mut RemoteObject<'_>,
+    state: &Value,
+) -> Result<Option<(Value, ObjectOwnership)>, ProviderError> {
+    let found = remote.find_with_ownership(state).await?;
+    // A create that got no response has left no block in the state.
+    if found.is_some() || (remote.kind == ResourceKind::Claim && state["cidr"].is_null()) {
+        return Ok(found);
+    }
+    if remote.active_restore_revision().await?.is_some() {
+        return Err(unrecovered_error(remote.kind, state, "was not found"));
+    }
+    // A recovery may have added the object and ended since the first read.
+    remote.find_with_ownership(state).await
+}
+
+/// Whether a recovery is active, and has not brought this object up to date.
+pub(crate) async fn may_be_older_than_state(
+    remote: &RemoteObject<'_>,
+    state: &Value,
+    object: &Value,
+) -> Result<bool, ProviderError> {
+    let Some(restore_revision) = remote.active_restore_revision().await? else {
+        return Ok(false);
+    };
+    let is_from_backup = match remote.kind {
+        ResourceKind::Tenant => false,
+        ResourceKind::Pool => Pool::deserialize(object).is_ok_and(|pool| pool.is_closed()),
+        ResourceKind::Claim => object["status"]["revision"].as_u64() < Some(restore_revision),
+    };
+    // Other evidence, such as a lease, may have confirmed the backup's block.
+    let held = resource_blocks(&remote.to_attributes(object));
+    let mut used = resource_blocks(state).into_iter();
+    Ok(is_from_backup || used.any(|block| !held.iter().any(|one| one.contains(block))))
+}
+
+/// The error for an object that the recovery has yet to record. `finding` completes a sentence about it.
+pub(crate) fn unrecovered_error(kind: ResourceKind, state: &Value, finding: &str) -> ProviderError {
+    let (noun, id) = (kind.noun(), state["id"].as_str().unwrap_or_default());
+    let detail = format!(
+        "ipamd was restored from a backup, and the {noun} {id} {finding}. The state may be newer than the backup, and is \
+         unchanged. Have an operator record it, together with the other evidence for its pools:\n  tofu state pull > \
+         current.tfstate\n  ipamctl cluster recover current.tfstate\n\nIf the state is out of date and nothing uses this {noun}, \
+         run `tofu state rm ADDRESS`, or plan again after `ipamctl cluster recover --end`."
+    );
+    Diagnostic::new(format!("The {noun} has not been recovered"), detail)
+        .at_attribute("name")
+        .into()
+}

@@ -248,6 +248,7 @@ fn pools_that_the_backup_lacks_start_closed_until_the_recovery_ends() {
             cidrs: vec!["10.5.0.0/24".parse().unwrap()],
         },
         at_revision: None,
+        preview: false,
     })));
     for pool in ["sub", "lost", "first-use", "new", "inserted"] {
         assert!(is_pool_closed(&harness, pool), "{pool}");

@@ -8,12 +8,13 @@ use allocator::name::Name;
 use ctl_core::failure::CliError;
 use ctl_core::input::text::total_bytes;
 use ctl_core::progress::Progress;
+use serde_json::{Map, Value};
 use tokio::sync::mpsc::{Receiver, channel};
 
 use crate::args::{Import, Source};
 use crate::formats::kea;
 use crate::open::{self, ScannedTables};
-use crate::parsed_row::ParsedRow;
+use crate::parsed_row::{ParsedRow, TERRAFORM_ROW_FIELD};
 use crate::read::{FreeTextMode, ReadOptions};
 use crate::step::RowRef;
 use crate::systems::SourceSystem;
@@ -22,7 +23,11 @@ use crate::systems::SourceSystem;
 const READ_AHEAD_ROWS_MAX: usize = 1_024;
 
 /// The input that is read before anything is changed.
-pub(crate) struct ImportInputs {
+#[expect(
+    missing_debug_implementations,
+    reason = "it holds the rows of all files"
+)]
+pub struct ImportInputs {
     pub(crate) tables: ScannedTables,
     /// The rows before the first claim of each streamed file, such as pools.
     pub(crate) leading_rows: Vec<(RowRef, ParsedRow)>,
@@ -48,7 +53,23 @@ struct StreamedFile {
 }
 
 impl ImportInputs {
-    pub(crate) async fn new(import: &Import, tenant: &Name) -> Result<Self, CliError> {
+    /// Removes the tenant's own resource from the rows of Terraform states, and returns the fields of the newest.
+    pub fn take_tenant(&mut self) -> Option<Map<String, Value>> {
+        let mut tenants = Vec::new();
+        self.leading_rows.retain_mut(|(_, parsed)| {
+            let ParsedRow::Tenant(fields) = parsed else {
+                return true;
+            };
+            let resource = fields.remove(TERRAFORM_ROW_FIELD).unwrap_or_default();
+            tenants.push((resource["createdAt"].to_string(), std::mem::take(fields)));
+            false
+        });
+        let newest = tenants.into_iter().max_by(|one, other| one.0.cmp(&other.0));
+        newest.map(|(_, fields)| fields)
+    }
+
+    /// Reads all tables, and the beginning of every other file.
+    pub async fn new(import: &Import, tenant: &Name) -> Result<Self, CliError> {
         let from = import
             .from
             .map(|source| resolve_source_system(source, import.node.as_deref()))

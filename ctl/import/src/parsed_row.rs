@@ -21,6 +21,8 @@ pub(crate) enum ParsedRow {
     Pool(Map<String, Value>),
     /// Fields of a class.
     Class(Map<String, Value>),
+    /// Fields of the tenant, from a Terraform state.
+    Tenant(Map<String, Value>),
     /// The row is intentionally not imported.
     Skipped(String),
     /// The object is skipped because it is of another kind.
@@ -35,6 +37,8 @@ pub(crate) enum ParsedRow {
 pub(crate) const UNREADABLE_ROW_FIELD: &str = "unreadable row";
 /// The field of a row that stands for another tenant's block.
 pub(crate) const OTHER_TENANT_ROW_FIELD: &str = "row of another tenant";
+/// The field of a row from a Terraform state that has its `TerraformResource`.
+pub(crate) const TERRAFORM_ROW_FIELD: &str = "resource of Terraform";
 
 /// Converts an exported claim or allocation to a request. Of allocations, only claims that hold their block are imported, including
 /// reservations made by claims.

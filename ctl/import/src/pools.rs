@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use allocator::command::Range;
 use allocator::name::Name;
 use allocator::prefix::{Address, Family, Prefix};
 use api::requests::PoolCreate;
@@ -9,6 +10,7 @@ use api::views::Pool;
 
 use crate::address::AddressSpan;
 use crate::dhcp_ranges::PoolDhcpRanges;
+use crate::evidence::Evidence;
 
 /// One block of a pool.
 #[derive(Debug, Clone)]
@@ -200,6 +202,20 @@ impl ImportPoolIndex {
             .find(|(existing, _)| existing.contains(block));
         let forced = forced.map(|(existing, pool)| (*existing, pool));
         forced.or_else(|| self.innermost_pool_containing(space, block))
+    }
+
+    /// The evidence of addresses that are mentioned as used.
+    pub(crate) fn mention(&self, space: &Name, span: AddressSpan, at: String) -> Evidence {
+        let AddressSpan { first, last } = span;
+        let pool = self.pool_for_block(space, Prefix::single(first));
+        Evidence {
+            addresses: Range { first, last },
+            pool: pool.map(|(_, pool)| pool.name.clone()),
+            space: space.clone(),
+            lists_claims: true,
+            seen_macs: Vec::new(),
+            at,
+        }
     }
 
     /// The pools inside a block or equal to it.

@@ -26,6 +26,7 @@ use crate::native_format;
 use crate::octets::LastOctetColumns;
 use crate::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, parse_claim_row};
 use crate::systems::{self, SourceSystem};
+use crate::terraform_state::parse_terraform_state;
 
 /// Bytes that are read at once, and from which the format is recognized.
 const BUFFER_BYTES: usize = 1 << 16;
@@ -128,6 +129,9 @@ fn read_by_format(
         let mut objects = JsonTableBuilder::new(&name);
         let (mut is_own, mut has_warned) = (None, options.from.is_some());
         let mut take = |line, item: Value| {
+            if let Some(rows) = parse_terraform_state(&item, &options.tenant) {
+                return rows.into_iter().all(|parsed| each(0, parsed));
+            }
             let is_native = || {
                 options.from.is_some()
                     || item.as_object().is_none_or(native_format::is_native_object)
@@ -408,6 +412,7 @@ mod tests {
                 messages.push(match parsed {
                     ParsedRow::Claim(fields) => format!("{line} {}", Value::from(fields)),
                     ParsedRow::Class(fields) => format!("{line} class {}", Value::from(fields)),
+                    ParsedRow::Tenant(fields) => format!("{line} tenant {}", Value::from(fields)),
                     ParsedRow::Pool(fields) => format!("{line} pool {}", Value::from(fields)),
                     ParsedRow::Remark(text) => format!("{line} remark: {text}"),
                     ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => {

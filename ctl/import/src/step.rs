@@ -10,6 +10,7 @@ use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
 use api::views::ResolvedCidr;
 use ctl_core::failure::exit_code_for;
 
+use crate::evidence::{RowKind, TerraformResource};
 use crate::sanitize_names::is_pre_edit_name;
 
 /// One thing that an import does. A row may lead to several: a range is several blocks.
@@ -130,22 +131,22 @@ pub struct RowRef {
     /// The name that an earlier release gave the same claim.
     pub(crate) former_name: String,
     /// The row is from a sheet, so its name depends on the other rows.
-    pub(crate) is_from_sheet: bool,
+    pub is_from_sheet: bool,
     /// The row is from `--from text`, so any holder of its address will do.
     pub(crate) is_from_text: bool,
     /// The row is about something else, and only mentions this subnet, gateway or range.
     pub is_implied: bool,
-    /// The row is a DHCP lease or a dynamic range, so it needs no claim in a DHCP range.
-    pub is_for_dhcp_clients: bool,
-    /// The row may be a lease, whose name the DHCP client has chosen.
-    pub may_be_lease: bool,
+    /// What it says about its addresses.
+    pub kind: RowKind,
+    /// Its resource, if it is from a Terraform state.
+    pub terraform: Option<Box<TerraformResource>>,
     /// The row is from an export, and stands for another tenant's block.
     pub is_of_other_tenant: bool,
     /// The fields that the row sets to `false`, which its request omits.
     pub(crate) false_fields: Vec<String>,
     /// A space in which the row would not collide with others.
     pub(crate) suggested_space: Option<Name>,
-    /// The claim's generation, if the row is from an export of ipamd.
+    /// The claim's generation, if the row is from an export of ipamd or a Terraform state.
     pub generation: Option<u64>,
     /// The pool that the row names, or the parent of its pool; empty if it names none.
     pub(crate) pool: String,
@@ -168,8 +169,8 @@ impl RowRef {
             is_from_sheet: false,
             is_from_text: false,
             is_implied: false,
-            is_for_dhcp_clients: false,
-            may_be_lease: false,
+            kind: RowKind::Holder,
+            terraform: None,
             is_of_other_tenant: false,
             false_fields: Vec::new(),
             suggested_space: None,
@@ -191,7 +192,7 @@ impl RowRef {
         let block: Prefix = held["cidr"].as_str()?.parse().ok()?;
         let reason = match held["reservedAs"].as_str()? {
             // The server could lease the address of any other host to a second client.
-            "DhcpRange" if self.is_for_dhcp_clients => "it is left to the DHCP server",
+            "DhcpRange" if self.kind.is_for_dhcp_clients() => "it is left to the DHCP server",
             "Gateway" => {
                 "it is a gateway or next hop; 'ipamctl claim create --router' records the router"
             }
@@ -203,6 +204,7 @@ impl RowRef {
     /// The file and the line.
     pub fn at(&self) -> String {
         match self.line {
+            0 if self.terraform.is_some() => format!("{}, {}", self.file, self.name),
             0 => self.file.to_string(),
             line => format!("{}, {} {line}", self.file, self.unit),
         }

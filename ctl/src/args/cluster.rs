@@ -39,7 +39,7 @@ pub(crate) enum ClusterCommand {
     },
     /// After a restore: record the addresses that are in use, and open their pools
     ///
-    /// The addresses come from any files that import reads.
+    /// The addresses come from any files that import reads, such as exports, tables, DHCP leases and Terraform states.
     #[command(
         mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
         mut_arg("update", |flag| flag.hide(true)),

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{Manager, Placement};
+use allocator::command::{Manager, Placement, Range};
+use allocator::legacy::TERRAFORM_MARKER_ANNOTATION;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
-use api::fields::{ClaimPurpose, ClaimTarget, PoolRef};
+use allocator::view::Phase;
+use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{MAC_LABEL, macs_in_label};
 use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
@@ -23,6 +25,9 @@ pub(super) struct ClaimSummary {
     pub(super) block: Prefix,
     pub(super) owner: Option<String>,
     pub(super) generation: u64,
+    pub(super) phase: Phase,
+    /// The marker of its Terraform resource.
+    pub(super) marker: Option<String>,
     pub(super) has_lease: bool,
     pub(super) is_reservation: bool,
     pub(super) placement: Placement,
@@ -106,12 +111,13 @@ impl Inventory {
     }
 
     /// The claims of a pool that overlap a block.
-    pub(super) fn overlapping(&self, pool: &str, block: Prefix) -> Vec<&ClaimSummary> {
-        let up_to = self.by_address.range(..=(pool.to_owned(), block.last()));
+    pub(super) fn overlapping(&self, pool: &str, block: impl Into<Range>) -> Vec<&ClaimSummary> {
+        let range: Range = block.into();
+        let up_to = self.by_address.range(..=(pool.to_owned(), range.last));
         up_to
             .rev()
             .map(|(_, name)| &self.claims[name])
-            .take_while(|held| held.pool == pool && held.block.overlaps(block))
+            .take_while(|held| held.pool == pool && range.overlaps(held.block.into()))
             .collect()
     }
 
@@ -158,6 +164,8 @@ impl ClaimSummary {
             block: claim.status.allocated_cidr.0,
             owner: claim.owner.as_ref().map(ToString::to_string),
             generation: claim.status.generation,
+            phase: claim.status.phase,
+            marker: terraform_marker(&claim.annotations).cloned(),
             has_lease: claim.status.expires_at.is_some(),
             is_reservation: claim.purpose == Some(ClaimPurpose::Reservation),
             placement: match (claim.router, claim.in_dhcp_range) {
@@ -166,12 +174,7 @@ impl ClaimSummary {
                 _ => Placement::Ordinary,
             },
             is_from_backup: claim.status.revision < restore_revision,
-            macs: claim
-                .labels
-                .0
-                .get(MAC_LABEL)
-                .map(|label| macs_in_label(label))
-                .unwrap_or_default(),
+            macs: labelled_macs(&claim.labels),
             host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),
         }
     }
@@ -184,6 +187,17 @@ impl ClaimSummary {
             None => format!("{name} at {block}"),
         }
     }
+}
+
+/// The normalized MAC addresses of the label `mac`.
+pub(super) fn labelled_macs(labels: &Labels) -> Vec<String> {
+    let label = labels.0.get(MAC_LABEL);
+    label.map(|it| macs_in_label(it)).unwrap_or_default()
+}
+
+/// The marker by which a Terraform resource recognizes the object with these annotations.
+pub(super) fn terraform_marker(annotations: &Labels) -> Option<&String> {
+    annotations.0.get(TERRAFORM_MARKER_ANNOTATION)
 }
 
 /// It is a block that a host has of its parent (`nodeBlock`).

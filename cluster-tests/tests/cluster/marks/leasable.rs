@@ -19,6 +19,8 @@ enum Form {
     Host,
     /// `<a>` is in use, but the command may stop instead.
     Mention,
+    /// `<a>` may be a DHCP client. An import stops, and a recovery takes nothing out of the range.
+    Seen,
     /// It takes nothing out of the range.
     Dynamic,
 }
@@ -26,10 +28,10 @@ enum Form {
 /// `<a>` and `<b>` are neighbors in the range .100 to .109 of the network `<net>`. `<own>` is outside of the range.
 const FILES: [(Form, &str); 23] = [
     (Form::Host, "IP,Hostname\n<a>,<name>"),
-    (Form::Host, "IP,Name,Lease Expiration\n<a>,<kept>,tomorrow"),
+    (Form::Seen, "IP,Name,Lease Expiration\n<a>,<kept>,tomorrow"),
     (
         Form::Host,
-        "IPAddress,AddressState,HostName,LeaseExpiryTime\n<a>,Active,<kept>,12/31/2099",
+        "IPAddress,AddressState,HostName,LeaseExpiryTime\n<a>,ActiveReservation,<kept>,12/31/2099",
     ),
     (Form::Host, "IP,Hostname,iLO\n<own>,<name>,<a>"),
     (Form::Mention, "IP,Hostname\n<a>-<b>,<name>"),
@@ -93,7 +95,7 @@ fn check_case(terminal: &IpamctlTerminal, command: &str, case: u8) -> Result<()>
         (vec![command.to_owned()], Vec::new(), BTreeSet::from([109]));
     for (index, (form, template)) in files.iter().enumerate() {
         let host: u8 = random.random_range(101..104);
-        in_use.extend((*form != Form::Dynamic).then_some(host));
+        in_use.extend(matches!(form, Form::Host | Form::Mention).then_some(host));
         in_use.extend((*form != Form::Dynamic && template.contains("<b>")).then_some(host + 1));
         let text = format!("{template}\n")
             .replace("<a>", &format!("<net>.{host}"))
@@ -114,7 +116,8 @@ fn check_case(terminal: &IpamctlTerminal, command: &str, case: u8) -> Result<()>
     if output.code == 0 {
         assert_eq!(unleasable_hosts(terminal, case)?, in_use, "{report}");
     } else {
-        let may_stop = |form| form == Form::Mention || (form == Form::Host && command == "import");
+        let may_stop =
+            |form| form == Form::Mention || (form != Form::Dynamic && command == "import");
         assert!(files.iter().any(|it| may_stop(it.0)), "{report}");
     }
     Ok(())

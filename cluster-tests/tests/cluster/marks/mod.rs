@@ -1,5 +1,6 @@
 //! `ipamctl` with DHCP ranges, routers, managers and the other marks of state version 6.
 
+mod evidence;
 mod files;
 mod flags;
 mod leasable;

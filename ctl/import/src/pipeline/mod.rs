@@ -4,7 +4,7 @@
 
 mod tables;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -23,8 +23,11 @@ use serde_json::{Map, Value};
 use crate::args::Import;
 use crate::claim_requests::{set_default_claim_name, validate_claim};
 use crate::class_requests;
+use crate::evidence::{Evidence, RowKind};
 use crate::files::{ImportInputs, StreamedFileQueue};
-use crate::parsed_row::{OTHER_TENANT_ROW_FIELD, ParsedRow, UNREADABLE_ROW_FIELD};
+use crate::parsed_row::{
+    OTHER_TENANT_ROW_FIELD, ParsedRow, TERRAFORM_ROW_FIELD, UNREADABLE_ROW_FIELD,
+};
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
 use crate::sheet::ImportTables;
@@ -59,8 +62,8 @@ pub struct ImportPipeline<'a> {
     streamed_rows: usize,
     pub(crate) accepts_exports: Option<bool>,
     marks: MarkSupport,
-    /// The claims that hold addresses of a range or a mention. No step asks for those addresses.
-    pub covering_claims: BTreeSet<String>,
+    /// Addresses that cells mention as used, and that were allocated already. No step asks for them.
+    held_mentions: Vec<Evidence>,
 }
 
 impl<'a> ImportPipeline<'a> {
@@ -69,13 +72,32 @@ impl<'a> ImportPipeline<'a> {
     /// # Errors
     /// A file cannot be read, or a table has addresses that the import would leave free.
     pub async fn new(context: &'a Context, import: &'a Import) -> Result<Self, CliError> {
+        let inputs = ImportInputs::new(import, context.tenant()?).await?;
+        Self::start(context, import, inputs, |_| {}).await
+    }
+
+    /// The same for the files of a recovery, in which a row with a name goes before a sighting.
+    pub async fn for_recovery(
+        context: &'a Context,
+        import: &'a Import,
+        inputs: ImportInputs,
+    ) -> Result<Self, CliError> {
+        Self::start(context, import, inputs, ImportTables::prepare_for_recovery).await
+    }
+
+    async fn start(
+        context: &'a Context,
+        import: &'a Import,
+        inputs: ImportInputs,
+        prepare: fn(&mut ImportTables),
+    ) -> Result<Self, CliError> {
         let ImportInputs {
             tables,
             leading_rows,
             streams,
             notes,
             progress,
-        } = ImportInputs::new(import, context.tenant()?).await?;
+        } = inputs;
         let mut pipeline = Self {
             context,
             import,
@@ -91,8 +113,9 @@ impl<'a> ImportPipeline<'a> {
             streamed_rows: 0,
             accepts_exports: None,
             marks: MarkSupport::default(),
-            covering_claims: BTreeSet::new(),
+            held_mentions: Vec::new(),
         };
+        prepare(&mut pipeline.sheets);
         for (location, parsed) in leading_rows {
             let location = pipeline.assign_row_number(location, &parsed);
             pipeline.process_parsed_row(location, parsed).await?;
@@ -204,9 +227,17 @@ impl<'a> ImportPipeline<'a> {
 
     async fn process_parsed_row(
         &mut self,
-        location: RowRef,
-        parsed: ParsedRow,
+        mut location: RowRef,
+        mut parsed: ParsedRow,
     ) -> Result<(), CliError> {
+        if let ParsedRow::Claim(fields) | ParsedRow::Pool(fields) = &mut parsed
+            && let Some(resource) = fields.remove(TERRAFORM_ROW_FIELD)
+        {
+            match serde_json::from_value(resource) {
+                Ok(resource) => location.terraform = Some(resource),
+                Err(error) => parsed = ParsedRow::Invalid(error.to_string()),
+            }
+        }
         let step = match parsed {
             ParsedRow::Claim(fields) => self.build_claim_step(location, fields).await?,
             ParsedRow::Pool(fields) => return self.process_native_pool(location, fields).await,
@@ -220,6 +251,7 @@ impl<'a> ImportPipeline<'a> {
                     Err(problem) => ImportStep::refused(location, &problem),
                 }
             }
+            ParsedRow::Tenant(_) => ImportStep::skipped(location, "it is the tenant itself"),
             ParsedRow::Remark(text) => ImportStep::Note(format!("{}: {text}", location.file)),
             ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => {
                 ImportStep::skipped(location, reason)
@@ -327,6 +359,14 @@ impl<'a> ImportPipeline<'a> {
         location.suggested_space = found.suggested_space;
         let (space, block) = (found.space, location.cidr.parse::<Prefix>().ok());
         location.space = Some(space.clone());
+        let names_holder = !location.is_unnamed()
+            || location.generation.is_some()
+            || ["owner", "router", "inDhcpRange"]
+                .iter()
+                .any(|field| fields.contains_key(*field));
+        if !location.is_from_sheet && !names_holder && block.is_some_and(Prefix::is_single) {
+            location.kind = RowKind::FixedHost;
+        }
         // A gateway may be in another network of the files than `--pool`.
         let is_elsewhere = |name: &str| {
             let pool = block.and_then(|block| self.spaces.pools.pool_for_block(&space, block));

@@ -10,6 +10,7 @@ use ctl_core::failure::CliError;
 
 use super::ImportPipeline;
 use crate::address::AddressSpan;
+use crate::evidence::Evidence;
 use crate::open::FROM_TEXT_HINT;
 use crate::read::has_extension;
 use crate::scanner::ScannedAddresses;
@@ -106,7 +107,8 @@ impl ImportPipeline<'_> {
                 .list_allocations(&space, "contains", span.first.to_string())
                 .await?;
             if finding.is_fatal {
-                self.record_covering_claims(&held, &[span]);
+                let mention = self.spaces.pools.mention(&space, span, at.clone());
+                self.held_mentions.push(mention);
             }
             if !held
                 .iter()
@@ -121,12 +123,16 @@ impl ImportPipeline<'_> {
         Ok(())
     }
 
-    fn record_covering_claims(&mut self, held: &[Allocation], spans: &[AddressSpan]) {
-        let covering = held.iter().filter(|one| {
-            !one.awaits_reclaim() && spans.iter().any(|span| span.overlaps(one.cidr.0.into()))
-        });
-        self.covering_claims
-            .extend(covering.filter_map(|one| one.claim.as_ref().map(Name::to_string)));
+    /// The addresses that the tables show in use. Each row in ipamd's own format has a step instead.
+    pub fn evidence(&self) -> Vec<Evidence> {
+        let of_tables = self.sheets.evidence(&self.spaces.pools);
+        let mut all: Vec<Evidence> = of_tables.chain(self.held_mentions.clone()).collect();
+        if let Some(forced) = self.import.pool.as_ref().filter(|it| it.tenant.is_some()) {
+            for one in &mut all {
+                one.pool = Some(forced.to_string());
+            }
+        }
+        all
     }
 
     async fn list_allocations(
@@ -174,7 +180,6 @@ impl ImportPipeline<'_> {
         }
         held.sort_by_key(|one| one.cidr.0);
         held.dedup();
-        self.record_covering_claims(&held, &ranges);
         for queued in
             self.sheets
                 .row_requests(row, &self.spaces.pools, &held, self.context.tenant()?)

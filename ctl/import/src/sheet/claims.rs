@@ -83,8 +83,7 @@ impl ImportTables {
             let entry = &self.entries[at];
             let location = RowRef {
                 is_from_sheet: true,
-                is_for_dhcp_clients: self.is_for_dhcp_clients(entry, pools),
-                may_be_lease: entry.role.is_host() && table.may_have_leases(),
+                kind: self.entry_kind(entry, pools),
                 is_from_text: table.grid.origin == TableSource::FreeText,
                 is_implied: entry.role.is_implied_reservation(),
                 ..location.clone()
@@ -349,7 +348,7 @@ impl ImportTables {
 
     /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
     /// and a further interface have neither.
-    fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
+    pub(super) fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
         if entry.role != AddressRole::Extra {
             return entry.role == AddressRole::Host;
         }

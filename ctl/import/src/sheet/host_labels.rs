@@ -40,7 +40,7 @@ impl ClassifiedTable {
                 MAC_LABEL,
                 ORIGINAL_MAC_ANNOTATION,
                 parse_mac,
-                row_macs(&cells),
+                row_macs(&cells).map(|macs| macs.join(", ")),
             ),
         ] {
             let value = value.filter(|_| is_host);
@@ -88,8 +88,8 @@ impl ClassifiedTable {
     }
 }
 
-/// The MAC addresses in the first cell that has any, as a label.
-fn row_macs(cells: &RowCells<'_>) -> Option<String> {
+/// The MAC addresses in the first cell that has any.
+pub(super) fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
     /// As many as fit into the value of a label.
     const MACS_MAX: usize = 13;
     let meaning = label_column_meaning(MAC_LABEL);
@@ -98,7 +98,7 @@ fn row_macs(cells: &RowCells<'_>) -> Option<String> {
         .map(|(_, cell)| macs_in_label(cell));
     let mut macs = lists.find(|macs| !macs.is_empty())?;
     macs.truncate(MACS_MAX);
-    Some(macs.join(", "))
+    Some(macs)
 }
 
 fn label_column_meaning(key: &str) -> ColumnMeaning {

@@ -7,6 +7,7 @@ use super::assignment::subtract_spans;
 use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
+use crate::evidence::RowKind;
 use crate::grid::TableSource;
 use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
 use crate::pools::ImportPoolIndex;
@@ -77,7 +78,7 @@ impl ImportTables {
                     .overlapping(space, part)
                     .filter(|(_, holder)| {
                         let holder = &self.entries[*holder as usize];
-                        holder.role.is_host() && !self.is_for_dhcp_clients(holder, pools)
+                        holder.role.is_host() && !self.may_stay_leasable(holder, pools)
                     });
                 let reserved = pools.reserved_addresses(name, part.smallest_enclosing_block());
                 let mut holes: Vec<AddressSpan> = reserved.map(AddressSpan::single).collect();
@@ -86,6 +87,12 @@ impl ImportTables {
                 subtract_spans(part, holes)
             });
         parts.collect()
+    }
+
+    /// Whether a host in a DHCP range gets no claim. In a recovery, a sighting only confirms the range.
+    pub(super) fn may_stay_leasable(&self, entry: &AddressEntry, pools: &ImportPoolIndex) -> bool {
+        let kind = self.entry_kind(entry, pools);
+        kind.is_for_dhcp_clients() || (self.is_for_recovery && kind == RowKind::Seen)
     }
 
     /// Whether an entry is a lease, a dynamic range, or an end of one such as "DHCP start".

@@ -16,6 +16,7 @@ mod classify;
 mod clouds;
 mod coverage;
 mod damage;
+mod evidence;
 mod free_rows;
 mod host_labels;
 mod leasable;
@@ -95,6 +96,8 @@ pub(super) struct ImportTables {
     assigned: AddressIntervalMap,
     /// The addresses that rows list as unused.
     listed_free: AddressIntervalMap,
+    /// The tables are the evidence of a recovery.
+    is_for_recovery: bool,
     /// Messages about the whole import.
     pub(super) notes: Vec<String>,
 }
@@ -115,6 +118,7 @@ impl ImportTables {
             skipped_rows: BTreeMap::new(),
             assigned: AddressIntervalMap::default(),
             listed_free: AddressIntervalMap::default(),
+            is_for_recovery: false,
             notes: Vec::new(),
         };
         let mut titles = None;
@@ -299,7 +303,7 @@ impl ImportTables {
             let entry = &self.entries[*at as usize];
             let is_host_in_range = entry.role.is_host()
                 && pools.overlaps_dhcp_range(&self.spaces[entry.space as usize], entry.span);
-            let is_dhcp_client = is_host_in_range && self.is_for_dhcp_clients(entry, pools);
+            let is_dhcp_client = is_host_in_range && self.may_stay_leasable(entry, pools);
             (
                 if is_dhcp_client {
                     AddressRole::Extra

@@ -21,7 +21,9 @@ fn describe_parsed_row(parsed: ParsedRow) -> String {
         ParsedRow::Claim(fields) => Value::from(fields).to_string(),
         ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => format!("skipped: {reason}"),
         ParsedRow::Invalid(reason) => format!("wrong: {reason}"),
-        ParsedRow::Pool(_) | ParsedRow::Class(_) | ParsedRow::Remark(_) => panic!("{parsed:?}"),
+        ParsedRow::Pool(_) | ParsedRow::Class(_) | ParsedRow::Tenant(_) | ParsedRow::Remark(_) => {
+            panic!("{parsed:?}")
+        }
     }
 }
 

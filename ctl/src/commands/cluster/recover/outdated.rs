@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use allocator::name::Name;
-use allocator::prefix::Prefix;
+use allocator::prefix::{Address, Prefix};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
 use ctl_import::leased_ranges;
@@ -33,12 +33,6 @@ const POOL_LAYOUT_FIELDS: [&str; 14] = [
 
 /// The first respect in which the layout of an exported pool differs from the backup's.
 pub(super) fn layout_difference(known: &Pool, row: &PoolCreate) -> Option<&'static str> {
-    let networks = |cidrs: &[ResolvedCidr]| -> BTreeSet<_> {
-        cidrs
-            .iter()
-            .map(|it| (it.cidr.0, it.subnet.0, it.gateway))
-            .collect()
-    };
     // An export of 0.3.0 has no rules.
     let has_rules = row.resolved_cidrs.iter().any(|it| it.flat.is_some());
     let same_rules = || {
@@ -85,6 +79,12 @@ pub(super) fn layout_difference(known: &Pool, row: &PoolCreate) -> Option<&'stat
         .into_iter()
         .find(|(_, is_same)| !is_same)
         .map(|(field, _)| field)
+}
+
+/// The blocks with their subnets and gateways.
+pub(super) fn networks(cidrs: &[ResolvedCidr]) -> BTreeSet<(Prefix, Prefix, Option<Address>)> {
+    let all = cidrs.iter();
+    all.map(|it| (it.cidr.0, it.subnet.0, it.gateway)).collect()
 }
 
 /// What to do about such a difference. `was_asked`: `--release-unlisted` is set, and has not replaced the pool.

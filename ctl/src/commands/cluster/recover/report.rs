@@ -20,6 +20,8 @@ pub(super) enum RecoveryChange {
     Unlisted,
     /// The claim is in none of the files, and is released.
     Release,
+    /// The block is in its grace period, which has ended according to an export.
+    Reclaim,
     /// The row cannot be applied.
     Conflict,
 }

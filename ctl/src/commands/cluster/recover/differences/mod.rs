@@ -1,6 +1,9 @@
 //! Compares the rows of the files with the restored state. Changes nothing.
 
 mod pools;
+mod sightings;
+mod terraform;
+mod unlisted;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,19 +11,18 @@ use allocator::command::{Placement, Range};
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
-use api::address_range;
-use api::fields::{ClaimPurpose, ClaimTarget, PoolRef};
-use api::problem::Problem;
+use api::fields::{ClaimTarget, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
-use ctl_import::{RowRef, is_name_of_row, leased_ranges};
+use ctl_import::{Evidence, RowKind, RowRef, is_name_of_row};
 use serde_json::Value;
 
+use super::allocations::Allocations;
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims,
 };
-use crate::commands::inventory::{ClaimSummary, Inventory};
+use crate::commands::inventory::{ClaimSummary, Inventory, labelled_macs, terraform_marker};
 
 /// A recovery claim to send.
 #[derive(Debug)]
@@ -37,42 +39,25 @@ pub(super) struct RecoveryClaim {
     pub(super) location: RowRef,
 }
 
-impl RecoveryClaim {
-    /// The refused claim as a router or a fixed host, if that is what its address calls for.
-    pub(super) fn with_placement(
-        &self,
-        mut claim: ClaimCreate,
-        problem: &Problem,
-    ) -> Option<ClaimCreate> {
-        let block: Prefix = claim.cidr.as_ref()?.parse().ok()?;
-        if self.is_implied
-            || claim.exported.is_some()
-            || claim.purpose == Some(ClaimPurpose::Reservation)
-            || !block.is_single()
-        {
-            return None;
-        }
-        match (
-            problem.facts.get("held")?["reservedAs"].as_str()?,
-            self.location.is_for_dhcp_clients,
-        ) {
-            ("FormerDhcpRange" | "DhcpRange", false) => claim.in_dhcp_range = true,
-            ("FormerDhcpRange", true) if self.location.may_be_lease => claim.in_dhcp_range = true,
-            ("Gateway", false) if self.location.reason_to_skip(problem).is_some() => {
-                claim.router = true;
-            }
-            _ => return None,
-        }
-        Some(claim)
-    }
+/// The claim that holds a block according to a row.
+#[derive(Debug)]
+struct ListedClaim {
+    name: String,
+    block: Prefix,
+    macs: Vec<String>,
+    /// Where the row is.
+    at: String,
 }
 
 /// The result of the comparison.
 #[derive(Debug)]
 pub(super) struct RecoveryDiff<'a> {
-    inventory: &'a Inventory,
+    pub(super) inventory: &'a Inventory,
+    pub(super) allocations: &'a Allocations,
+    /// The addresses that the files show in use.
+    pub(super) evidence: Vec<Evidence>,
     /// The claims whose addresses the files name without a row for them. They are in use.
-    covering_claims: &'a BTreeSet<String>,
+    mentioned_claims: BTreeSet<&'a str>,
     /// The files are said to list everything.
     is_complete: bool,
     pub(super) lines: Vec<RecoveryReportRow>,
@@ -109,8 +94,19 @@ pub(super) struct RecoveryDiff<'a> {
     pub(super) pools_with_claims: BTreeSet<String>,
     /// Names of the cluster's claims that a row confirms or replaces.
     matched_claims: BTreeSet<&'a str>,
+    /// Those of them that a row replaces.
+    ended_claims: BTreeSet<&'a str>,
+    /// The pools that an export describes, and those that a Terraform state does.
+    exported_pools: BTreeSet<String>,
+    pub(super) terraform_pools: BTreeSet<String>,
+    /// Pools that are draining in the backup only.
+    pub(super) no_longer_draining: BTreeSet<String>,
+    /// The pools whose reserved addresses a row sets, with the DHCP ranges of that row.
+    stated_ranges: BTreeMap<String, Vec<Range>>,
+    /// Number of sightings in DHCP ranges that may be no leases.
+    pub(super) seen_in_dhcp_ranges: u64,
     /// The rows so far, by pool and first address, and by name: the block and where the row is.
-    blocks: BTreeMap<(String, Address), (Prefix, String)>,
+    blocks: BTreeMap<(String, Address), ListedClaim>,
     names: BTreeMap<String, (Prefix, String)>,
     /// Subnets that the rows' masks suggest and that the cluster has as a part of their parent.
     merged: BTreeMap<String, PoolRef>,
@@ -119,12 +115,21 @@ pub(super) struct RecoveryDiff<'a> {
 impl<'a> RecoveryDiff<'a> {
     pub(super) fn new(
         inventory: &'a Inventory,
-        covering_claims: &'a BTreeSet<String>,
+        allocations: &'a Allocations,
+        evidence: Vec<Evidence>,
         is_complete: bool,
     ) -> Self {
         Self {
             inventory,
-            covering_claims,
+            allocations,
+            mentioned_claims: unlisted::mentioned_claims(inventory, &evidence),
+            evidence,
+            ended_claims: BTreeSet::new(),
+            exported_pools: BTreeSet::new(),
+            terraform_pools: BTreeSet::new(),
+            no_longer_draining: BTreeSet::new(),
+            stated_ranges: BTreeMap::new(),
+            seen_in_dhcp_ranges: 0,
             is_complete,
             lines: Vec::new(),
             unchanged: 0,
@@ -156,6 +161,7 @@ impl<'a> RecoveryDiff<'a> {
         let Some(block) = claim.cidr.as_ref().and_then(|cidr| cidr.parse().ok()) else {
             return self.record_conflict(&claim, format!("{} names no block", location.at()));
         };
+        let carved_from = self.place_terraform_claim(location, &mut claim, block);
         if claim.target == Some(ClaimTarget::ScopeRange) {
             return self.compare_range_row(location, claim, &name, block);
         }
@@ -171,18 +177,25 @@ impl<'a> RecoveryDiff<'a> {
         {
             named.name = pool;
         }
-        let pool = self.pool_for_claim_row(&claim, &name, block);
+        let pool = carved_from.unwrap_or_else(|| self.pool_for_claim_row(&claim, &name, block));
         self.pools_with_claims.insert(pool.clone());
-        let mut blocking = self.inventory.overlapping(&pool, block);
-        if claim.exported.is_some() {
+        let blocking = self.inventory.overlapping(&pool, block);
+        if claim.exported.is_some() && location.terraform.is_none() {
             self.pools_with_exported_claims.insert(pool.clone());
-        } else {
-            inherit_placement(&mut claim, block, &blocking);
         }
         if claim.exported.is_some_and(|it| it.phase == Phase::Released) {
             return self.compare_released_row(location, claim, &blocking);
         }
-        if location.is_for_dhcp_clients && blocking.is_empty() && self.stays_leasable(&pool, block)
+        self.record_evidence(location, &claim, &pool, block);
+        if location.kind.is_sighting() {
+            return self.compare_sighting(location, claim, &pool, block);
+        }
+        if claim.exported.is_none() {
+            inherit_placement(&mut claim, block, &blocking);
+        }
+        if location.kind == RowKind::DynamicRange
+            && blocking.is_empty()
+            && self.is_in_dhcp_range(&pool, block)
         {
             self.unchanged += 1;
             return;
@@ -203,14 +216,32 @@ impl<'a> RecoveryDiff<'a> {
             {
                 held.name.clone()
             }
-            _ if self.namesake_stays(location, &name) => {
+            // The files also list the address of the claim that has this name.
+            _ if location.generation.is_none() && self.mentioned_claims.contains(name.as_str()) => {
                 format!("{name}-{}", block.first())
             }
             _ => name,
         };
-        claim.name = Some(name.clone());
+        claim.name = Some(name);
+        if location.terraform.is_none()
+            || self.admit_terraform_claim(location, &mut claim, &pool, block)
+        {
+            self.compare_holder(location, claim, &pool, block);
+        }
+    }
+
+    /// Takes a row that names the holder of a block. It replaces the claims that have its block or its name.
+    fn compare_holder(
+        &mut self,
+        location: &RowRef,
+        mut claim: ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        let name = claim.name.clone().unwrap_or_default();
+        let mut blocking = self.inventory.overlapping(pool, block);
         if !location.is_implied {
-            match self.check_duplicate_row(location, &pool, &name, block) {
+            match self.check_duplicate_row(location, pool, &claim, block) {
                 Some(Ok(())) => return,
                 Some(Err(detail)) => return self.record_conflict(&claim, detail),
                 None => {}
@@ -220,15 +251,7 @@ impl<'a> RecoveryDiff<'a> {
         let mut is_superseded = false;
         if let Some(held) = namesake {
             let same_owner = claim.owner.is_none() || claim.owner == held.owner;
-            // An export shows that the claim was released and made again, or that its lease was removed.
-            is_superseded = held.is_from_backup
-                && self.is_pool_closed_or_unknown(&held.pool)
-                && location.generation.is_some_and(|generation| {
-                    generation > held.generation
-                        || (held.has_lease
-                            && claim.ttl_seconds.is_none()
-                            && claim.exported.is_none())
-                });
+            is_superseded = self.is_superseded(location, &claim, held);
             if held.pool == pool && held.block == block && same_owner && !is_superseded {
                 if claim.exported.is_some()
                     && held.is_from_backup
@@ -253,7 +276,7 @@ impl<'a> RecoveryDiff<'a> {
             .extend(blocking.iter().map(|held| held.name.as_str()));
         if let Some(detail) = blocking
             .iter()
-            .find_map(|held| self.conflict_reason(held, block))
+            .find_map(|held| self.conflict_reason(location, held, block))
         {
             return self.record_conflict(&claim, detail);
         }
@@ -261,6 +284,8 @@ impl<'a> RecoveryDiff<'a> {
             held.is_reservation || !held.is_from_backup || (is_superseded && held.block == block)
         });
         self.blockers.extend(blockers);
+        self.ended_claims
+            .extend(blocking.iter().map(|held| held.name.as_str()));
         let change = if blocking.is_empty() {
             RecoveryChange::Add
         } else {
@@ -284,18 +309,30 @@ impl<'a> RecoveryDiff<'a> {
             .extend(moved.map(|held| (self.lines.len() - 1, held)));
     }
 
-    /// Whether the row must not end the claim that has its name: a DHCP client may have chosen that name, or the files also list
-    /// that claim's address.
-    fn namesake_stays(&self, location: &RowRef, name: &str) -> bool {
-        (location.may_be_lease && self.inventory.claims.contains_key(name))
-            || (location.generation.is_none() && self.covering_claims.contains(name))
+    /// Whether a row replaces its namesake even at the same block and with the same owner.
+    fn is_superseded(&self, location: &RowRef, claim: &ClaimCreate, held: &ClaimSummary) -> bool {
+        let is_closed = self.is_pool_closed_or_unknown(&held.pool);
+        // The server updates only the backup's claims in place, and only from an export.
+        let is_updated = is_closed && held.is_from_backup && claim.exported.is_some();
+        // An export shows that the claim was released and made again, or that its lease was removed.
+        let is_newer = held.is_from_backup
+            && location.generation.is_some_and(|generation| {
+                generation > held.generation
+                    || (held.has_lease && claim.ttl_seconds.is_none() && claim.exported.is_none())
+            });
+        let has_other_mac = sightings::macs_differ(&held.macs, &labelled_macs(&claim.labels));
+        let has_other_marker = location.terraform.is_some()
+            && terraform_marker(&claim.annotations)
+                .is_some_and(|it| Some(it) != held.marker.as_ref());
+        (is_closed && is_newer)
+            || (!is_updated && ((is_closed && has_other_mac) || has_other_marker))
     }
 
     /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
     /// only if the files cover that pool, too.
     pub(super) fn finish(&mut self) {
-        self.matched_claims
-            .extend(self.covering_claims.iter().map(String::as_str));
+        self.matched_claims.extend(&self.mentioned_claims);
+        self.compare_seen_macs();
         for (line, held) in std::mem::take(&mut self.moves) {
             if self.pools_with_claims.contains(&held.pool) {
                 continue;
@@ -320,6 +357,13 @@ impl<'a> RecoveryDiff<'a> {
     ) {
         self.matched_claims
             .extend(blocking.iter().map(|held| held.name.as_str()));
+        let ended = blocking.iter().filter(|held| {
+            held.is_from_backup
+                && !held.is_reservation
+                && self.is_pool_closed_or_unknown(&held.pool)
+        });
+        let ended: Vec<&str> = ended.map(|held| held.name.as_str()).collect();
+        self.ended_claims.extend(ended);
         self.lines.push(claim_report_row(
             RecoveryChange::Add,
             &claim,
@@ -397,63 +441,9 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
-    /// Whether a block lies in a DHCP range of a pool that no row changes.
-    fn stays_leasable(&self, pool: &str, block: Prefix) -> bool {
-        let known = self
-            .inventory
-            .pools
-            .get(pool)
-            .filter(|_| !self.described_pools.contains(pool));
-        let ranges = known.into_iter().flat_map(|it| &it.status.leasable_ranges);
-        Range::from(block)
-            .without(ranges.filter_map(|it| address_range(it)))
-            .is_empty()
-    }
-
-    /// Whether a current or former DHCP range of a complete export lies on a reservation.
-    fn is_replaced_by_range(&self, held: &ClaimSummary) -> bool {
-        let row = Name::new(&held.pool)
-            .ok()
-            .and_then(|pool| self.exact_pools.get(&pool));
-        !self.pools_with_exported_claims.is_empty()
-            && row
-                .into_iter()
-                .flat_map(leased_ranges)
-                .any(|it| it.overlaps(held.block.into()))
-    }
-
-    /// The backup's reservations that an export lacks, and that stay.
-    pub(super) fn kept_reservations(&self) -> impl Iterator<Item = &ClaimSummary> {
-        let is_exported = |pool: &String| {
-            self.pools_with_exported_claims.contains(pool)
-                || (self.described_pools.contains(pool)
-                    && !self.pools_with_exported_claims.is_empty())
-        };
-        self.unmatched_claims().filter(move |held| {
-            held.is_reservation && is_exported(&held.pool) && !self.is_replaced_by_range(held)
-        })
-    }
-
-    fn unmatched_claims(&self) -> impl Iterator<Item = &'a ClaimSummary> {
-        let claims = self.inventory.claims.values();
-        claims
-            .filter(|held| held.is_from_backup && !self.matched_claims.contains(held.name.as_str()))
-    }
-
     /// Another tenant's pool is not in the inventory, and may be closed.
     fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
         self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
-    }
-
-    /// The backup's claims in the files' pools that no row mentions. A reservation is among them only if a range has replaced it.
-    /// Only an export can show that a router is gone, because the rows of gateways in other files are skipped.
-    pub(super) fn unlisted_claims(&self) -> Vec<&'a ClaimSummary> {
-        let is_unlisted = |held: &&ClaimSummary| match (held.is_reservation, held.placement) {
-            (true, _) => self.is_replaced_by_range(held),
-            (false, Placement::Router) => self.pools_with_exported_claims.contains(&held.pool),
-            (false, _) => self.pools_with_claims.contains(&held.pool),
-        };
-        self.unmatched_claims().filter(is_unlisted).collect()
     }
 
     pub(super) fn conflict_count(&self) -> usize {
@@ -491,33 +481,53 @@ impl<'a> RecoveryDiff<'a> {
         &mut self,
         location: &RowRef,
         pool: &str,
-        name: &str,
+        claim: &ClaimCreate,
         block: Prefix,
     ) -> Option<Result<(), String>> {
-        let named = self.names.get(name);
-        if named.is_some_and(|(other, _)| *other == block) {
+        let name = claim.name.clone().unwrap_or_default();
+        let named = self.names.get(&name).map(|(block, at)| (*block, at));
+        if named.is_some_and(|(other, _)| other == block) {
             return Some(Ok(()));
         }
-        let before = self
-            .blocks
-            .range(..=(pool.to_owned(), block.last()))
-            .next_back();
-        let before = before.filter(|((of, _), (other, _))| of == pool && other.overlaps(block));
-        if let Some((other, at)) = named.or(before.map(|(_, row)| row)) {
+        let before = self.listed_claim(pool, block).map(|it| (it.block, &it.at));
+        if let Some((other, at)) = named.or(before) {
             return Some(Err(format!(
                 "{} contradicts {at}, which has {other}",
                 location.at()
             )));
         }
-        let row = (block, location.at());
-        self.blocks
-            .insert((pool.to_owned(), block.first()), row.clone());
-        self.names.insert(name.to_owned(), row);
+        let (mut macs, at) = (labelled_macs(&claim.labels), location.at());
+        if let Some(namesake) = self.inventory.claims.get(&name)
+            && macs.is_empty()
+            && claim.exported.is_none()
+        {
+            macs.clone_from(&namesake.macs);
+        }
+        self.names.insert(name.clone(), (block, at.clone()));
+        let listed = ListedClaim {
+            name,
+            block,
+            macs,
+            at,
+        };
+        self.blocks.insert((pool.to_owned(), block.first()), listed);
         None
     }
 
+    /// The last row so far that overlaps a block.
+    fn listed_claim(&self, pool: &str, block: Prefix) -> Option<&ListedClaim> {
+        let mut up_to = self.blocks.range(..=(pool.to_owned(), block.last()));
+        let ((of, _), listed) = up_to.next_back()?;
+        (of == pool && listed.block.overlaps(block)).then_some(listed)
+    }
+
     /// Why a file does not win over this claim.
-    fn conflict_reason(&self, held: &ClaimSummary, block: Prefix) -> Option<String> {
+    fn conflict_reason(
+        &self,
+        location: &RowRef,
+        held: &ClaimSummary,
+        block: Prefix,
+    ) -> Option<String> {
         if !self.is_pool_closed_or_unknown(&held.pool) {
             return Some(format!(
                 "the pool is open and has {}; release that claim if the file is right",
@@ -527,6 +537,13 @@ impl<'a> RecoveryDiff<'a> {
         if !held.is_from_backup && !block.contains(held.block) {
             return Some(format!(
                 "{} was recovered since the restore; release that claim if the file is right",
+                held.short_description()
+            ));
+        }
+        let is_export = location.generation.is_some() && location.terraform.is_none();
+        if held.is_reservation && held.block != block && held.block.contains(block) && !is_export {
+            return Some(format!(
+                "it would free the rest of the reservation {}; remove the row, or release that claim if it has ended",
                 held.short_description()
             ));
         }

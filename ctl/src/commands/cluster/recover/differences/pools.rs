@@ -1,6 +1,10 @@
 //! Compares the rows that describe pools with the restored pools.
 
-use api::requests::PoolCreate;
+use allocator::legacy::POOL_KEYS;
+use allocator::prefix::Prefix;
+use api::diff::keep_legacy_keys;
+use api::fields::ClaimPurpose;
+use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::{joined, shown};
 use ctl_import::RowRef;
@@ -25,10 +29,26 @@ impl RecoveryDiff<'_> {
         if let Some(parent) = pool.parent.as_ref().filter(|_| location.is_implied) {
             // A recovery does not move claims into new pools: their holders name the pool that they know.
             let parent = self.merged.get(&parent.name).unwrap_or(parent).clone();
-            self.merged.insert(pool.name, parent);
+            self.merged.insert(pool.name, parent.clone());
+            if let Some(gateway) = pool.gateway.and_then(|it| it.parse().ok()) {
+                let reservation = ClaimCreate {
+                    name: Some(format!("gateway-{gateway}-{}", parent.name)),
+                    pool: Some(parent),
+                    cidr: Some(Prefix::single(gateway).to_string()),
+                    purpose: Some(ClaimPurpose::Reservation),
+                    ..ClaimCreate::default()
+                };
+                self.compare_claim_row(location, reservation);
+            }
             return;
         }
-        self.described_pools.insert(pool.name.clone());
+        let is_first = self.described_pools.insert(pool.name.clone());
+        if location.terraform.is_some() {
+            self.terraform_pools.insert(pool.name.clone());
+        }
+        if !is_first && self.merge_terraform_pool(&pool) {
+            return;
+        }
         let blocks = pool.cidrs.iter().map(|one| one.cidr.clone());
         let blocks: Vec<String> = blocks.chain(pool.cidr.clone()).collect();
         let known = self.inventory.pools.get(&pool.name);
@@ -49,7 +69,14 @@ impl RecoveryDiff<'_> {
                 detail,
             ));
         }
-        let is_export = !pool.resolved_cidrs.is_empty();
+        if let Some(detail) = self.terraform_pool_conflict(location, &pool) {
+            let line = pool_report_row(RecoveryChange::Conflict, &pool, &blocks, detail);
+            return self.lines.push(line);
+        }
+        let is_export = !pool.resolved_cidrs.is_empty() && location.terraform.is_none();
+        if is_export {
+            self.exported_pools.insert(pool.name.clone());
+        }
         if let Some(field) = known
             .filter(|it| is_export && it.is_closed())
             .and_then(|it| layout_difference(it, &pool))
@@ -66,7 +93,7 @@ impl RecoveryDiff<'_> {
         let has_gateway = pool.gateway.is_some()
             || (!pool.cidrs.is_empty() && pool.cidrs.iter().all(|it| it.gateway.is_some()));
         let is_marked = |known: &Pool| known.annotations.0.contains_key(GATEWAY_UNKNOWN_ANNOTATION);
-        if !is_export && !has_gateway && known.is_none_or(is_marked) {
+        if pool.resolved_cidrs.is_empty() && !has_gateway && known.is_none_or(is_marked) {
             self.without_gateway.insert(pool.name.clone());
             pool.annotations
                 .0
@@ -85,14 +112,14 @@ impl RecoveryDiff<'_> {
         let has_all = known.is_some_and(|known| {
             let has = &known.status.allocated_cidrs;
             let mut blocks = blocks.iter();
-            blocks.all(|block| has.iter().any(|cidr| cidr.to_string() == *block))
+            blocks.all(|block| has.iter().any(|cidr| block.parse().ok() == Some(cidr.0)))
         });
         if let Some(known) = known.filter(|_| has_all) {
-            return self.compare_existing_pool(known, &pool);
+            return self.compare_existing_pool(location, known, &pool);
         }
         let parent = shown(pool.parent.as_ref());
         let blocking: Vec<_> = (blocks.iter())
-            .filter_map(|block| block.parse().ok())
+            .filter_map(|block| block.parse::<Prefix>().ok())
             .flat_map(|block| self.inventory.overlapping(&parent, block))
             .collect();
         // A complete export has every reservation that still exists.
@@ -108,12 +135,22 @@ impl RecoveryDiff<'_> {
             &blocks,
             describe_replaced_claims(&blocking),
         ));
+        self.record_stated_ranges(&pool);
         self.pools.push((self.lines.len() - 1, pool));
+    }
+
+    fn record_stated_ranges(&mut self, row: &PoolCreate) {
+        let ranges = row
+            .dhcp_ranges
+            .iter()
+            .filter_map(|it| api::address_range(it));
+        self.stated_ranges
+            .insert(row.name.clone(), ranges.collect());
     }
 
     /// Gives a closed pool the settings of its export. Any row adds exclusions, DHCP ranges and draining, which keep addresses from
     /// being allocated.
-    fn compare_existing_pool(&mut self, known: &Pool, row: &PoolCreate) {
+    fn compare_existing_pool(&mut self, location: &RowRef, known: &Pool, row: &PoolCreate) {
         if !known.is_closed() {
             self.unchanged += 1;
             return;
@@ -123,14 +160,26 @@ impl RecoveryDiff<'_> {
         } else {
             pool_settings_patch(known, row)
         };
-        if known.annotations.0.contains_key(GATEWAY_UNKNOWN_ANNOTATION) && row.gateway.is_some() {
+        // Ending the draining would open the pool before the result is checked.
+        if !row.drain && patch.remove("drain").is_some() {
+            self.no_longer_draining.insert(row.name.clone());
+        }
+        if location.terraform.is_some() {
+            keep_legacy_keys(&mut patch, "labels", POOL_KEYS.labels);
+            keep_legacy_keys(&mut patch, "annotations", POOL_KEYS.annotations);
+            if known.return_by_name != row.return_by_name {
+                patch.insert("returnByName".to_owned(), row.return_by_name.into());
+            }
+        } else if known.annotations.0.contains_key(GATEWAY_UNKNOWN_ANNOTATION)
+            && row.gateway.is_some()
+        {
             patch.insert("gateway".to_owned(), json!(row.gateway));
             patch.insert(
                 "annotations".to_owned(),
                 json!({ GATEWAY_UNKNOWN_ANNOTATION: null }),
             );
         }
-        if self.is_complete && !row.resolved_cidrs.is_empty() {
+        if self.is_complete && !row.resolved_cidrs.is_empty() && location.terraform.is_none() {
             patch.extend(reserved::replacing_patch(known, row));
             if reserved::is_typed_export(row) {
                 self.exact_pools.insert(known.name.clone(), row.clone());
@@ -151,6 +200,12 @@ impl RecoveryDiff<'_> {
         if patch.is_empty() {
             self.unchanged += 1;
             return;
+        }
+        if ["exclude", "dhcpRanges", "formerAddresses", "routes"]
+            .iter()
+            .any(|field| patch.contains_key(*field))
+        {
+            self.record_stated_ranges(row);
         }
         let fields: Vec<&str> = patch
             .keys()

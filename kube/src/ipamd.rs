@@ -58,20 +58,21 @@ impl ReloadingClient {
 }
 
 impl ConnectionFlags {
-    /// A client with linearizable reads: a partitioned node must not return stale blocks.
     pub(crate) fn client_with_token(&self, token: String) -> Result<Client> {
-        let options = Options {
-            token: Some(token),
-            deadline: Duration::from_secs(10),
-            attempt_timeout: Duration::from_secs(3),
-            consistency: Consistency::Linearizable,
-            ..Options::new(&self.endpoints)
-        };
-        Ok(Client::trusting(
-            &options,
-            &Trust::only(read_trimmed_file(&self.ca)?),
-        )?)
+        connect(&self.endpoints, token, read_trimmed_file(&self.ca)?)
     }
+}
+
+/// A client with linearizable reads: a partitioned node must not return stale blocks.
+pub(crate) fn connect(endpoints: &[String], token: String, ca: String) -> Result<Client> {
+    let options = Options {
+        token: Some(token),
+        deadline: Duration::from_secs(10),
+        attempt_timeout: Duration::from_secs(3),
+        consistency: Consistency::Linearizable,
+        ..Options::new(endpoints)
+    };
+    Ok(Client::trusting(&options, &Trust::only(ca))?)
 }
 
 pub(crate) fn parse_name(text: &str) -> Result<Name> {

@@ -256,7 +256,7 @@ impl KubernetesClient {
         }
     }
 
-    /// An object of the core API group in this namespace, such as `secrets`, `ipamd-tls`.
+    /// An object in this namespace, such as `secrets`, `ipamd-tls`.
     pub(crate) async fn get(&self, resource: &str, name: &str) -> Result<Option<Value>> {
         let path = format!("{}/{name}", self.path(resource));
         self.send(Method::GET, &path, None).await
@@ -274,7 +274,12 @@ impl KubernetesClient {
     }
 
     fn path(&self, resource: &str) -> String {
-        format!("/api/v1/namespaces/{}/{resource}", self.namespace)
+        let group = match resource {
+            "namespaces" => return "/api/v1/namespaces".to_owned(),
+            "daemonsets" | "statefulsets" => "apis/apps",
+            _ => "api",
+        };
+        format!("/{group}/v1/namespaces/{}/{resource}", self.namespace)
     }
 
     async fn write(&self, method: Method, path: &str, body: &Value) -> Result<Value> {

@@ -12,6 +12,7 @@ mod log;
 mod netlink;
 mod pod_audit;
 mod pod_pool;
+mod preflight;
 mod routing;
 mod secrets;
 mod setup;
@@ -27,7 +28,7 @@ use tokio::signal::unix::{SignalKind, signal};
 #[derive(Debug, Parser)]
 #[command(name = "ipam-kube", version)]
 enum CliCommand {
-    /// Create the Secrets with the CA, the certificate and the first token, if they are missing
+    /// Check the chart's values, and create the Secrets with the CA, the certificate and the first token, if they are missing
     Secrets(secrets::SecretsArguments),
     /// Renew the certificate whenever half of its lifetime has passed
     Renew(certificate::RenewArguments),

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::certificate::{CertificateLifetime, ensure_certificate};
 use crate::kubernetes::{self, KubernetesClient, Node, https_origin};
+use crate::preflight::{Preflight, PreflightFlags};
 use crate::{ipamd, log};
 
 const HTTP_PORT: u16 = 7400;
@@ -41,6 +42,8 @@ pub(crate) struct SecretsArguments {
     /// Copy the CA and the names of the API server's front proxy to the config map ipamd-front-proxy
     #[arg(long)]
     front_proxy: bool,
+    #[command(flatten)]
+    preflight: PreflightFlags,
 }
 
 pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()> {
@@ -72,6 +75,13 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
             bail!("the pod network's range {cidr} contains {address}, a Node or a Service");
         }
     }
+    let preflight = Preflight {
+        flags: &arguments.preflight,
+        kubernetes: &kubernetes,
+    };
+    preflight
+        .check(&arguments.hosts, &arguments.pod_cidr)
+        .await?;
     let mut names = arguments.certificate_names.clone();
     if arguments.service {
         names.push(ensure_hosts_service(&kubernetes, arguments).await?);
@@ -86,7 +96,7 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
         kubernetes.save("secrets", &secret).await?;
         log::log_to_stderr(&format!("created Secret {token_name}"));
     }
-    Ok(())
+    preflight.approve().await
 }
 
 /// ipamd finds its node ID in a file that is named as Kubernetes writes the host's address.

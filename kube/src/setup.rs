@@ -17,10 +17,10 @@ use tokio::time::{Instant, sleep};
 use crate::ipamd::{self, ReloadingClient, ignore_error_code, parse_prefix};
 use crate::kubernetes::{self, KubernetesClient, secret_value};
 use crate::log::{self, LoggedProblems};
-use crate::pod_pool::PodPool;
+use crate::pod_pool::{PodPool, PodPoolChange};
 
 /// The `ConfigMap` that records that the tenant was created.
-const TENANT_CREATED_CONFIG_MAP: &str = "ipamd-tenant";
+pub(crate) const TENANT_CREATED_CONFIG_MAP: &str = "ipamd-tenant";
 /// A new cluster accepts its first token about a second after it has formed.
 const FIRST_TOKEN_WAIT_MAX: Duration = Duration::from_secs(20);
 const FIRST_TOKEN_REMEDY: &str = "ipamd rejects the token in Secret ipamd-first-token. It was revoked, or ipamd has the data of an earlier \
@@ -40,6 +40,9 @@ pub(crate) struct SetupArguments {
     /// Allow the CNI plugin to create pools for the ranges in network configurations
     #[arg(long, requires = "cni")]
     make_pools: bool,
+    /// Give the CNI plugin the role user, which sticky addresses need
+    #[arg(long, requires = "cni")]
+    sticky: bool,
     /// The pool of the pod network. That for IPv6 is NAME-6
     #[arg(long, value_name = "NAME", requires_all = ["cni", "cidr"], value_parser = ipamd::parse_name)]
     pool: Option<Name>,
@@ -111,6 +114,8 @@ async fn ensure_ipamd_objects(
         let mut agent = vec![role("node")];
         // The routes need the blocks of the other hosts.
         agent.extend(arguments.pool.is_some().then(|| role("viewer")));
+        // A sticky address belongs to its pod, not to a host.
+        agent.extend(arguments.sticky.then(|| role("user")));
         for (account, roles) in [("agent", agent), ("controller", vec![role("operator")])] {
             let name = format!("ipamd-{account}");
             ensure_binding(kubernetes, client, &name, roles).await?;
@@ -206,19 +211,35 @@ async fn ensure_pools(
     client: &Client,
     name: &Name,
 ) -> Result<()> {
+    let (tenant, cidrs, previous) = (
+        &arguments.ipamd.tenant,
+        &arguments.cidr,
+        &arguments.previous_cidr,
+    );
+    for (pool, change) in plan_pools(kubernetes, client, tenant, name, cidrs, previous).await? {
+        log::log_to_stderr(&pool.apply(client, &change).await?);
+    }
+    Ok(())
+}
+
+/// The changes that give the pod network these ranges. Each has passed a dry run.
+pub(crate) async fn plan_pools<'a>(
+    kubernetes: &KubernetesClient,
+    client: &Client,
+    tenant: &'a Name,
+    name: &Name,
+    cidrs: &[Prefix],
+    previous: &[Prefix],
+) -> Result<Vec<(PodPool<'a>, PodPoolChange)>> {
     let mut changes = Vec::new();
-    for cidr in &arguments.cidr {
-        let pool = PodPool::new(&arguments.ipamd.tenant, name, *cidr)?;
-        let change = pool.needed_change(kubernetes, client, &arguments.previous_cidr);
-        if let Some(change) = change.await? {
+    for cidr in cidrs {
+        let pool = PodPool::new(tenant, name, *cidr)?;
+        if let Some(change) = pool.needed_change(kubernetes, client, previous).await? {
             pool.apply(&client.with_dry_run(), &change).await?;
             changes.push((pool, change));
         }
     }
-    for (pool, change) in changes {
-        log::log_to_stderr(&pool.apply(client, &change).await?);
-    }
-    Ok(())
+    Ok(changes)
 }
 
 async fn ensure_binding(

@@ -105,6 +105,8 @@ secondaryNetworks:
   enabled: false
   # Cluster IP of the Service through which hosts reach ipamd. Required with cert-manager; otherwise Kubernetes chooses one.
   clusterIP: ""
+  # Allow networks with "sticky": "pod". Every host may then change any claim of cni.tenant.
+  sticky: false
 
 # For podNetwork and secondaryNetworks.
 cni:
@@ -114,6 +116,10 @@ cni:
   confDir: /etc/cni/net.d
   # How long a Node must stay deleted before its addresses and blocks are released.
   deletedNodeGraceSeconds: 600
+
+# A ValidatingAdmissionPolicy that stops `kubectl apply` from rolling out harmful values: true, false or auto. It needs
+# cluster-wide rights, so with auto, `helm upgrade` adds it only to a release with podNetwork or secondaryNetworks.
+admissionPolicy: auto
 
 # The `iss` of service account tokens: kubectl get --raw /.well-known/openid-configuration
 serviceAccountIssuer: https://kubernetes.default.svc.cluster.local

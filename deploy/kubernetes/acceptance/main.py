@@ -24,6 +24,7 @@ from checks.installation import Context
 from checks.kubectl import KubernetesApi, install_python_client
 from checks.pod_network import PodNetwork
 from checks.pod_network_years import DualStack, Growth, Ipv6Only, Reinstallation, Renewal
+from checks.rendered import RenderedPodNetwork, RenderedStatefulSet
 from checks.requests import Failed, NotPossible
 from compose import Compose
 from elsewhere import Elsewhere
@@ -42,7 +43,8 @@ SUITES = {
         ["--control-plane-only"],
         ControlPlane,
         [],
-        ["refusing_values", "matching_kustomize", "configuring_single_sign_on", "creating_secrets", "releasing_nodes"],
+        ["refusing_values", "matching_kustomize", "configuring_single_sign_on", "creating_secrets", "releasing_nodes",
+         "approving_values"],
     ),
     "kubectl": (
         ["--control-plane-only"],
@@ -80,6 +82,8 @@ SUITES = {
         ["renewing", "expiring", "replacing_a_host"],
     ),
     "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing", "aggregating"]),
+    "rendered": (["--no-pod-network"], RenderedPodNetwork, ["installing"], ["refusing_changes", "growing"]),
+    "replicas": ([], RenderedStatefulSet, ["installing"], ["refusing_changes", "shrinking", "keeping_addresses"]),
     "manifests": (
         [],
         Cases,

@@ -12,6 +12,37 @@
 {{ if not (regexMatch "^v?0\\.[0-3]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
 {{- end }}
 
+{{/* Not empty if the image has what 0.5.0 added: the hook's check of the values, and the role for sticky addresses. */}}
+{{- define "ipamd.hasPreflight" -}}
+{{ if not (regexMatch "^v?0\\.[0-4]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if admission-policy.yaml is rendered. A release without CNI may belong to a user with rights in one namespace. */}}
+{{- define "ipamd.hasAdmissionPolicy" -}}
+{{- $isWanted := .Values.admissionPolicy }}
+{{- if not (kindIs "bool" $isWanted) }}
+  {{- $service := lookup "v1" "Service" .Release.Namespace "ipamd" }}
+  {{- $isWanted = or (include "ipamd.hasCni" .) (not $service) (dig "metadata" "annotations" "ipamd/values" "" $service) }}
+{{- end }}
+{{- if and $isWanted (include "ipamd.hasPreflight" .) }}true{{ end }}
+{{- end }}
+
+{{/* The values that the hook ipamd-secrets compares with the cluster. */}}
+{{- define "ipamd.guardedValues" -}}
+{{- with .Values.podNetwork -}}
+podNetwork.enabled={{ .enabled }}
+{{- if .enabled }} podNetwork.hosts={{ join "," .hosts }} podNetwork.dataDir={{ .dataDir }} podNetwork.cidr={{ .cidr }} podNetwork.cidr6={{ .cidr6 | default "" }}
+{{- else }} replicas={{ $.Values.replicas }} secondaryNetworks.enabled={{ $.Values.secondaryNetworks.enabled }}
+{{- end }}
+{{- end }}
+{{- if include "ipamd.hasCni" . }} cni.tenant={{ .Values.cni.tenant }} serviceAccountIssuer={{ .Values.serviceAccountIssuer }}{{ end }}
+{{- end }}
+
+{{/* The annotations of every object that depends on those values, as JSON. The admission policy reads them. */}}
+{{- define "ipamd.guarded" -}}
+{{ empty (include "ipamd.hasAdmissionPolicy" .) | ternary dict (dict "ipamd/values" (include "ipamd.guardedValues" .)) | toJson }}
+{{- end }}
+
 {{- define "ipamd.image" -}}
 image: {{ printf "%s:%s" .Values.image.repository (include "ipamd.tag" .) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}

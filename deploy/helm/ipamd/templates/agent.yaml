@@ -7,6 +7,11 @@ envFrom:
   - configMapRef:
       name: ipamd-hosts
   {{- end }}
+env:
+  # The tenant in use overrides cni.tenant, also where no admission policy has refused a change.
+  - name: IPAM_CNI_TENANT
+    valueFrom:
+      configMapKeyRef: {name: ipamd-tenant, key: tenant, optional: true}
 {{- end }}
 
 {{- /*
@@ -49,7 +54,7 @@ evict pods that work, so `statusFails` is empty.
 {{- if include "ipamd.hasCni" . }}
 {{- $pods := .Values.podNetwork }}
 {{- $clusterRules := ternary (list "resources: [nodes], verbs: [list]" "resources: [events], verbs: [create]") list $pods.enabled }}
-{{- include "ipamd.account" (dict "name" "ipamd-agent" "namespace" .Release.Namespace "clusterRules" $clusterRules) }}
+{{- include "ipamd.account" (dict "name" "ipamd-agent" "namespace" .Release.Namespace "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -57,6 +62,7 @@ metadata:
   name: ipamd-agent
   labels:
     app.kubernetes.io/name: ipamd-agent
+  annotations: {{ include "ipamd.guarded" . }}
 data:
   IPAM_CNI_TENANT: {{ quote .Values.cni.tenant }}
 {{- if $pods.enabled }}
@@ -68,6 +74,7 @@ metadata:
   name: ipamd-network
   labels:
     app.kubernetes.io/name: ipamd-agent
+  annotations: {{ include "ipamd.guarded" . }}
 data:
   10-podnet.conflist: |
     {{- include "ipamd.conflist" . | nindent 4 }}
@@ -79,6 +86,7 @@ metadata:
   name: ipamd-agent
   labels:
     app.kubernetes.io/name: ipamd-agent
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   selector:
     matchLabels:
@@ -159,7 +167,6 @@ spec:
             - --no-routes
             {{- end }}
           {{- include "ipamd.cniEnv" . | nindent 10 }}
-          env:
             - name: NODE_NAME
               valueFrom:
                 fieldRef:

@@ -5,7 +5,7 @@
 {{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, patch" "list" .Values.podNetwork.enabled)) }}
 {{- $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}
 {{- if .Values.podNetwork.enabled }}{{ $clusterRules = append $clusterRules "resources: [pods], verbs: [list]" }}{{ end }}
-{{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules) }}
+{{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -13,6 +13,7 @@ metadata:
   name: ipamd-controller
   labels:
     app.kubernetes.io/name: ipamd-controller
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   replicas: 1
   selector:

@@ -1,15 +1,19 @@
 {{- /* Secrets are made in the cluster, not in templates, so that `helm template` and Argo CD never see or replace them. */ -}}
-{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $hasService := and .Values.secondaryNetworks.enabled (not .Values.podNetwork.enabled) }}
 {{- $rules := list
+  "apiGroups: [apps], resources: [daemonsets, statefulsets], resourceNames: [ipamd], verbs: [get]"
+  "resources: [configmaps], resourceNames: [ipamd-members, ipamd-tenant], verbs: [get]"
+  "resources: [services], resourceNames: [ipamd], verbs: [get, update]"
   "resources: [secrets], verbs: [create]"
   "resources: [secrets], resourceNames: [ipamd-ca, ipamd-first-token], verbs: [get]"
   "resources: [secrets], resourceNames: [ipamd-tls], verbs: [get, update]" }}
+{{- if include "ipamd.hasCni" . }}{{ $rules = append $rules "resources: [namespaces], verbs: [get]" }}{{ end }}
 {{- if $hasService }}
   {{- $rules = append $rules "resources: [services, configmaps], verbs: [create]" }}
   {{- $rules = append $rules "resources: [services, configmaps], resourceNames: [ipamd-hosts], verbs: [get, update]" }}
 {{- end }}
-{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list]") list .Values.podNetwork.enabled }}
+{{- $clusterRules := ternary (list "resources: [nodes, pods], verbs: [list]") list .Values.podNetwork.enabled }}
 {{- if .Values.aggregatedApi.enabled }}
   {{- $rules = append $rules "resources: [configmaps], verbs: [create]" }}
   {{- $rules = append $rules "resources: [configmaps], resourceNames: [ipamd-front-proxy], verbs: [get, update]" }}
@@ -29,6 +33,8 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 1
+  # `kubectl apply` neither deletes a Job nor runs it again.
+  ttlSecondsAfterFinished: 600
   template:
     metadata:
       labels:
@@ -50,8 +56,18 @@ spec:
             {{- if .Values.podNetwork.enabled }}
             - --hosts={{ join "," .Values.podNetwork.hosts }}
             {{- end }}
-            {{- with .Values.podNetwork.cidr6 }}
-            - --pod-cidr={{ . }}
+            {{- if include "ipamd.isCurrentImage" . }}
+            {{- range include "ipamd.podPools" . | fromJsonArray }}
+            - --pod-cidr={{ .cidr }}
+            {{- end }}
+            {{- end }}
+            {{- if include "ipamd.hasPreflight" . }}
+            - {{ print "--approve=" (include "ipamd.guardedValues" .) | quote }}
+            - --endpoints={{ include "ipamd.endpoints" . }}
+            - {{ .Values.podNetwork.enabled | ternary (print "--data-dir=" .Values.podNetwork.dataDir) (print "--replicas=" .Values.replicas) | quote }}
+            {{- if include "ipamd.hasCni" . }}
+            - --tenant={{ .Values.cni.tenant }}
+            {{- end }}
             {{- end }}
             {{- if include "ipamd.hasCni" . }}
             - --issuer={{ .Values.serviceAccountIssuer }}

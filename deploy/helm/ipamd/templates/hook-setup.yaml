@@ -13,6 +13,7 @@ pools before the rollout, so that a refusal changes nothing.
 {{- with $ }}
 {{- $isSetup := eq $name "ipamd-setup" }}
 {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook = include "ipamd.guarded" . | fromJson | merge $hook }}
 {{- $rules := list
   "resources: [secrets, configmaps], verbs: [create]"
   "resources: [configmaps], resourceNames: [ipamd-tenant], verbs: [get]"
@@ -35,6 +36,8 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 1
+  # `kubectl apply` neither deletes a Job nor runs it again.
+  ttlSecondsAfterFinished: 600
   activeDeadlineSeconds: 900
   template:
     metadata:
@@ -66,6 +69,9 @@ spec:
             {{- end }}
             {{- if .Values.secondaryNetworks.enabled }}
             - --make-pools
+            {{- end }}
+            {{- if .Values.secondaryNetworks.sticky }}
+            - --sticky
             {{- end }}
             {{- if $isSetup }}
             {{- if .Values.aggregatedApi.enabled }}

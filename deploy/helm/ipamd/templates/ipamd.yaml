@@ -47,6 +47,7 @@ metadata:
   name: ipamd
   labels:
     app.kubernetes.io/name: ipamd
+  annotations: {{ include "ipamd.guarded" . }}
 data:
   {{- toYaml $settings | nindent 2 }}
 ---
@@ -56,6 +57,7 @@ metadata:
   name: ipamd
   labels:
     app.kubernetes.io/name: ipamd
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   selector:
     app.kubernetes.io/name: ipamd
@@ -81,6 +83,7 @@ metadata:
   annotations:
     ipamd/pod-cidr: {{ include "ipamd.podCidrs" . | quote }}
     ipamd/data-dir: {{ quote $pods.dataDir }}
+    {{- with include "ipamd.guarded" . | fromJson }}{{ toYaml . | nindent 4 }}{{ end }}
 data:
   {{- range $index, $host := $pods.hosts }}
   {{ replace ":" "-" $host }}.toml: node-id = {{ add1 $index }}
@@ -93,6 +96,7 @@ metadata:
   name: ipamd-peers
   labels:
     app.kubernetes.io/name: ipamd
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -112,6 +116,7 @@ metadata:
   name: ipamd
   labels:
     app.kubernetes.io/name: ipamd
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   maxUnavailable: 1
   selector:
@@ -125,6 +130,7 @@ metadata:
   name: ipamd
   labels:
     app.kubernetes.io/name: ipamd
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   {{- if not $pods.enabled }}
   replicas: {{ .Values.replicas }}

@@ -1,4 +1,9 @@
-{{- /* The checks that values.schema.json cannot express, or not with a readable reason. Renders nothing. */ -}}
+{{- /*
+The checks that values.schema.json cannot express, or not with a readable reason. Renders nothing.
+
+`lookup` lets Helm refuse before it records a revision, but finds nothing when the chart is only rendered. So each such check
+is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in "ipamd.guardedValues".
+*/ -}}
 
 {{- define "ipamd.ipv4Pattern" -}}
 ((25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])\.){3}(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])
@@ -33,6 +38,9 @@
 {{- end }}
 {{- if and $sso.issuer (not (include "ipamd.isCurrentImage" .)) }}
   {{- fail "sso needs the image of 0.4.0 or later" }}
+{{- end }}
+{{- if and .Values.secondaryNetworks.sticky (not (and .Values.secondaryNetworks.enabled (include "ipamd.hasPreflight" .))) }}
+  {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled, and the image of 0.5.0 or later" }}
 {{- end }}
 {{- if and .Values.tls.minutes .Values.tls.certManager.enabled }}
   {{- fail "tls.minutes cannot be used with tls.certManager" }}
@@ -115,6 +123,12 @@
   {{- end }}
   {{- if and .Values.secondaryNetworks.enabled .Values.tls.certManager.enabled (not .Values.secondaryNetworks.clusterIP) }}
     {{- fail "secondaryNetworks.clusterIP is required with cert-manager, since the certificate must name it: choose a free address in the range of Services" }}
+  {{- end }}
+{{- end }}
+
+{{- if not (include "ipamd.hasPreflight" .) }}
+  {{- if lt (int .Values.replicas) (lookup "apps/v1" "StatefulSet" .Release.Namespace "ipamd" | dig "spec" "replicas" 0 | int) }}
+    {{- fail "an image before 0.5.0 cannot check that fewer replicas keep a quorum: remove the members, and run `kubectl scale` first" }}
   {{- end }}
 {{- end }}
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from kube import CHART, CHECKOUT, CONTROL_PLANE, NAMESPACE, Object, Word, apply, get, kubectl, refused, run
+from kube import CHART, CHECKOUT, CONTROL_PLANE, NAMESPACE, Object, Word, apply, attempt, get, kubectl, refused, run
 
 from .cases import wait
 from .installation import Context, endpoint, expect, items, secret
@@ -20,6 +20,7 @@ BAD_VALUES = {
     "backup.schedule=nightly": "schedule",
     "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
     "sso.clientSecretName=ipamd-sso": "needs both sso.issuer and sso.clientId",
+    "secondaryNetworks.sticky=true": "needs secondaryNetworks.enabled",
     "aggregatedApi.projects=true": "aggregatedApi.enabled is false",
     "podNetwork.cidr=10.244.0.0/16": "podNetwork.enabled is false",
     f"podNetwork.enabled=true,{HOSTS}": "must be an IPv4 CIDR",
@@ -133,6 +134,32 @@ class ControlPlane:
                 wait("a host that still claims is spared", busy_is_spared, pause=0.2)
                 wait("the other one is released", lambda: "Node gone: released" in log.read_text())
                 expect(everything - self._held(), {"claim gone", "block of gone"}, "released")
+
+    def approving_values(self) -> None:
+        """The API server refuses changed values until the hook has approved them"""
+        command = ["kubectl", "--namespace", NAMESPACE, "apply", "--filename=-"]
+        hook = self._ipam_kube("ipamd-secrets", "hook-secrets.yaml", "secrets")
+        run(*command, stdin=render(POD_NETWORK))
+
+        def probe() -> str:
+            value = f"ipamd/values={time.monotonic_ns()}"
+            return attempt(*command[:3], "annotate", "--overwrite", "configmap/ipamd-agent", value).stderr
+
+        wait("the policy is active", lambda: "has not approved" in probe(), pause=0.3)
+        replaced = "podNetwork.hosts={10.99.0.11,10.99.0.12,10.99.0.14}"
+        for value, reason in {"podNetwork.dataDir=/other": "cannot be changed", replaced: None}.items():
+            text = render(f"{POD_NETWORK},{value}")
+            kubectl("delete", "jobs", "--all")
+            refused(f"has not approved {value.split('=')[0]}", *command, stdin=text)
+            flags = get("job", "ipamd-secrets")["spec"]["template"]["spec"]["containers"][0]["args"][1:]
+            if reason:
+                # After the first run, the hosts need not be Nodes.
+                run(*hook)
+                refused(reason, *hook, *flags)
+                refused("has not approved", *command, stdin=text)
+            else:
+                run(*hook, *flags)
+                run(*command, stdin=text)
 
     def _claim(self, node: str, name: str) -> None:
         """As the CNI plugin does."""

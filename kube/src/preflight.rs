@@ -1,0 +1,190 @@
+//! Compares the chart's values with the installation, before anything is rolled out.
+//!
+//! A chart that is only rendered cannot look at the cluster. Helm and Argo CD stop when this check fails. `kubectl apply`
+//! does not, so the chart's admission policy refuses changed values until [`Preflight::approve`] has recorded them.
+
+use std::net::IpAddr;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use anyhow::{Context, Result, ensure};
+use client::Client;
+use serde_json::{Value, json};
+
+use crate::ipamd;
+use crate::kubernetes::{KubernetesClient, Node, secret_value};
+use crate::setup::{TENANT_CREATED_CONFIG_MAP, plan_pools};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PreflightFlags {
+    /// Check the other flags against the installation, then let the admission policy accept objects with these values
+    #[arg(long, value_name = "VALUES", requires = "endpoints")]
+    approve: Option<String>,
+    /// URLs of ipamd, separated by commas. It is asked only if nodes go or a range changes
+    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "approve")]
+    endpoints: Vec<String>,
+    /// The number of pods of the stateful set
+    #[arg(long, value_name = "COUNT", requires = "approve")]
+    replicas: Option<u64>,
+    /// The data directory on --hosts
+    #[arg(long, value_name = "DIR", requires = "approve")]
+    data_dir: Option<String>,
+    /// The tenant of the CNI plugin
+    #[arg(long, value_name = "NAME", requires = "approve", value_parser = ipamd::parse_name)]
+    tenant: Option<Name>,
+}
+
+pub(crate) struct Preflight<'a> {
+    pub(crate) flags: &'a PreflightFlags,
+    pub(crate) kubernetes: &'a KubernetesClient,
+}
+
+impl Preflight<'_> {
+    /// Changes nothing. Without the pod network, `hosts` and `cidrs` are empty.
+    pub(crate) async fn check(&self, hosts: &[IpAddr], cidrs: &[Prefix]) -> Result<()> {
+        let Self { flags, kubernetes } = self;
+        if flags.approve.is_none() {
+            return Ok(());
+        }
+        let stateful_set = kubernetes.get("statefulsets", "ipamd").await?;
+        let daemon_set = kubernetes.get("daemonsets", "ipamd").await?;
+        let other = if hosts.is_empty() {
+            &daemon_set
+        } else {
+            &stateful_set
+        };
+        ensure!(
+            other.is_none(),
+            "podNetwork.enabled cannot be changed in an existing installation: ipamd would start again without its data"
+        );
+        if let Some(tenant) = &flags.tenant {
+            self.check_agents(tenant).await?;
+        }
+        if let (Some(set), Some(replicas)) = (stateful_set, flags.replicas) {
+            let installed = set["spec"]["replicas"].as_u64().unwrap_or_default();
+            let checked = self.check_members(installed, replicas).await;
+            checked
+                .with_context(|| format!("replicas cannot go from {installed} to {replicas}"))?;
+        } else if let Some(members) = kubernetes.get("configmaps", "ipamd-members").await? {
+            self.check_hosts(&members, hosts).await?;
+            self.check_ranges(&members, cidrs).await?;
+        }
+        Ok(())
+    }
+
+    /// A first installation has no Service yet, and needs no approval.
+    pub(crate) async fn approve(&self) -> Result<()> {
+        if let Some(values) = &self.flags.approve
+            && let Some(mut service) = self.kubernetes.get("services", "ipamd").await?
+        {
+            service["metadata"]["annotations"]["ipamd/approved-values"] = json!(values);
+            self.kubernetes.save("services", &service).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_agents(&self, tenant: &Name) -> Result<()> {
+        let record = self.kubernetes.get("configmaps", TENANT_CREATED_CONFIG_MAP);
+        if let Some(recorded) = record.await?.unwrap_or_default()["data"]["tenant"].as_str() {
+            ensure!(
+                recorded == tenant.as_str(),
+                "cni.tenant is {tenant}, but this cluster uses the tenant {recorded}. If no pod uses its addresses, delete ConfigMap {TENANT_CREATED_CONFIG_MAP}"
+            );
+        }
+        let (name, label) = (
+            &self.kubernetes.namespace,
+            "pod-security.kubernetes.io/enforce",
+        );
+        let namespace = self.kubernetes.get("namespaces", name).await?;
+        if let Some(level) = namespace.unwrap_or_default()["metadata"]["labels"][label].as_str() {
+            ensure!(
+                level == "privileged",
+                "the agent needs the host's network and directories, which the Pod Security level {level} forbids: kubectl label namespace {name} --overwrite {label}=privileged"
+            );
+        }
+        Ok(())
+    }
+
+    async fn check_hosts(&self, members: &Value, hosts: &[IpAddr]) -> Result<()> {
+        if let Some(installed) = members["metadata"]["annotations"]["ipamd/data-dir"].as_str() {
+            ensure!(
+                self.flags.data_dir.as_deref() == Some(installed),
+                "podNetwork.dataDir cannot be changed from {installed}: ipamd would start again without its data"
+            );
+        }
+        let files = &members["data"];
+        let id_of = |host: &IpAddr| files[format!("{host}.toml").replace(':', "-")].as_str();
+        let mut kept = 0;
+        for (id, host) in (1..).zip(hosts) {
+            let Some(before) = id_of(host) else { continue };
+            ensure!(
+                before == format!("node-id = {id}"),
+                "podNetwork.hosts cannot be reordered: the position of a host is its node ID, and {host} has {before}"
+            );
+            kept += 1;
+        }
+        let installed = files.as_object().map_or(0, serde_json::Map::len);
+        let checked = self.check_members(installed as u64, hosts.len() as u64);
+        checked
+            .await
+            .context("podNetwork.hosts cannot be shortened")?;
+        // A majority is replaced only if it is lost, before a restore.
+        let nodes = self.kubernetes.nodes().await?;
+        let mut addresses = nodes.iter().flat_map(Node::internal_addresses);
+        if let Some(host) = addresses.find(|one| id_of(one).is_some() && !hosts.contains(one)) {
+            ensure!(
+                2 * kept > installed.min(hosts.len()),
+                "podNetwork.hosts replaces a majority of the hosts, so ipamd would lose its quorum. Replace one at a time. If {host} is lost, delete its Node first"
+            );
+        }
+        Ok(())
+    }
+
+    /// Node IDs count from 1, and the nodes with the highest ones go.
+    async fn check_members(&self, installed: u64, wanted: u64) -> Result<()> {
+        if wanted >= installed {
+            return Ok(());
+        }
+        let cluster = self.client().await?.cluster_show().await.context(
+            "ipamd cannot list its members. Repair it first, or see \"More nodes\" in docs/guides/kubernetes.md",
+        )?;
+        for id in cluster.body.members.iter().map(|member| member.id) {
+            ensure!(
+                id <= wanted || id > installed,
+                "node {id} is still a member. First run `ipamctl cluster remove ID` for each node above {wanted}"
+            );
+        }
+        Ok(())
+    }
+
+    async fn check_ranges(&self, members: &Value, cidrs: &[Prefix]) -> Result<()> {
+        let installed = members["metadata"]["annotations"]["ipamd/pod-cidr"].as_str();
+        let installed = installed.unwrap_or_default().split(',');
+        let installed: Vec<Prefix> = installed.flat_map(str::parse).collect();
+        let Some(tenant) = self.flags.tenant.as_ref().filter(|_| installed != cidrs) else {
+            return Ok(());
+        };
+        // Without this record, no pool was created yet, and ipamd may never have started.
+        let record = self.kubernetes.get("configmaps", TENANT_CREATED_CONFIG_MAP);
+        if record.await?.is_some() {
+            let (client, pool) = (self.client().await?, ipamd::parse_name("pods")?);
+            plan_pools(self.kubernetes, &client, tenant, &pool, cidrs, &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// The hook cannot mount these Secrets, since it creates them.
+    async fn client(&self) -> Result<Client> {
+        let read = async |name: &str, key: &str| {
+            let secret = self.kubernetes.get("secrets", name).await?;
+            let value = secret.and_then(|secret| secret_value(&secret, key));
+            value.with_context(|| format!("cannot ask ipamd without {key} in Secret {name}"))
+        };
+        let token = read("ipamd-first-token", "token").await?.trim().to_owned();
+        ipamd::connect(
+            &self.flags.endpoints,
+            token,
+            read("ipamd-tls", "ca.crt").await?,
+        )
+    }
+}

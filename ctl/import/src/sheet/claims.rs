@@ -65,10 +65,13 @@ impl ImportTables {
         let mut queued = Vec::new();
         match (&table.native, self.skipped_rows.get(&to_u32_index(row))) {
             (Some(native), _) if native.is_pool_table => {}
-            (Some(native), _) => queued.push(UnvalidatedRequest::Row(
-                location.clone(),
-                native.parse_row(&table.grid.row(within), tenant),
-            )),
+            (Some(native), _) => {
+                let mut parsed = native.parse_row(&table.grid.row(within), tenant);
+                if let ParsedRow::Claim(fields) = &mut parsed {
+                    table.add_native_host_labels(within, fields);
+                }
+                queued.push(UnvalidatedRequest::Row(location.clone(), parsed));
+            }
             (None, Some(RowSkipReason::Free(cause) | RowSkipReason::Skipped(cause)))
                 if self.is_row_counted(row) =>
             {

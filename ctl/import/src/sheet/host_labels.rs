@@ -1,14 +1,14 @@
 //! Sets the labels `dns-name` and `mac` of a claim from its row.
 //!
 //! DNS and DHCP servers are fed from these labels, so only valid values get in, and only for the host's own addresses. Any other
-//! value is kept as an annotation. ipamd's own format does not pass through here, so an export is imported as it is.
+//! value is kept as an annotation. The labels of ipamd's own format do not pass through here, so an export is imported as it is.
 
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name, parse_mac};
 use api::plural::counted;
 use serde_json::{Map, Value};
 
 use super::table::{ClassifiedTable, RowCells};
-use crate::headings::{ColumnMeaning, heading_has_any_word};
+use crate::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
 use crate::sanitize_names::add_annotation;
 
 /// The annotation that keeps a cell which is not the claim's DNS name.
@@ -56,10 +56,55 @@ impl ClassifiedTable {
         }
     }
 
+    /// The label that a column sets although ipamd's own format, which the table has, does not know its heading.
+    pub(super) fn native_host_label(&self, index: usize) -> Option<&'static str> {
+        let native = self.native.as_ref().filter(|it| !it.is_pool_table)?;
+        let column = &self.columns.columns[index];
+        if !native.unknown_headings.contains(&self.grid.headings[index]) {
+            None
+        } else if column.meaning == label_column_meaning(MAC_LABEL) {
+            Some(MAC_LABEL)
+        } else {
+            let is_name = matches!(
+                normalize_heading(&column.heading).as_str(),
+                "dnsname" | "fqdn"
+            );
+            is_name.then_some(DNS_NAME_LABEL)
+        }
+    }
+
+    /// Adds those labels to the `fields` of a claim.
+    pub(super) fn add_native_host_labels(&self, row: usize, fields: &mut Map<String, Value>) {
+        let cells = self.cells(row);
+        for (index, cell) in cells.non_empty() {
+            let (key, annotation, value) = match self.native_host_label(index) {
+                Some(MAC_LABEL) => (
+                    MAC_LABEL,
+                    ORIGINAL_MAC_ANNOTATION,
+                    row_macs(&cells).map(|macs| macs.join(", ")),
+                ),
+                Some(key) => (key, ORIGINAL_DNS_NAME_ANNOTATION, parse_dns_name(cell).ok()),
+                None => continue,
+            };
+            match (
+                value,
+                fields.entry("labels").or_insert_with(|| Map::new().into()),
+            ) {
+                (Some(value), Value::Object(labels)) if !labels.contains_key(key) => {
+                    labels.insert(key.to_owned(), value.into());
+                }
+                _ => add_annotation(fields, annotation, cell),
+            }
+        }
+    }
+
     /// Says how many rows have something else in place of a MAC address, if any have.
     pub(super) fn invalid_macs_remark(&self) -> Option<String> {
         let meaning = label_column_meaning(MAC_LABEL);
-        if self.native.is_some() || !self.columns.has_column_meaning(&meaning) {
+        let is_read = self.native.is_none()
+            || (0..self.columns.columns.len())
+                .any(|it| self.native_host_label(it) == Some(MAC_LABEL));
+        if !is_read || !self.columns.has_column_meaning(&meaning) {
             return None;
         }
         let mut invalid = (0..self.grid.len()).filter_map(|row| {

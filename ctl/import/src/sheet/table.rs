@@ -311,6 +311,7 @@ impl ClassifiedTable {
             let field = headings::column_flag_override(heading, stated);
             let read_as = match (&self.native, &column.meaning) {
                 (Some(native), _) if native.fields[index].is_some() => continue,
+                _ if self.native_host_label(index).is_some() => continue,
                 (_, ColumnMeaning::Gateway) => "gateways",
                 (_, ColumnMeaning::Reserved | ColumnMeaning::First | ColumnMeaning::Last) => {
                     "reserved addresses"

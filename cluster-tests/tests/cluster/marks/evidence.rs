@@ -76,7 +76,7 @@ async fn another_mac_is_a_conflict_until_a_table_names_the_holder() -> Result<()
     terminal.write("stale.csv", "IP,Hostname\n10.3.0.10,srv1\n")?;
     terminal.write(
         "true.csv",
-        "IP,Hostname,MAC\n10.3.0.10,srv1,02:00:00:00:00:02\n",
+        "name,cidr,mac,dns name\nsrv1,10.3.0.10,0200.0000.0002,\nnas,10.3.0.11,,NAS.example.org\n",
     )?;
     let _restored = restore(&mut terminal).await?;
     check_transcript(
@@ -89,6 +89,7 @@ async fn another_mac_is_a_conflict_until_a_table_names_the_holder() -> Result<()
         cluster recover stale.csv leases | 5 | shows the MAC address
         cluster recover --status | 0 | pool lan: closed
         cluster recover leases true.csv | 0 | pool lan opened
+        claim show nas -o json | 0 | nas.example.org
         claim show srv1 -o json | 0 | srv1.example.org",
     )
 }
@@ -143,6 +144,24 @@ async fn complete_export_frees_reclaimed_blocks_and_ends_draining_last() -> Resu
         ),
     )?;
     check_same_contents(&original, &terminal.tenant_contents("t").await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sightings_and_new_pools_wait_for_the_hosts_of_pods() -> Result<()> {
+    let pod = "claim create pod --cidr 10.3.0.5 --manager CNI --label node=h1";
+    let (_lost, mut terminal) = start(&[LAN, pod, BACKUP]).await?;
+    terminal.write("leases.csv", &kea_leases(&[(5, 1, "nas")]))?;
+    terminal.write("pools.csv", "name,cidrs,gateway\nnew,10.4.0.0/24,off\n")?;
+    terminal.write("hosts.csv", "name,cidr\nweb,10.4.0.5\n")?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        "
+        cluster recover pools.csv hosts.csv | 0 | pool new stays closed: the CNI agents of h1
+        cluster recover leases.csv | 5 | h1 has not confirmed that
+        claim release pod --yes | 0 | released
+        cluster recover leases.csv | 0 | 1 added",
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

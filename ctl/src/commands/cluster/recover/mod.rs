@@ -293,7 +293,8 @@ async fn open_recovered_pools(
     differences: &RecoveryDiff<'_>,
 ) -> Result<(), CliError> {
     let tenant = context.tenant()?;
-    let hosts = status::format_unreported_hosts(
+    let with_pods = status::pools_of_pods(inventory);
+    let hosts = status::reason_to_wait_for_hosts(
         inventory,
         &context.client.tenant_recovery_show(tenant).await?.body,
     );
@@ -321,8 +322,8 @@ async fn open_recovered_pools(
         {
             Some("it is shared, so other tenants have to recover their claims first".to_owned())
         } else {
-            let hosts = hosts.get(pool);
-            hosts.map(|hosts| format!("the CNI agents of {hosts} have not reported"))
+            let has_pods = with_pods.contains(&inventory.parent_if_node_block(pool));
+            hosts.clone().filter(|_| has_pods || known.is_none())
         };
         match (reason, Name::new(pool)) {
             (Some(reason), _) if differences.no_longer_draining.contains(pool) => {

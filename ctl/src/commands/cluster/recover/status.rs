@@ -1,12 +1,12 @@
 //! `cluster recover --status` and `--end`: what is still closed, and which hosts have reported.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use allocator::command::Manager;
 use allocator::name::Name;
 use api::plural::counted;
-use api::views::{HostReport, Recovery, TenantRecovery};
+use api::views::{HostReport, Pool, Recovery, TenantRecovery};
 use client::Filter;
 use ctl_core::args::DryRun;
 use ctl_core::context::{Context, collect};
@@ -108,38 +108,49 @@ pub(in crate::commands::cluster) async fn end_recovery(
     Ok(())
 }
 
-/// By pool: the names of the hosts that have pods in it according to the backup, and have not reported.
-pub(super) fn format_unreported_hosts(
+/// Why the pools that may have pods stay closed. Any host may have started its first pod in one of them after the backup.
+pub(super) fn reason_to_wait_for_hosts(
     inventory: &Inventory,
     state: &TenantRecovery,
-) -> BTreeMap<String, String> {
-    let waiting = unreported_hosts_by_pool(inventory, state).into_iter();
-    waiting
-        .map(|(pool, hosts)| (pool, format_name_list(&hosts)))
+) -> Option<String> {
+    let conflicts = state.hosts.iter().filter(|host| host.conflict_count > 0);
+    let reasons: [(BTreeSet<String>, _); 2] = [
+        (unreported_hosts(inventory, state), "have not reported"),
+        (
+            conflicts.map(|host| host.node.to_string()).collect(),
+            "report conflicts",
+        ),
+    ];
+    let (hosts, what) = reasons.iter().find(|(hosts, _)| !hosts.is_empty())?;
+    Some(format!(
+        "the CNI agents of {} {what}",
+        format_name_list(hosts)
+    ))
+}
+
+/// The pools that have pods, or belong to a CNI network.
+pub(super) fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
+    let pods = inventory.claims.values().filter(|held| held.host.is_some());
+    let networks = inventory
+        .pools
+        .iter()
+        .filter(|(_, pool)| pool.manager() == Some(Manager::Cni));
+    pods.map(|held| inventory.parent_if_node_block(&held.pool))
+        .chain(networks.map(|(name, _)| name.clone()))
         .collect()
 }
 
-fn unreported_hosts_by_pool(
-    inventory: &Inventory,
-    state: &TenantRecovery,
-) -> BTreeMap<String, BTreeSet<String>> {
+/// The hosts that have pods in closed pools according to the backup, and have not reported.
+fn unreported_hosts(inventory: &Inventory, state: &TenantRecovery) -> BTreeSet<String> {
     let reported: BTreeSet<&str> = state.hosts.iter().map(|host| host.node.as_str()).collect();
-    let mut waiting = BTreeMap::<String, BTreeSet<String>>::new();
-    for held in inventory.claims.values() {
-        let is_open = inventory
-            .pools
-            .get(&held.pool)
-            .is_some_and(|pool| !pool.is_closed());
-        if let Some(host) = &held.host
-            && state.active
-            && !is_open
-            && !reported.contains(host.as_str())
-        {
-            let pool = inventory.parent_if_node_block(&held.pool);
-            waiting.entry(pool).or_default().insert(host.clone());
-        }
-    }
-    waiting
+    let in_closed_pools = inventory
+        .claims
+        .values()
+        .filter(|held| state.active && inventory.pools.get(&held.pool).is_none_or(Pool::is_closed));
+    let hosts = in_closed_pools.filter_map(|held| held.host.clone());
+    hosts
+        .filter(|host| !reported.contains(host.as_str()))
+        .collect()
 }
 
 async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliError> {
@@ -179,20 +190,15 @@ fn tenant_recovery_status(
         let pools = inventory.pools.iter();
         pools.filter(|(_, pool)| pool.is_closed() && !is_node_block_pool(pool))
     };
-    let pods = inventory.claims.values().filter(|held| held.host.is_some());
-    let with_pods: BTreeSet<String> = pods
-        .map(|held| inventory.parent_if_node_block(&held.pool))
-        .collect();
-    let without_agents = closed()
-        .filter(|(name, pool)| !with_pods.contains(*name) && pool.manager() != Some(Manager::Cni));
+    let with_pods = pools_of_pods(inventory);
+    let without_agents = closed().filter(|(name, _)| !with_pods.contains(*name));
     TenantRecoveryStatus {
         name: name.clone(),
         roll_call: state.has_roll_call(),
         closed_pools: closed().map(|(name, _)| name.clone()).collect(),
         pools_without_agents: without_agents.map(|(name, _)| name.clone()).collect(),
-        waiting_for: unreported_hosts_by_pool(inventory, &state)
-            .into_values()
-            .flatten()
+        waiting_for: unreported_hosts(inventory, &state)
+            .into_iter()
             .chain(state.waiting_for)
             .collect(),
         hosts: state.hosts,

@@ -61,13 +61,18 @@ impl<'a> RecoveryDiff<'a> {
         // If a holder has only a part of a sighted block, the check of the result reports the rest.
         let remaining = self.remaining_claims(pool, block);
         for held in &remaining {
-            if held.host.is_some() {
-                // Another pod may have the address by now, and its agent could not replace a confirmed claim.
-                self.matched_claims.insert(&held.name);
-                self.unchanged += 1;
-            } else {
+            let is_unconfirmed = held.is_from_backup && self.is_pool_closed_or_unknown(pool);
+            let Some(host) = held.host.as_ref().filter(|_| is_unconfirmed) else {
                 self.record_claim_in_use(held, claim.ttl_seconds);
-            }
+                continue;
+            };
+            // Only its agent can confirm a pod's claim, and frees it if the pod has ended.
+            self.matched_claims.insert(&held.name);
+            let detail = format!(
+                "the pod's claim {} has it, and {host} has not confirmed that; wait for its agent, or release that claim if the pod has ended",
+                held.name
+            );
+            self.record_conflict(&claim, detail);
         }
         if !remaining.is_empty() {
             return;

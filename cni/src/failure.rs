@@ -11,7 +11,7 @@ use serde::Serialize;
 pub(crate) const POOL_FULL_HINT: &str = "Delete pods, or add addresses with `ipamctl pool resize`.";
 
 /// The hint for a closed pool.
-pub(crate) const POOL_CLOSED_HINT: &str = "Running pods keep their addresses. After a restore, `ipamctl cluster recover --status` shows which hosts have recovered theirs. After a reinstallation, see the log of ipamd-controller.";
+pub(crate) const POOL_CLOSED_HINT: &str = "Running pods keep their addresses. `ipamctl cluster recover --status` shows which hosts have recovered theirs.";
 
 /// A CNI error code. The specification defines those below 100.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

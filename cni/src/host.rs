@@ -123,6 +123,8 @@ impl HostNetworkContext {
         let client = self.client.with_consistency(Consistency::Linearizable);
         match client.tenant_recovery_show(&self.tenant).await {
             Ok(shown) => Ok(Some(shown.body)),
+            // The token has no role there, or not yet.
+            Err(error) if is_tenant_missing(&error) => Err(error),
             Err(client::Error::Refused(problem)) if problem.status == 404 => Ok(None),
             Err(error) => Err(error),
         }
@@ -291,6 +293,7 @@ pub(crate) fn claim_record(claim: &Claim) -> ClaimRecord {
         generation: status.generation,
         address: status.address.clone().unwrap_or_else(block),
         origin: None,
+        gateway: None,
     }
 }
 

@@ -8,16 +8,25 @@ use std::path::Path;
 use serde_json::{Map, Value, json};
 
 use crate::arguments::{HostPathArgs, InstallArgs};
-use crate::config::{DEFAULT_STATE_DIR, defaults};
+use crate::config::{CniConfig, DEFAULT_STATE_DIR, defaults};
 use crate::failure::CniError;
 use crate::log_to_stderr;
-use crate::state::{node_name_file_path, write_atomically_with_mode};
+use crate::state::{
+    NetworkStateDir, first_install_file_path, node_name_file_path, write_atomically_with_mode,
+};
 
 /// The value of `ipam.type`, and the binary's file name.
 const PLUGIN_NAME: &str = "ipam-cni";
 
 pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     let configuration = render_network_config_file(install)?;
+    let state_dir = &install.paths.state_dir;
+    let marker = first_install_file_path(state_dir);
+    if fs::read_dir(state_dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        drop(fs::remove_file(marker));
+    } else {
+        write_if_changed(&marker, b"", 0o644)?;
+    }
     copy_credentials(&install.paths)?;
     if let Some(name) = &install.node_name {
         write_if_changed(
@@ -38,6 +47,14 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     write_if_changed(&install.bin_dir.join(PLUGIN_NAME), &read_file(&own)?, 0o755)?;
     if let Some((path, text)) = configuration {
         write_if_changed(&path, text.as_bytes(), 0o644)?;
+        // The agent must not wait for the next ADD to learn the new settings.
+        if let Ok(mut config) = CniConfig::from_conf_or_conflist(text.as_bytes(), Value::Null)
+            && let state = NetworkStateDir::new(state_dir, &config.network)
+            && state.load_connection_config().is_some()
+        {
+            let saved = state.save_connection_config(&config.parse_connection_config()?);
+            saved.map_err(|error| CniError::from_file_error(state_dir, &error))?;
+        }
     }
     Ok(())
 }

@@ -1,31 +1,34 @@
-//! `ipam-kube controller`: releases the addresses and blocks of Kubernetes nodes that were deleted, runs the
+//! `ipam-kube controller`: releases the addresses and blocks of Kubernetes nodes that were deleted or
+//! [reinstalled](crate::reinstalled_hosts), runs the [roll call](crate::roll_call) and the
 //! [audit of Pod IPs](crate::pod_audit), and turns address conflicts into events.
 //!
 //! It considers only names that it has seen as Nodes of this cluster; a `ConfigMap` records them. [`crate::deleted_nodes`]
 //! decides what to release, and when. Claims are released by generation, and blocks are deleted only when they are empty.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use allocator::name::Name;
 use anyhow::{Context, Result, bail};
 use api::problem::Code;
-use api::requests::{Batch, BatchOperation, ClaimRelease};
-use api::views::Claim;
+use api::requests::{Batch, BatchOperation, ClaimRelease, RecoveryReport};
+use api::views::{Claim, TenantRecovery};
 use client::{Client, Filter};
 use tokio::time::{Instant, sleep};
 
 use crate::deleted_nodes::{self, DeletedNodes};
 use crate::ipamd::{self, ReloadingClient};
-use crate::kubernetes::{self, KubernetesClient, Node};
+use crate::kubernetes::{self, KubernetesClient, Node, PodSightings};
 use crate::log::{self, LoggedProblems};
-use crate::pod_audit::{AuditedPool, PodAudit};
+use crate::pod_audit::{AuditedPool, DifferenceTracker, PodAudit};
+use crate::reinstalled_hosts::{self, NodeBoots};
+use crate::{gateways, roll_call};
 
-/// Records the names of this cluster's Nodes.
+/// Records the names and boots of this cluster's Nodes.
 const KNOWN_NODES_CONFIG_MAP: &str = "ipam-cni-nodes";
-/// The host name under which the controller reports the conflicts that no agent reports.
-const REPORTER_HOST_NAME: &str = "ipamd-controller";
+/// Time for the agents to answer a roll call, or to try again, before an event names their hosts.
+const AGENT_WAIT: Duration = Duration::from_secs(30);
 /// The maximum number of operations in a batch.
 const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
@@ -35,7 +38,7 @@ pub(crate) struct ControllerArguments {
     kubernetes: kubernetes::ApiServerFlags,
     #[command(flatten)]
     ipamd: ipamd::ConnectionFlags,
-    /// How long a Node must stay deleted before its addresses are released
+    /// How long a Node must stay deleted, or its earlier installation unused, before its addresses are released
     #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
     grace_seconds: u32,
     /// Addresses of the hosts that run ipamd, separated by commas; their Nodes get --label
@@ -55,30 +58,43 @@ struct Controller<'a> {
     connection: ReloadingClient,
     deleted: DeletedNodes,
     audits: Vec<PodAudit>,
-    /// The conflicts that have an event: the Node, and the message.
-    conflicts: BTreeSet<(String, String)>,
+    /// The warnings that have an event, by reason: the Node, and the message.
+    warnings: BTreeMap<&'static str, BTreeSet<(String, String)>>,
+    conflict_events_due: Instant,
+    /// The Nodes that have not answered the roll call.
+    silent: DifferenceTracker<String>,
+    leftovers: DifferenceTracker<Leftover>,
+    leftovers_due: Instant,
 }
 
+/// A claim of an earlier installation: its Node and any reason to keep it, the Node's fence, and its name.
+type Leftover = ((String, Option<&'static str>), u64, Name);
+
 pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()> {
+    let grace = Duration::from_secs(arguments.grace_seconds.into());
     let mut controller = Controller {
         arguments,
         kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
         connection: ReloadingClient::default(),
-        deleted: DeletedNodes::new(Duration::from_secs(arguments.grace_seconds.into())),
+        deleted: DeletedNodes::new(grace),
         audits: arguments
             .pod_pools
             .iter()
             .cloned()
             .map(PodAudit::new)
             .collect(),
-        conflicts: BTreeSet::new(),
+        warnings: BTreeMap::new(),
+        conflict_events_due: Instant::now(),
+        silent: DifferenceTracker::new(AGENT_WAIT),
+        leftovers: DifferenceTracker::new(grace),
+        leftovers_due: Instant::now(),
     };
     let interval = Duration::from_secs(u64::from(arguments.grace_seconds / 4).clamp(1, 10));
     let mut problems = LoggedProblems::default();
     loop {
         let problem = match controller.release_deleted_nodes().await {
             Ok(nodes) => {
-                let error = controller.audit_pods(&nodes).await.err();
+                let error = controller.compare_hosts(&nodes).await.err();
                 error.map(|error| format!("cannot compare the pods with ipamd: {error:#}"))
             }
             Err(error) => {
@@ -86,21 +102,24 @@ pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()
                 Some(format!("releases are paused: {error:#}"))
             }
         };
+        if problem.is_some() {
+            controller.leftovers = DifferenceTracker::new(grace);
+        }
         problems.replace_and_return_new(problem);
         sleep(interval).await;
     }
 }
 
 impl Controller<'_> {
-    /// Returns the names of the Nodes that exist.
-    async fn release_deleted_nodes(&mut self) -> Result<BTreeSet<String>> {
+    /// Returns the Nodes that exist.
+    async fn release_deleted_nodes(&mut self) -> Result<Vec<Node>> {
         let nodes = self.kubernetes.nodes().await?;
         self.sync_node_labels(&nodes).await?;
-        let present: BTreeSet<String> = nodes.into_iter().map(|one| one.metadata.name).collect();
+        let present = node_names(&nodes);
         let known = self.update_known_nodes(|known| known.extend(present.clone()));
         let missing = self.deleted.track_missing(&known.await?, &present)?;
         if missing.is_empty() {
-            return Ok(present);
+            return Ok(nodes);
         }
 
         let ControllerArguments {
@@ -129,46 +148,209 @@ impl Controller<'_> {
             };
             release_claims(&client, &ipamd.tenant, &node, &claims).await?;
             let reports = client.tenant_recovery_show(&ipamd.tenant).await?.body;
-            if let Some(withdrawal) = reports.conflict_report(&node, Vec::new()) {
+            if reports.report_of(&node).is_some() {
+                let withdrawal = RecoveryReport {
+                    node: node.clone(),
+                    restore_revision: reports.restore_revision.unwrap_or(0),
+                    ..RecoveryReport::default()
+                };
                 client.recovery_report(&ipamd.tenant, &withdrawal).await?;
             }
             self.update_known_nodes(|known| known.retain(|name| *name != node))
                 .await?;
         }
-        Ok(present)
+        Ok(nodes)
     }
 
-    async fn audit_pods(&mut self, nodes: &BTreeSet<String>) -> Result<()> {
+    async fn compare_hosts(&mut self, nodes: &[Node]) -> Result<()> {
         let tenant = &self.arguments.ipamd.tenant;
-        let client = self.connection.client(&self.arguments.ipamd)?;
+        let client = &self.connection.client(&self.arguments.ipamd)?.clone();
+        let boots = self.update_boots(client, nodes).await?;
         let reports = client.tenant_recovery_show(tenant).await?.body;
-        let mut conflicts = BTreeSet::new();
-        for host in &reports.hosts {
-            let node = host.node.as_str();
-            let messages = host.conflicts.iter().filter(|_| nodes.contains(node));
-            conflicts.extend(messages.map(|message| (node.to_owned(), message.clone())));
+        if (reports.active || reports.has_roll_call())
+            && gateways::keep_reported_gateways(client, tenant, &reports).await?
+        {
+            self.conflict_events_due = Instant::now() + AGENT_WAIT;
+        }
+        let awaited = roll_call::awaited_nodes(&reports, nodes);
+        let has_conflicts = self
+            .audit_pods(client, &reports, &node_names(nodes), &awaited)
+            .await?;
+        let silent = self
+            .silent
+            .persistent_differences(awaited.iter().cloned().collect(), Instant::now());
+        let message = "new pods wait until the agent on this host has reported its addresses. If the host is off, delete its Node, or run `ipamctl cluster recover --end`";
+        self.warn(
+            "HostAwaited",
+            silent
+                .into_iter()
+                .map(|node| (node, message.to_owned()))
+                .collect(),
+        )
+        .await;
+        if reports.active {
+            return Ok(());
+        }
+        if reports.has_roll_call() {
+            // Hosts that have answered stay on the list, since an empty one ends the roll call.
+            let answered = reports.hosts.iter().map(|host| host.node.as_str());
+            let asked: Vec<&str> = awaited.iter().map(String::as_str).chain(answered).collect();
+            if awaited.is_empty() && !has_conflicts && !self.audits.iter().any(PodAudit::is_closed)
+            {
+                client
+                    .recovery_report(tenant, &reports.roll_call_report([]))
+                    .await?;
+                log::log_to_stderr("the hosts have reported their addresses: all pools are open");
+            } else if !awaited.iter().eq(&reports.waiting_for) && !asked.is_empty() {
+                client
+                    .recovery_report(tenant, &reports.roll_call_report(asked))
+                    .await?;
+            }
+        }
+        self.release_earlier_installations(client, &reports, &boots)
+            .await
+    }
+
+    /// Returns whether there are conflicts.
+    async fn audit_pods(
+        &mut self,
+        client: &Client,
+        reports: &TenantRecovery,
+        nodes: &BTreeSet<String>,
+        awaited: &BTreeSet<String>,
+    ) -> Result<bool> {
+        let tenant = &self.arguments.ipamd.tenant;
+        let (mut conflicts, mut has_conflicts) = (BTreeSet::new(), false);
+        for host in reports
+            .hosts
+            .iter()
+            .filter(|host| nodes.contains(host.node.as_str()))
+        {
+            has_conflicts |= host.conflict_count > 0;
+            conflicts.extend(
+                host.conflicts
+                    .iter()
+                    .map(|message| (host.node.to_string(), message.clone())),
+            );
         }
         let mut own = Vec::new();
         for audit in self.audits.iter_mut().filter(|_| !reports.active) {
-            let compared = audit.run_if_due(&self.kubernetes, client, tenant, nodes);
+            let compared =
+                audit.run_if_due(&self.kubernetes, client, tenant, nodes, reports, awaited);
             compared.await?;
             own.extend(audit.conflicts.iter().cloned());
         }
         own.retain(|(node, _)| conflicts.iter().all(|(reported, _)| reported != node));
         let messages = own.iter().map(|(_, message)| message.clone()).collect();
-        conflicts.extend(own);
-        for (node, message) in conflicts.difference(&self.conflicts) {
-            let message = format!("{}. Delete the pod", message.trim_end_matches('.'));
-            log::log_to_stderr(&format!("warning: conflict on {node}: {message}"));
-            self.kubernetes
-                .warn_on_node(node, "AddressConflict", &message)
-                .await;
+        let events = conflicts.into_iter().chain(own).map(|(node, message)| {
+            (
+                node,
+                format!(
+                    "{}. Delete the pod, unless you can remove the cause",
+                    message.trim_end_matches('.')
+                ),
+            )
+        });
+        if Instant::now() >= self.conflict_events_due {
+            self.warn("AddressConflict", events.collect()).await;
         }
-        self.conflicts = conflicts;
-        if let Some(report) = reports.conflict_report(REPORTER_HOST_NAME, messages) {
+        if let Some(report) = reports.conflict_report(TenantRecovery::CONTROLLER, messages) {
             client.recovery_report(tenant, &report).await?;
         }
+        Ok(has_conflicts)
+    }
+
+    async fn release_earlier_installations(
+        &mut self,
+        client: &Client,
+        reports: &TenantRecovery,
+        boots: &NodeBoots,
+    ) -> Result<()> {
+        let (tenant, now) = (&self.arguments.ipamd.tenant, Instant::now());
+        let hosts = reports
+            .hosts
+            .iter()
+            .filter(|host| !host.details.other_host_ids.is_empty());
+        let hosts: Vec<_> = hosts
+            .filter_map(|host| Some((host, boots.get(host.node.as_str())?.1)))
+            .collect();
+        if now < self.leftovers_due {
+            return Ok(());
+        }
+        let pods = if hosts.is_empty() {
+            PodSightings::default()
+        } else {
+            self.kubernetes.pod_sightings().await?
+        };
+        let (mut verdicts, mut claims) = (Vec::new(), BTreeMap::new());
+        for (host, fence) in hosts {
+            let (node, ids) = (host.node.as_str(), &host.details.other_host_ids);
+            let listed = list_host_and_sticky_claims(client, tenant, node).await?;
+            for (claim, reason) in reinstalled_hosts::judge_claims(node, ids, fence, &listed, &pods)
+            {
+                verdicts.push(((node.to_owned(), reason), fence, claim.name.clone()));
+                claims.insert(claim.name.clone(), claim.clone());
+            }
+        }
+        // The lists of a large cluster are expensive.
+        self.leftovers_due = now + now.elapsed() * 20;
+        let mut kept = BTreeSet::new();
+        let verdicts = self.leftovers.persistent_differences(verdicts, now);
+        for alike in verdicts.chunk_by(|one, other| one.0 == other.0) {
+            let claims: Vec<Claim> = alike
+                .iter()
+                .filter_map(|(.., name)| claims.remove(name))
+                .collect();
+            match &alike[0].0 {
+                (node, None) => release_claims(client, tenant, node, &claims).await?,
+                (node, Some(reason)) => {
+                    let count = claims.len();
+                    kept.insert((node.clone(), format!("{count} addresses of an earlier installation of this host are kept, because {reason}. See `ipamctl cluster recover --status`")));
+                }
+            }
+        }
+        self.warn("AddressesKept", kept).await;
         Ok(())
+    }
+
+    /// Logs the warnings that are new, and records them on their Nodes.
+    async fn warn(&mut self, reason: &'static str, warnings: BTreeSet<(String, String)>) {
+        let before = self.warnings.entry(reason).or_default();
+        for (node, message) in warnings.difference(before) {
+            log::log_to_stderr(&format!("warning: {reason} on {node}: {message}"));
+            self.kubernetes.warn_on_node(node, reason, message).await;
+        }
+        *before = warnings;
+    }
+
+    /// Records the boots of the known Nodes. If the tenant is not the one that they were recorded for, ipamd has lost its data.
+    async fn update_boots(&self, client: &Client, nodes: &[Node]) -> Result<NodeBoots> {
+        let tenant = client.tenant_show(&self.arguments.ipamd.tenant).await?;
+        let revision = tenant
+            .revision
+            .context("ipamd's response has no revision")?;
+        let before = self
+            .kubernetes
+            .get("configmaps", KNOWN_NODES_CONFIG_MAP)
+            .await?;
+        let before = before.context("the record of the Nodes was deleted")?;
+        let text = |key: &str| before["data"][key].as_str().unwrap_or_default();
+        let mut boots: NodeBoots = serde_json::from_str(text("boots")).unwrap_or_default();
+        let created_at = tenant.body.status.created_at.to_string();
+        if !["", created_at.as_str()].contains(&text("tenantCreatedAt")) {
+            ipamd::start_roll_call(client, &tenant.body.name).await?;
+            boots.clear();
+        }
+        let known: BTreeSet<&str> = text("nodes").split_whitespace().collect();
+        boots.retain(|node, _| known.contains(node.as_str()));
+        reinstalled_hosts::record_boots(&mut boots, nodes, revision);
+        let mut map = before.clone();
+        map["data"]["boots"] = serde_json::to_string(&boots)?.into();
+        map["data"]["tenantCreatedAt"] = created_at.into();
+        if map != before {
+            self.kubernetes.save("configmaps", &map).await?;
+        }
+        Ok(boots)
     }
 
     /// Keeps the label on exactly the Nodes with these addresses. A Node that registers again has lost its labels.
@@ -211,6 +393,10 @@ impl Controller<'_> {
         }
         Ok(known)
     }
+}
+
+fn node_names(nodes: &[Node]) -> BTreeSet<String> {
+    nodes.iter().map(|one| one.metadata.name.clone()).collect()
 }
 
 /// The claims that a host may hold: those that it owns, and sticky addresses, which are owned by their pod.

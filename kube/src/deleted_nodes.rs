@@ -97,7 +97,7 @@ pub(crate) fn claims_to_release(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use serde_json::{Map, Value, json};
 
     use super::*;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     /// `labels` are `KEY=VALUE`, separated by spaces.
-    fn sample_claim(owner: &str, labels: &str, revision: u64) -> Claim {
+    pub(crate) fn sample_claim(owner: &str, labels: &str, revision: u64) -> Claim {
         let pairs = labels.split(' ').filter_map(|pair| pair.split_once('='));
         let labels: Map<String, Value> = pairs
             .map(|(key, value)| (key.into(), value.into()))

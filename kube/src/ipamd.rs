@@ -94,6 +94,20 @@ pub(crate) fn ignore_error_code<T>(
     }
 }
 
+/// Starts a roll call, unless the state version has none. Such a cluster was upgraded, and not reinstalled.
+pub(crate) async fn start_roll_call(client: &Client, tenant: &Name) -> Result<()> {
+    if client
+        .tenant_recovery_show(tenant)
+        .await?
+        .body
+        .roll_call
+        .is_some()
+    {
+        client.roll_call_start(tenant).await?;
+    }
+    Ok(())
+}
+
 /// The pools that match and were carved by `nodeBlock`, which sets an owner and `keepEmptySeconds`.
 pub(crate) async fn list_node_blocks(
     client: &Client,

@@ -1,6 +1,6 @@
 //! A client for the few requests that this binary sends to the Kubernetes API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::log;
+
+const LIVE_PODS_SELECTOR: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// The flags for connecting to the API server. The defaults work inside a pod.
 #[derive(Debug, clap::Args)]
@@ -61,12 +63,41 @@ pub(crate) struct ObjectMeta {
     pub(crate) namespace: String,
     #[serde(default)]
     pub(crate) labels: BTreeMap<String, String>,
+    #[serde(default)]
+    annotations: NetworkAnnotations,
+}
+
+/// Where Multus reports the addresses of a Pod, now and in its older releases.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct NetworkAnnotations {
+    #[serde(rename = "k8s.v1.cni.cncf.io/network-status")]
+    status: String,
+    #[serde(rename = "k8s.v1.cni.cncf.io/networks-status")]
+    older_status: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
 struct NodeStatus {
     #[serde(default)]
     addresses: Vec<NodeAddress>,
+    #[serde(default)]
+    conditions: Vec<NodeCondition>,
+    #[serde(default, rename = "nodeInfo")]
+    system: NodeSystem,
+}
+
+#[derive(Debug, Deserialize)]
+struct NodeCondition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct NodeSystem {
+    #[serde(default, rename = "bootID")]
+    boot_id: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -84,6 +115,15 @@ pub(crate) struct PodAddress {
     pub(crate) pod: String,
     pub(crate) uid: String,
     pub(crate) node: String,
+}
+
+/// What the Pods that have not ended say about themselves.
+#[derive(Debug, Default)]
+pub(crate) struct PodSightings {
+    /// Their addresses on any network.
+    pub(crate) addresses: BTreeSet<IpAddr>,
+    /// The Node, namespace and name of those that have a Pod IP.
+    pub(crate) running: BTreeSet<[String; 3]>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -125,6 +165,15 @@ struct ListMetadata {
 }
 
 impl Node {
+    pub(crate) fn is_ready(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|one| one.kind == "Ready" && one.status == "True")
+    }
+
+    pub(crate) fn uid_and_boot_id(&self) -> String {
+        format!("{}/{}", self.metadata.uid, self.status.system.boot_id)
+    }
+
     pub(crate) fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let addresses = self.status.addresses.iter();
         let internal = addresses.filter(|address| address.kind == "InternalIP");
@@ -188,9 +237,35 @@ impl KubernetesClient {
                 node: pod.spec.node_name.clone(),
             }));
         };
-        let selector = "status.phase!=Succeeded,status.phase!=Failed";
-        self.list("pods", selector, add).await?;
+        self.list("pods", LIVE_PODS_SELECTOR, add).await?;
         Ok(addresses)
+    }
+
+    pub(crate) async fn pod_sightings(&self) -> Result<PodSightings> {
+        let mut seen = PodSightings::default();
+        let add = |Pod {
+                       metadata,
+                       spec,
+                       status,
+                   }| {
+            // Any address in the text counts, so that an unknown format frees nothing.
+            for text in [
+                metadata.annotations.status,
+                metadata.annotations.older_status,
+            ] {
+                let words =
+                    text.split(|it: char| !it.is_ascii_hexdigit() && it != '.' && it != ':');
+                seen.addresses.extend(words.flat_map(str::parse::<IpAddr>));
+            }
+            seen.addresses
+                .extend(status.addresses.iter().map(|one| one.ip));
+            if !status.addresses.is_empty() {
+                seen.running
+                    .insert([spec.node_name, metadata.namespace, metadata.name]);
+            }
+        };
+        self.list("pods", LIVE_PODS_SELECTOR, add).await?;
+        Ok(seen)
     }
 
     async fn list<T: DeserializeOwned>(

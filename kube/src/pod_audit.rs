@@ -3,7 +3,8 @@
 //!
 //! 1. It acts only on a difference that has lasted longer than an agent needs to remove it.
 //! 2. It claims an unknown address for its pod, and releases only such claims, once the pod has lost the address.
-//! 3. It opens a closed pool when every pod's address is held for that pod.
+//! 3. It opens a closed pool when every pod's address is held for that pod. A host that does not answer the roll call
+//!    delays that, and prevents it if it has pods and no other host knows their gateway.
 //! 4. It does nothing during the recovery after a restore, which an operator ends.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,7 @@ use allocator::prefix::Prefix;
 use anyhow::{Context, Result};
 use api::fields::{Labels, NodeBlock};
 use api::requests::ClaimCreate;
-use api::views::{Allocation, Claim, Pool};
+use api::views::{Allocation, Claim, Pool, TenantRecovery};
 use client::{Client, Filter};
 use tokio::time::Instant;
 
@@ -63,9 +64,9 @@ struct PodClaim {
     is_adopted: bool,
 }
 
-/// When each current difference was first seen.
+/// When each current difference was first seen, and the grace period.
 #[derive(Debug)]
-struct DifferenceTracker<T>(BTreeMap<T, Instant>);
+pub(crate) struct DifferenceTracker<T>(BTreeMap<T, Instant>, Duration);
 
 impl AuditedPool {
     pub(crate) fn parse(text: &str) -> Result<Self> {
@@ -83,10 +84,14 @@ impl PodAudit {
             widened_revision: 0,
             closed_since: None,
             logged_wait_reasons: LoggedProblems::default(),
-            unclaimed: DifferenceTracker(BTreeMap::new()),
-            obsolete: DifferenceTracker(BTreeMap::new()),
+            unclaimed: DifferenceTracker::new(DIFFERENCE_GRACE_PERIOD),
+            obsolete: DifferenceTracker::new(DIFFERENCE_GRACE_PERIOD),
             conflicts: Vec::new(),
         }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed_since.is_some()
     }
 
     /// Compares if the pool is closed, or a comparison is due. Pods of Nodes that are not in `nodes` have ended.
@@ -96,6 +101,8 @@ impl PodAudit {
         client: &Client,
         tenant: &Name,
         nodes: &BTreeSet<String>,
+        reports: &TenantRecovery,
+        awaited: &BTreeSet<String>,
     ) -> Result<()> {
         let pool = client.pool_show(tenant, &self.pool.name).await?.body;
         if !pool.is_closed() && self.widened_revision != pool.status.revision {
@@ -115,6 +122,14 @@ impl PodAudit {
         }
         let mut pods = kubernetes.pod_addresses().await?;
         pods.retain(|pod| is_in_pool(&pool, pod.address) && nodes.contains(&pod.node));
+        let mut gateways = reports.hosts.iter().flat_map(|host| &host.details.gateways);
+        let is_gateway_known = gateways.any(|one| one.pool == pool.name)
+            || pods.iter().all(|pod| !awaited.contains(&pod.node));
+        let delay = if awaited.is_empty() {
+            POOL_REOPEN_DELAY_MIN
+        } else {
+            DIFFERENCE_GRACE_PERIOD
+        };
         let claims = ipamd::list_claims(client, tenant, Filter::new(), |claim| {
             PodClaim::from_claim_if_in_pool(claim, &pool)
         });
@@ -128,7 +143,7 @@ impl PodAudit {
                 "released {name}: its pod no longer has the address"
             ));
         }
-        let is_complete = unheld.is_empty();
+        let is_complete = unheld.is_empty() && is_gateway_known;
         let hosts: BTreeSet<&str> = unheld.iter().map(|pod| pod.node.as_str()).collect();
         let waiting = hosts.iter().filter(|_| pool.is_closed()).map(|host| {
             format!(
@@ -140,12 +155,9 @@ impl PodAudit {
         let unheld = self.unclaimed.persistent_differences(unheld, now);
         self.claim_pod_addresses(kubernetes, client, tenant, &unheld)
             .await?;
-        if is_complete
-            && self
-                .closed_since
-                .is_some_and(|at| now - at >= POOL_REOPEN_DELAY_MIN)
-        {
+        if is_complete && self.closed_since.is_some_and(|at| now - at >= delay) {
             client.pool_open(tenant, &pool.name).await?;
+            self.closed_since = None;
             let name = &pool.name;
             log::log_to_stderr(&format!("opened pool {name}: all pods' addresses are held"));
         }
@@ -243,17 +255,18 @@ impl PodClaim {
 }
 
 impl<T: Ord + Clone> DifferenceTracker<T> {
-    /// Records the current differences, and returns those that have lasted for [`DIFFERENCE_GRACE_PERIOD`].
-    fn persistent_differences(&mut self, current: Vec<T>, now: Instant) -> Vec<T> {
+    pub(crate) fn new(grace: Duration) -> Self {
+        Self(BTreeMap::new(), grace)
+    }
+
+    /// Records the current differences, and returns those that have lasted for the grace period.
+    pub(crate) fn persistent_differences(&mut self, current: Vec<T>, now: Instant) -> Vec<T> {
         let with_time = |one: T| {
             let since = self.0.get(&one).copied().unwrap_or(now);
             (one, since)
         };
         self.0 = current.into_iter().map(with_time).collect();
-        let lasting = self
-            .0
-            .iter()
-            .filter(|(_, at)| now - **at >= DIFFERENCE_GRACE_PERIOD);
+        let lasting = self.0.iter().filter(|(_, at)| now - **at >= self.1);
         lasting.map(|(one, _)| one.clone()).collect()
     }
 }
@@ -310,7 +323,10 @@ mod tests {
 
     #[test]
     fn audit_reports_only_differences_that_persist_without_interruption() {
-        let (mut seen, start) = (DifferenceTracker(BTreeMap::new()), Instant::now());
+        let (mut seen, start) = (
+            DifferenceTracker::new(DIFFERENCE_GRACE_PERIOD),
+            Instant::now(),
+        );
         assert!(seen.persistent_differences(vec![1, 2], start).is_empty());
         assert!(
             seen.persistent_differences(vec![1], start + DIFFERENCE_GRACE_PERIOD / 2)

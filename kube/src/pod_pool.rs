@@ -63,6 +63,19 @@ impl<'a> PodPool<'a> {
         Ok(resized.map(PodPoolChange::Resize))
     }
 
+    /// No pod has an address in a pool that was created open, so it need not wait for the roll call.
+    pub(crate) async fn skip_roll_call(
+        &self,
+        client: &Client,
+        change: &PodPoolChange,
+    ) -> Result<()> {
+        let state = client.tenant_recovery_show(self.tenant).await?.body;
+        if matches!(change, PodPoolChange::CreateOpen) && state.has_roll_call() && !state.active {
+            client.pool_open(self.tenant, &self.name).await?;
+        }
+        Ok(())
+    }
+
     /// Returns a line for the log.
     pub(crate) async fn apply(&self, client: &Client, change: &PodPoolChange) -> Result<String> {
         let Self { tenant, name, cidr } = self;

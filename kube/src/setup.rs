@@ -23,6 +23,8 @@ use crate::pod_pool::{PodPool, PodPoolChange};
 pub(crate) const TENANT_CREATED_CONFIG_MAP: &str = "ipamd-tenant";
 /// A new cluster accepts its first token about a second after it has formed.
 const FIRST_TOKEN_WAIT_MAX: Duration = Duration::from_secs(20);
+/// Secondary networks should work when Helm returns, but a host that is down must not fail the installation.
+const ROLL_CALL_WAIT_MAX: Duration = Duration::from_secs(45);
 const FIRST_TOKEN_REMEDY: &str = "ipamd rejects the token in Secret ipamd-first-token. It was revoked, or ipamd has the data of an earlier \
 installation, in podNetwork.dataDir on the hosts or in its volumes. To make the token valid and keep that data, run \
 `kubectl exec service/ipamd -- ipam-kube volume accept-token` in this namespace, and then `helm upgrade`";
@@ -102,6 +104,9 @@ async fn ensure_ipamd_objects(
     client.tenant_list(&client::Filter::new().limit(1)).await?;
     if arguments.cni {
         ensure_tenant(arguments, kubernetes, client).await?;
+        if !have_agents_access(client, tenant).await? {
+            ipamd::start_roll_call(client, tenant).await?;
+        }
         if let Some(name) = &arguments.pool {
             ensure_pools(arguments, kubernetes, client, name).await?;
         }
@@ -130,8 +135,33 @@ async fn ensure_ipamd_objects(
     if arguments.metrics_token {
         ensure_token(arguments, kubernetes, client, "metrics", "viewer").await?;
     }
+    let end = Instant::now() + ROLL_CALL_WAIT_MAX;
+    while arguments.make_pools
+        && client
+            .tenant_recovery_show(tenant)
+            .await?
+            .body
+            .has_roll_call()
+    {
+        if Instant::now() >= end {
+            log::log_to_stderr(
+                "warning: new pods still wait; `ipamctl cluster recover --status` shows why",
+            );
+            break;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
     log::log_to_stderr("ipamd is set up");
     Ok(())
+}
+
+/// If they have none, ipamd has never heard of their pods. The API shows a single binding only to a dry run.
+async fn have_agents_access(client: &Client, tenant: &Name) -> Result<bool> {
+    let name = ipamd::parse_name("ipamd-agent")?;
+    let binding = client.with_dry_run().binding_delete(&name).await;
+    let binding = ignore_error_code(binding, Code::BindingNotFound)?;
+    let mut roles = binding.into_iter().flat_map(|one| one.body.roles);
+    Ok(roles.any(|role| role.tenant.is_some_and(|of| of.as_str() == tenant.as_str())))
 }
 
 /// Kubernetes' RBAC decides who may do what, so ipamd lets all of its users manage the tenant.
@@ -218,6 +248,7 @@ async fn ensure_pools(
     );
     for (pool, change) in plan_pools(kubernetes, client, tenant, name, cidrs, previous).await? {
         log::log_to_stderr(&pool.apply(client, &change).await?);
+        pool.skip_roll_call(client, &change).await?;
     }
     Ok(())
 }

@@ -49,6 +49,13 @@ impl CachedAttachment {
         addresses
     }
 
+    /// The gateway that the result has for an address.
+    pub(super) fn gateway(&self, address: Address) -> Option<Address> {
+        let parse = |value: &Value| value.as_str()?.split('/').next()?.parse().ok();
+        let mut ips = self.document["result"]["ips"].as_array()?.iter();
+        parse(&ips.find(|ip| parse(&ip["address"]) == Some(address))?["gateway"])
+    }
+
     /// The origin of an address, by the configuration with which the attachment was added.
     pub(super) fn origin(&self, index: usize, address: Address) -> Option<AddressOrigin> {
         let addresses = self

@@ -9,6 +9,7 @@
 //! 3. An orphan must be seen twice, a grace period apart. Only claims from an earlier boot are freed immediately.
 
 mod cache;
+mod details;
 mod namespaces;
 mod origin;
 mod recovery;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::arguments::AgentArgs;
 use crate::call::Attachment;
+use crate::config::defaults::installed_connection;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{HostNetworkContext, attachment_from_labels, claim_record};
 use crate::state::{AttachmentRecord, ClaimRecord, NetworkStateDir, boot_id};
@@ -98,11 +100,17 @@ async fn run_agent_pass(
         namespaces: VisibleNamespaceDirs::probe(known.iter().map(Path::new)),
         cached,
     };
-    let is_recovered = recovery::recover_networks(state_dir, &networks, &pods, reports).await;
-    for (network, state) in networks {
-        let Some(server) = state.load_connection_config() else {
-            continue;
-        };
+    let installed = installed_connection(state_dir);
+    let networks = networks.into_iter().filter_map(|(network, state)| {
+        Some((
+            network,
+            state.load_connection_config()?.updated(installed.as_ref()),
+        ))
+    });
+    let networks: Vec<_> = networks.collect();
+    let is_recovered =
+        recovery::recover_networks(state_dir, &networks, installed, &pods, reports).await;
+    for (network, server) in networks {
         let swept = async {
             let host = HostNetworkContext::new(state_dir, &network, server, REQUEST_TIMEOUT)?;
             pending_deletes::flush_pending_deletes(&host, None).await?;
@@ -139,6 +147,35 @@ enum AttachmentLiveness {
 }
 
 impl LocalPods {
+    fn cached_attachment(
+        &self,
+        network: &str,
+        attachment: &Attachment,
+    ) -> Option<&CachedAttachment> {
+        let mut cached = self.cached.iter();
+        cached.find(|one| one.network == network && one.attachment == *attachment)
+    }
+
+    /// The runtime's entry, if the runtime still has it and its namespace exists.
+    fn running_attachment(
+        &self,
+        network: &str,
+        attachment: &Attachment,
+    ) -> Option<&CachedAttachment> {
+        self.cached_attachment(network, attachment).filter(|one| {
+            one.file.exists()
+                && self.namespaces.presence(Path::new(&one.namespace)) == NamespacePresence::Present
+        })
+    }
+
+    /// Whether the attachment runs, or may run.
+    fn is_in_use(&self, network: &str, record: &AttachmentRecord) -> bool {
+        let attachment = record.attachment();
+        self.running_attachment(network, &attachment).is_some()
+            || (self.liveness(network, &attachment, Some(record)) == AttachmentLiveness::Running
+                && !record.is_namespace_removed())
+    }
+
     fn liveness(
         &self,
         network: &str,

@@ -38,13 +38,9 @@ pub(super) async fn build_recovery_claim(
     index: usize,
     one: &ClaimRecord,
 ) -> Result<(ClaimCreate, bool), CniError> {
-    let length = one
-        .address
-        .split_once('/')
-        .and_then(|(_, length)| length.parse().ok());
     let (address, subnet) = one
         .ip()
-        .and_then(|address| Some((address, Prefix::around(address, length?)?)))
+        .zip(one.subnet())
         .ok_or_else(|| CniError::invalid_config("the record has no valid address"))?;
     let mut known = one
         .origin

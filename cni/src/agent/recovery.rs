@@ -2,7 +2,7 @@
 //! any other time those that ipamd does not hold, as after a reinstallation.
 //!
 //! 1. It recovers no address of an attachment that is known to have ended. If it cannot tell, the address counts as in use
-//!    after a restore, and is left alone otherwise.
+//!    after a restore and in a roll call, and is left alone otherwise.
 //! 2. It holds the lock of the records while it recovers an attachment, so that no ADD or DEL runs in between.
 //! 3. It reports only after it has tried all networks of the tenant, and repeats until no conflict is left.
 
@@ -12,19 +12,22 @@ use std::time::Duration;
 
 use api::problem::Code as ProblemCode;
 use api::requests::{ClaimCreate, RecoveryReport};
-use api::views::{Claim, TenantRecovery};
+use api::views::{Claim, HostDetails, TenantRecovery};
 
 use super::cache::CachedAttachment;
 use super::namespaces::NamespacePresence;
-use super::{AttachmentLiveness, LocalPods, REQUEST_TIMEOUT, origin};
+use super::{LocalPods, REQUEST_TIMEOUT, details, origin};
 use crate::call::Attachment;
+use crate::config::ConnectionConfig;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{
     HostNetworkContext, attachment_from_labels, claim_record, conflicting_allocation,
     is_tenant_missing,
 };
 use crate::identity::AttachmentIdentity;
-use crate::state::{AttachmentRecord, ClaimRecord, LOCK_POLL_INTERVAL, NetworkStateDir};
+use crate::state::{
+    AttachmentRecord, ClaimRecord, LOCK_POLL_INTERVAL, NetworkStateDir, first_install_file_path,
+};
 use crate::{log_to_stderr, pending_deletes};
 
 /// The timeout per request while the lock is held, since CNI calls wait for that lock.
@@ -43,61 +46,91 @@ struct RecoveryPassResult {
     has_guessed: bool,
 }
 
-/// Returns false if a running pod's address could not be checked.
+/// The networks that one report covers.
+#[derive(Debug)]
+struct ReportedNetworks {
+    status: TenantRecovery,
+    hosts: Vec<HostNetworkContext>,
+    /// The installed connection, if it leads to this tenant. A host without pods answers through it.
+    installed: Option<HostNetworkContext>,
+    is_first_install: bool,
+}
+
+/// Returns false if a running pod's address could not be checked, or a roll call may be waiting for this host.
 pub(super) async fn recover_networks(
     state_dir: &Path,
-    networks: &[(String, NetworkStateDir)],
+    networks: &[(String, ConnectionConfig)],
+    installed: Option<ConnectionConfig>,
     pods: &LocalPods,
     reports: &mut SentRecoveryReports,
 ) -> bool {
-    let mut groups: BTreeMap<_, (TenantRecovery, Vec<HostNetworkContext>)> = BTreeMap::new();
+    let mut groups = BTreeMap::new();
     let mut unreachable: Vec<(String, String)> = Vec::new();
-    for (network, state) in networks {
-        let Some(server) = state.load_connection_config() else {
-            continue;
-        };
+    let mut is_complete = true;
+    let marker = first_install_file_path(state_dir);
+    let networks = networks
+        .iter()
+        .map(|(name, server)| (Some(name.as_str()), server.clone()));
+    for (network, server) in networks.chain(installed.map(|server| (None, server))) {
         let tenant = server.tenant.clone();
         let asked = async {
-            let host = HostNetworkContext::new(state_dir, network, server, REQUEST_TIMEOUT)?;
+            let host = HostNetworkContext::new(
+                state_dir,
+                network.unwrap_or_default(),
+                server,
+                REQUEST_TIMEOUT,
+            )?;
             Ok::<_, CniError>((host.fetch_recovery_state().await?, host))
         };
-        match asked.await {
-            Ok((Some(status), host)) => {
+        match (asked.await, network) {
+            (Ok((Some(status), host)), _) => {
+                if network.is_none() && !status.has_roll_call() {
+                    drop(std::fs::remove_file(&marker));
+                }
                 let key = (tenant, host.node.clone(), status.restore_revision);
-                groups
-                    .entry(key)
-                    .or_insert((status, Vec::new()))
-                    .1
-                    .push(host);
+                let group = groups.entry(key).or_insert_with(|| ReportedNetworks {
+                    status: status.clone(),
+                    hosts: Vec::new(),
+                    installed: None,
+                    is_first_install: marker.exists(),
+                });
+                match network {
+                    Some(_) => group.hosts.push(host),
+                    None => (group.status, group.installed) = (status, Some(host)),
+                }
             }
-            Ok((None, _)) => {}
+            (Ok((None, _)), _) => {}
+            (Err(failure), None) => {
+                is_complete = false;
+                log_to_stderr(&format!("tenant {tenant}: {failure}"));
+            }
             // The sweep logs the failure.
-            Err(failure) => {
-                let records = state.all_records();
-                if records
-                    .iter()
-                    .any(|record| is_attachment_in_use(pods, network, record))
-                {
+            (Err(failure), Some(network)) => {
+                let records = NetworkStateDir::new(state_dir, network).all_records();
+                if records.iter().any(|record| pods.is_in_use(network, record)) {
                     unreachable.push((tenant, format!("network {network}: {failure}")));
                 }
             }
         }
     }
-    let mut is_complete = unreachable.is_empty();
-    for ((tenant, ..), (status, hosts)) in groups {
-        let is_pending = |revision: &u64| {
-            let mut recovered = hosts.iter().map(|one| one.state.load_recovered_revision());
-            recovered.any(|one| one != Some(*revision))
+    for ((tenant, ..), group) in groups {
+        let status = &group.status;
+        let is_pending = status.restore_revision.is_some_and(|revision| {
+            let mut hosts = group.hosts.iter();
+            hosts.any(|one| one.state.load_recovered_revision() != Some(revision))
+        });
+        // A reinstallation may have changed the tenant, too.
+        let others = unreachable.iter().filter(|(other, _)| {
+            status.has_roll_call() || (*other == tenant && (is_pending || status.active))
+        });
+        let outcome = RecoveryPassResult {
+            conflicts: others.map(|(_, text)| text.clone()).collect(),
+            ..RecoveryPassResult::default()
         };
-        let result = if status.restore_revision.as_ref().is_some_and(is_pending) {
-            let others = unreachable.iter().filter(|(other, _)| *other == tenant);
-            let outcome = RecoveryPassResult {
-                conflicts: others.map(|(_, text)| text.clone()).collect(),
-                ..RecoveryPassResult::default()
-            };
-            recover_after_restore(&hosts, &status, pods, outcome, reports).await
+        let result = if is_pending && !status.has_roll_call() {
+            recover_after_restore(&group, pods, outcome, reports).await
         } else {
-            recover_unknown_addresses(&hosts, &status, pods).await
+            recover_unknown_addresses(&group, pods, outcome).await
         };
         if let Err(failure) = result {
             is_complete = false;
@@ -105,34 +138,64 @@ pub(super) async fn recover_networks(
                 "tenant {tenant}: the recovery will be retried: {failure}"
             ));
         }
+        is_complete &= !status.has_roll_call();
     }
-    is_complete
+    is_complete && unreachable.is_empty()
 }
 
-/// Claims the addresses of running pods that ipamd does not hold for them, and reports the conflicts if they have changed.
+impl ReportedNetworks {
+    /// Whether pools stay closed until this host has reported.
+    fn is_asked(&self) -> bool {
+        self.status.active || self.status.has_roll_call()
+    }
+
+    /// Empty for a cluster that cannot store them.
+    async fn details(&self, pods: &LocalPods) -> Result<HostDetails, CniError> {
+        let mut found = HostDetails::default();
+        if self.status.roll_call.is_none() {
+            return Ok(found);
+        }
+        if let Some(host) = &self.installed {
+            found.other_host_ids = details::other_host_ids(host).await?;
+        }
+        if self.is_asked() {
+            found.first_install = self.is_first_install;
+            found.gateways = match details::gateways_in_use(&self.hosts, pods).await {
+                Err(error) if is_tenant_missing(&error) => Vec::new(),
+                gateways => gateways?,
+            };
+        }
+        Ok(found)
+    }
+}
+
+/// Claims the addresses of running pods that ipamd does not hold for them. Reports if it is asked, or has news.
 async fn recover_unknown_addresses(
-    hosts: &[HostNetworkContext],
-    status: &TenantRecovery,
+    group: &ReportedNetworks,
     pods: &LocalPods,
+    mut outcome: RecoveryPassResult,
 ) -> Result<(), CniError> {
-    let Some(first) = hosts.first() else {
+    let ReportedNetworks { status, hosts, .. } = group;
+    let Some(first) = group.installed.as_ref().or(hosts.first()) else {
         return Ok(());
     };
-    let mut outcome = RecoveryPassResult::default();
+    let mut already_held = 0;
     for host in hosts {
         // Read before the claims, so that the list has the claims of each record.
         let mut records = host.state.all_records();
         records.retain(|record| {
             pods.namespaces.presence(Path::new(&record.namespace)) == NamespacePresence::Present
+                || (status.has_roll_call() && pods.is_in_use(&host.network, record))
         });
         if records.is_empty() {
             continue;
         }
         let listed = host.list_claims_by_host_name().await?;
-        for record in records
-            .iter()
-            .filter(|one| !are_all_addresses_claimed(one, &listed))
-        {
+        for record in &records {
+            if are_all_addresses_claimed(record, &listed) {
+                already_held += record.claims.len() as u64;
+                continue;
+            }
             recover_attachment(host, pods, &listed, &record.attachment(), &mut outcome).await?;
             tokio::time::sleep(LOCK_POLL_INTERVAL * 2).await;
         }
@@ -144,7 +207,29 @@ async fn recover_unknown_addresses(
         ));
     }
     outcome.conflicts.sort();
-    if let Some(report) = status.conflict_report(&first.node, outcome.conflicts) {
+    let (stored, details) = (status.report_of(&first.node), group.details(pods).await?);
+    let has_news = match stored {
+        Some(stored) if group.is_asked() => stored.details != details,
+        Some(stored) => stored.details.other_host_ids != details.other_host_ids,
+        None => group.is_asked() || !details.is_empty(),
+    };
+    if has_news
+        || status
+            .conflict_report(&first.node, outcome.conflicts.clone())
+            .is_some()
+    {
+        let report = RecoveryReport {
+            node: first.node.clone(),
+            restore_revision: status.restore_revision.unwrap_or(0),
+            recovered: if status.has_roll_call() {
+                already_held + outcome.recovered
+            } else {
+                stored.map_or(0, |stored| stored.recovered)
+            },
+            conflicts: outcome.conflicts,
+            details,
+            roll_call: None,
+        };
         for conflict in &report.conflicts {
             log_to_stderr(&format!("conflict: {conflict}"));
         }
@@ -175,12 +260,12 @@ fn are_all_addresses_claimed(record: &AttachmentRecord, listed: &[Claim]) -> boo
 }
 
 async fn recover_after_restore(
-    hosts: &[HostNetworkContext],
-    status: &TenantRecovery,
+    group: &ReportedNetworks,
     pods: &LocalPods,
     mut outcome: RecoveryPassResult,
     reports: &mut SentRecoveryReports,
 ) -> Result<(), CniError> {
+    let ReportedNetworks { status, hosts, .. } = group;
     let (Some(first), Some(restore_revision)) = (hosts.first(), status.restore_revision) else {
         return Ok(());
     };
@@ -192,7 +277,8 @@ async fn recover_after_restore(
         restore_revision,
         recovered: outcome.recovered,
         conflicts: outcome.conflicts,
-        ..RecoveryReport::default()
+        details: group.details(pods).await?,
+        roll_call: None,
     };
     let key = (first.tenant.to_string(), first.node.clone());
     if reports.0.get(&key) != Some(&report) {
@@ -398,13 +484,6 @@ fn is_claim_outdated(host: &HostNetworkContext, pods: &LocalPods, claim: &Claim)
     })
 }
 
-fn is_attachment_in_use(pods: &LocalPods, network: &str, record: &AttachmentRecord) -> bool {
-    let attachment = record.attachment();
-    pods.running_attachment(network, &attachment).is_some()
-        || (pods.liveness(network, &attachment, Some(record)) == AttachmentLiveness::Running
-            && !record.is_namespace_removed())
-}
-
 /// The record of an attachment that is in use, completed from the runtime's cache and from the backup's claims.
 fn live_attachment_record(
     host: &HostNetworkContext,
@@ -428,7 +507,7 @@ fn live_attachment_record(
         .filter(|claim| attachment_from_labels(claim).as_ref() == Some(attachment));
     let known: Vec<&Claim> = known.collect();
     let mut record = match host.state.read_record(attachment) {
-        Some(record) if is_attachment_in_use(pods, &host.network, &record) => record,
+        Some(record) if pods.is_in_use(&host.network, &record) => record,
         Some(_) => return None,
         // Its record was lost, or its address is from another plugin.
         None => {
@@ -454,6 +533,7 @@ fn live_attachment_record(
                     generation: 0,
                     address,
                     origin: None,
+                    gateway: None,
                 };
                 let same = known
                     .iter()
@@ -479,28 +559,5 @@ fn describe_pod(record: &AttachmentRecord) -> String {
     match (record.labels.get("namespace"), record.labels.get("pod")) {
         (Some(namespace), Some(pod)) => format!("pod {namespace}/{pod}"),
         _ => format!("container {:.12}", record.container),
-    }
-}
-
-impl LocalPods {
-    fn cached_attachment(
-        &self,
-        network: &str,
-        attachment: &Attachment,
-    ) -> Option<&CachedAttachment> {
-        let mut cached = self.cached.iter();
-        cached.find(|one| one.network == network && one.attachment == *attachment)
-    }
-
-    /// The runtime's entry, if the runtime still has it and its namespace exists.
-    fn running_attachment(
-        &self,
-        network: &str,
-        attachment: &Attachment,
-    ) -> Option<&CachedAttachment> {
-        self.cached_attachment(network, attachment).filter(|one| {
-            one.file.exists()
-                && self.namespaces.presence(Path::new(&one.namespace)) == NamespacePresence::Present
-        })
     }
 }

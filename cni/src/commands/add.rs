@@ -44,6 +44,14 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         holder.labels(&args),
     );
     let _lock = host.state.lock_shared_for_call(REQUEST_TIMEOUT).await;
+    // This ADD may have to wait for the agent, which needs these settings to answer.
+    if host
+        .state
+        .load_connection_config()
+        .is_some_and(|saved| saved.tenant == host.server.tenant)
+    {
+        drop(host.state.save_connection_config(&host.server));
+    }
     pending_deletes::flush_pending_deletes(&host, Some(&call.attachment)).await?;
     let boot = boot_id();
     let mut before = host.state.read_record(&call.attachment);
@@ -75,7 +83,8 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
             return Err(failure);
         }
     };
-    let claims_held = claims.iter().map(|one| ClaimRecord {
+    let claims_held = claims.iter().zip(&result.ips).map(|(one, ip)| ClaimRecord {
+        gateway: ip.gateway,
         origin: one.origin.clone(),
         ..claim_record(&one.claim)
     });

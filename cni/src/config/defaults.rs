@@ -7,10 +7,10 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::DEFAULT_STATE_DIR;
 use super::fields::JsonFieldReader;
+use super::{CniConfig, ConnectionConfig, DEFAULT_STATE_DIR};
 use crate::failure::CniError;
 
 /// The keys of `ipam` that `ipam-cni install` records.
@@ -20,24 +20,66 @@ pub(crate) fn defaults_file_path(state_dir: &Path) -> PathBuf {
     state_dir.join("defaults.json")
 }
 
+/// The settings that a network without endpoints gets, if any are installed.
+pub(crate) fn installed_connection(state_dir: &Path) -> Option<ConnectionConfig> {
+    let config = json!({"name": "installed", "ipam": {"stateDir": state_dir.to_str()?}});
+    let mut config = CniConfig::parse(config.to_string().as_bytes()).ok()?;
+    config.parse_connection_config().ok()
+}
+
+impl ConnectionConfig {
+    /// The saved settings of a network, with the values that are installed now.
+    pub(crate) fn updated(mut self, installed: Option<&Self>) -> Self {
+        let Some(installed) = installed.cloned() else {
+            return self;
+        };
+        // The installed credentials are for the installed endpoints.
+        let has_installed_credentials = self.token_file.is_some()
+            && (&self.token_file, &self.ca_file) == (&installed.token_file, &installed.ca_file);
+        let follows = |key: &str| match &self.installed_keys {
+            Some(keys) => keys.iter().any(|one| one == key),
+            None => has_installed_credentials && key == "endpoints",
+        };
+        if follows("endpoints") {
+            self.endpoints = installed.endpoints;
+        }
+        if follows("tenant") {
+            self.tenant = installed.tenant;
+        }
+        if follows("tokenFile") {
+            self.token_file = installed.token_file;
+        }
+        if follows("caFile") {
+            self.ca_file = installed.ca_file;
+        }
+        self
+    }
+}
+
+/// Returns the keys that the network leaves to the defaults.
+///
 /// A network with its own endpoints gets no defaults: the token must not be sent to another server.
-pub(super) fn merge_installed_defaults(ipam: &mut JsonFieldReader) -> Result<(), CniError> {
+pub(super) fn merge_installed_defaults(
+    ipam: &mut JsonFieldReader,
+) -> Result<Vec<String>, CniError> {
     if ipam.has_nonempty_value("endpoints") {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let state_dir: Option<PathBuf> = ipam.clone().take("stateDir")?;
     let path = defaults_file_path(&state_dir.unwrap_or_else(|| DEFAULT_STATE_DIR.into()));
     let bytes = match fs::read(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         read => read.map_err(|error| CniError::from_file_error(&path, &error))?,
     };
     let defaults: Map<String, Value> = serde_json::from_slice(&bytes).map_err(|error| {
         CniError::invalid_config(format!("{} is not a JSON object: {error}", path.display()))
     })?;
+    let keys = INSTALLED_DEFAULT_KEYS.iter().map(ToString::to_string);
+    let keys = keys.filter(|key| !ipam.has_nonempty_value(key)).collect();
     for (key, value) in defaults {
         ipam.merge_default(key, value);
     }
-    Ok(())
+    Ok(keys)
 }
 
 #[cfg(test)]
@@ -85,6 +127,31 @@ mod tests {
         assert_eq!(server.endpoints, ["https://other"]);
         assert_eq!(server.tenant, "default");
         assert_eq!((server.token_file, server.ca_file), (None, None));
+    }
+
+    #[test]
+    fn saved_settings_follow_a_new_installation_except_in_their_own_keys() {
+        let parse =
+            |ipam| parse_connection_with_defaults(Some(SAMPLE_DEFAULTS_JSON), ipam).unwrap();
+        let installed = parse(
+            json!({"endpoints": ["new"], "tenant": "new", "tokenFile": "/token", "caFile": "/ca"}),
+        );
+        let own =
+            json!({"endpoints": ["own"], "tenant": "own", "tokenFile": "/token", "caFile": "/ca"});
+        let of_0_4_0 = |saved| serde_json::from_value::<ConnectionConfig>(saved).unwrap();
+        for (saved, expected) in [
+            (parse(json!({})), ("new", "new")),
+            (parse(json!({"tenant": "own"})), ("new", "own")),
+            (parse(own.clone()), ("own", "own")),
+            (of_0_4_0(own), ("new", "own")),
+            (
+                of_0_4_0(json!({"endpoints": ["own"], "tenant": "own"})),
+                ("own", "own"),
+            ),
+        ] {
+            let now = saved.updated(Some(&installed));
+            assert_eq!((&*now.endpoints[0], &*now.tenant), expected);
+        }
     }
 
     #[test]

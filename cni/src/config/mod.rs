@@ -38,6 +38,7 @@ pub(crate) struct CniConfig {
     pub(crate) version: CniVersion,
     top_level: JsonFieldReader,
     ipam: JsonFieldReader,
+    installed_keys: Vec<String>,
 }
 
 /// How to connect to ipamd, and as which host.
@@ -56,6 +57,9 @@ pub(crate) struct ConnectionConfig {
     /// Claims are owned by the pod instead of the host, so that pods keep their addresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sticky: bool,
+    /// The keys that follow `ipam-cni install`. 0.4.0 did not record them.
+    #[serde(default)]
+    pub(crate) installed_keys: Option<Vec<String>>,
 }
 
 /// A condition that makes STATUS fail.
@@ -97,12 +101,13 @@ impl CniConfig {
         }
         let version = CniVersion::parse(&version)?;
         let mut ipam = top_level.take_object("ipam")?;
-        defaults::merge_installed_defaults(&mut ipam)?;
+        let installed_keys = defaults::merge_installed_defaults(&mut ipam)?;
         Ok(Self {
             network,
             version,
             top_level,
             ipam,
+            installed_keys,
         })
     }
 
@@ -169,6 +174,7 @@ impl CniConfig {
             ca_file: ipam.take("caFile")?,
             node_name: ipam.take("nodeName")?,
             sticky: sticky.is_some(),
+            installed_keys: Some(self.installed_keys.clone()),
         })
     }
 

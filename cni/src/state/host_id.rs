@@ -42,6 +42,11 @@ pub(crate) fn node_name_file_path(state_dir: &Path) -> PathBuf {
     state_dir.join("node")
 }
 
+/// The file that exists from the host's first `ipam-cni install` until its roll call has ended.
+pub(crate) fn first_install_file_path(state_dir: &Path) -> PathBuf {
+    state_dir.join("first-install")
+}
+
 /// The kernel's boot ID, which changes on every boot and is the same in all containers.
 pub(crate) fn boot_id() -> String {
     let text = fs::read_to_string("/proc/sys/kernel/random/boot_id");

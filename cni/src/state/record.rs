@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use allocator::prefix::Address;
+use allocator::prefix::{Address, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Attachment;
@@ -46,9 +46,17 @@ pub(crate) struct ClaimRecord {
     /// 0.2.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) origin: Option<AddressOrigin>,
+    /// The gateway in the result of ADD. 0.4.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) gateway: Option<Address>,
 }
 
 impl ClaimRecord {
+    /// The subnet of the pod's interface.
+    pub(crate) fn subnet(&self) -> Option<Prefix> {
+        Prefix::around(self.ip()?, self.address.split_once('/')?.1.parse().ok()?)
+    }
+
     /// The address without its prefix length.
     pub(crate) fn ip(&self) -> Option<Address> {
         self.address.split('/').next()?.parse().ok()

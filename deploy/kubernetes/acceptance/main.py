@@ -23,6 +23,8 @@ from checks.external import External
 from checks.installation import Context
 from checks.kubectl import KubernetesApi, install_python_client
 from checks.pod_network import PodNetwork
+from checks.pod_network_reinstall import GrownNetwork, SecondaryNetworks
+from checks.pod_network_roll_call import RollCall
 from checks.pod_network_years import DualStack, Growth, Ipv6Only, Reinstallation, Renewal
 from checks.rendered import RenderedPodNetwork, RenderedStatefulSet
 from checks.requests import Failed, NotPossible
@@ -68,6 +70,9 @@ SUITES = {
     ),
     "growth": (["--no-pod-network"], Growth, ["installing", "upgrading"], ["growing", "resizing", "starving"]),
     "reinstallation": ([], Reinstallation, ["installing"], ["losing_everything", "keeping_the_data", "conflicting"]),
+    "roll-call": (["--control-plane-only"], RollCall, ["installing", "reinstalling"], ["reimaging", "ending"]),
+    "secondary-networks": (["--nodes", "4"], SecondaryNetworks, ["installing"], ["reinstalling"]),
+    "grown-network": (["--no-pod-network", "--ipv6", "dual"], GrownNetwork, ["installing"], ["reinstalling", "reimaging"]),
     "dual-stack": (
         ["--no-pod-network", "--ipv6", "dual"],
         DualStack,
@@ -91,9 +96,9 @@ SUITES = {
         ["rolling", "deleting_all", "killing_the_leader", "losing_a_volume", "stalling", "freezing", "upgrading"],
     ),
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
-    "external": (["--no-pod-network"], External, [], ["installing"]),
+    "external": (["--no-pod-network"], External, ["installing"], ["reinstalling"]),
 }
-QUICK = ["control-plane", "kubectl", "pod-network/installing"]
+QUICK = ["control-plane", "kubectl", "roll-call", "pod-network/installing"]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 

@@ -1,4 +1,4 @@
-# Releases the addresses and blocks of deleted Nodes. See docs/guides/kubernetes.md.
+# Asks the hosts for their addresses, and releases those of deleted or reinstalled Nodes. See docs/guides/kubernetes.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -9,7 +9,7 @@ kind: ClusterRole
 metadata:
   name: ipam-cni-controller
 rules:
-  - {apiGroups: [""], resources: [nodes], verbs: [list]}
+  - {apiGroups: [""], resources: [nodes, pods], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

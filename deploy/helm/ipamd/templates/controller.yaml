@@ -4,7 +4,7 @@
   "resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]" }}
 {{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, patch" "list" .Values.podNetwork.enabled)) }}
 {{- $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}
-{{- if .Values.podNetwork.enabled }}{{ $clusterRules = append $clusterRules "resources: [pods], verbs: [list]" }}{{ end }}
+{{- $clusterRules = append $clusterRules "resources: [pods], verbs: [list]" }}
 {{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: apps/v1

@@ -1,0 +1,78 @@
+//! Collects what a host reports besides its addresses: its pods' gateways, and its other installations.
+
+use std::collections::BTreeSet;
+
+use allocator::name::Name;
+use allocator::recovery::HOST_DETAILS_MAX;
+use api::scalar::Cidr;
+use api::views::{Claim, HostGateway};
+use client::Filter;
+
+use super::LocalPods;
+use crate::config::addresses::AddressOrigin;
+use crate::failure::CniError;
+use crate::host::HostNetworkContext;
+use crate::identity::{HOST_ID_LABEL, STICKY_OWNER_PREFIX};
+use crate::state::ClaimRecord;
+
+/// The gateways of the running pods. Up to 0.4.0 a record has none, but the runtime's cache does.
+pub(super) async fn gateways_in_use(
+    hosts: &[HostNetworkContext],
+    pods: &LocalPods,
+) -> Result<Vec<HostGateway>, client::Error> {
+    let mut gateways = Vec::new();
+    for host in hosts {
+        let listed = host.list_claims_by_host_name().await?;
+        let mut records = host.state.all_records();
+        records.retain(|record| pods.is_in_use(&host.network, record));
+        for record in records {
+            let cached = pods.cached_attachment(&host.network, &record.attachment());
+            for mut held in record.claims {
+                held.gateway = held.gateway.or_else(|| cached?.gateway(held.ip()?));
+                gateways.extend(gateway_of(&held, &listed).filter(|one| !gateways.contains(one)));
+            }
+        }
+    }
+    gateways.sort_by_key(|one| (one.pool.clone(), one.subnet, one.address));
+    gateways.truncate(HOST_DETAILS_MAX);
+    Ok(gateways)
+}
+
+fn gateway_of(held: &ClaimRecord, listed: &[Claim]) -> Option<HostGateway> {
+    let claim = listed.iter().find(|claim| claim.name.as_str() == held.name);
+    let (pool, gateway) = match &held.origin {
+        // It may have no claim yet, because the new pool has put its gateway on the pod's address.
+        Some(AddressOrigin::Pool(pool) | AddressOrigin::Block(pool, _)) => (pool, held.gateway),
+        Some(AddressOrigin::Range(range)) => (&claim?.status.pool, held.gateway.or(range.gateway)),
+        None => (&claim?.status.pool, held.gateway),
+    };
+    Some(HostGateway {
+        pool: Name::new(&pool.name)
+            .ok()
+            .filter(|_| pool.tenant.is_none())?,
+        subnet: Cidr(held.subnet()?),
+        address: gateway?,
+    })
+}
+
+/// The host IDs, other than this one's, of the claims under this host's name in any network.
+pub(super) async fn other_host_ids(host: &HostNetworkContext) -> Result<Vec<Name>, CniError> {
+    let labels = format!("node={},{HOST_ID_LABEL}!={}", host.node, host.host_id);
+    let mut ids = BTreeSet::new();
+    for owner in [host.node.as_str(), STICKY_OWNER_PREFIX] {
+        let filter = Filter::new().by("ownerPrefix", owner);
+        let claims = match host
+            .list_claims(filter.by("labelSelector", labels.as_str()))
+            .await
+        {
+            // The role `node` has no sticky claims, and the first ADD may have yet to create the tenant.
+            Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => continue,
+            listed => listed?,
+        };
+        let found = claims
+            .iter()
+            .filter_map(|claim| claim.labels.0.get(HOST_ID_LABEL));
+        ids.extend(found.flat_map(|id| Name::new(id)));
+    }
+    Ok(ids.into_iter().take(HOST_DETAILS_MAX).collect())
+}

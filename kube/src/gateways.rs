@@ -1,0 +1,153 @@
+//! Keeps the gateways that hosts report after a reinstallation or a restore.
+//!
+//! 1. A reinstalled pod network has only guessed its gateway. While its pool is closed, it takes that of its pods.
+//! 2. Any other reported gateway is reserved as a former one, and so is the broadcast address of a narrower subnet.
+
+use allocator::command::{FormerUse, Manager};
+use allocator::name::Name;
+use allocator::prefix::Address;
+use anyhow::{Context, Result};
+use api::problem::Code;
+use api::views::{HostGateway, Pool, TenantRecovery};
+use client::{Client, Filter};
+use serde_json::json;
+
+use crate::ipamd::{self, ignore_error_code};
+use crate::log::log_to_stderr;
+
+/// Returns true if a gateway has moved, which may resolve conflicts.
+pub(crate) async fn keep_reported_gateways(
+    client: &Client,
+    tenant: &Name,
+    reports: &TenantRecovery,
+) -> Result<bool> {
+    let mut reported: Vec<&HostGateway> = reports
+        .hosts
+        .iter()
+        .flat_map(|host| &host.details.gateways)
+        .collect();
+    reported.sort_by_key(|one| (&one.pool, one.address, one.subnet));
+    reported.dedup();
+    let mut has_moved = false;
+    for used in reported.chunk_by(|one, other| one.pool == other.pool) {
+        let shown = client.pool_show(tenant, &used[0].pool).await;
+        let pool = match shown {
+            // The host reports a missing pool as a conflict.
+            Err(client::Error::Refused(problem)) if !problem.retryable => continue,
+            shown => shown?.body,
+        };
+        if !reports.active && pool.is_closed() && pool.manager() == Some(Manager::Cni) {
+            has_moved |= adopt_gateway(client, tenant, &pool, used).await?;
+        }
+        for one in used {
+            reserve(client, tenant, &pool, one.address, FormerUse::Gateway).await?;
+            let last = one.subnet.0.last();
+            if last.is_ipv4() && one.subnet.0.length() < 31 {
+                reserve(client, tenant, &pool, last, FormerUse::BroadcastAddress).await?;
+            }
+        }
+    }
+    Ok(has_moved)
+}
+
+async fn adopt_gateway(
+    client: &Client,
+    tenant: &Name,
+    pool: &Pool,
+    used: &[&HostGateway],
+) -> Result<bool> {
+    let is_used = |address: &Address| used.iter().any(|one| one.address == *address);
+    let [cidr] = &pool.status.cidrs[..] else {
+        return Ok(false);
+    };
+    let is_guess = pool.gateway.as_deref() == Some("first");
+    let mut reported = used.iter().map(|one| one.address);
+    let reported = reported.find(|one| is_guess && cidr.subnet.0.contains_address(*one));
+    let Some(gateway) = cidr.gateway.filter(is_used).or(reported) else {
+        return Ok(false);
+    };
+    let adopt = async |pool: &Pool| {
+        let old = pool.status.cidrs.first().and_then(|one| one.gateway);
+        let Some(old) = old.filter(|old| !is_used(old)) else {
+            return anyhow::Ok(false);
+        };
+        let patch = json!({"gateway": gateway, "reclaim": [old]});
+        let edited = client.pool_edit(tenant, &pool.name, &patch, None).await;
+        // A pool that would not keep the old gateway has nothing to reclaim.
+        if ignore_error_code(edited, Code::InvalidField)?.is_none() {
+            let patch = json!({"gateway": gateway});
+            client.pool_edit(tenant, &pool.name, &patch, None).await?;
+        }
+        log_to_stderr(&format!(
+            "pool {} has the gateway {gateway} of its running pods",
+            pool.name
+        ));
+        Ok(true)
+    };
+    // The parent first, since a new block copies its gateway.
+    let mut has_moved = adopt(pool).await?;
+    let filter = Filter::new().by("parent", pool.name.as_str());
+    for block in ipamd::list_node_blocks(client, tenant, filter).await? {
+        has_moved |= adopt(&block).await?;
+    }
+    Ok(has_moved)
+}
+
+/// Reserves an address in the space of `origin`, unless it is reserved already or lies in no pool.
+async fn reserve(
+    client: &Client,
+    tenant: &Name,
+    origin: &Pool,
+    address: Address,
+    was: FormerUse,
+) -> Result<()> {
+    let text = address.to_string();
+    let filter = Filter::new()
+        .by("space", origin.status.space.as_str())
+        .by("contains", text.as_str());
+    let pools = client.pool_list(tenant, &filter).await?.body.items;
+    let is_gateway = was == FormerUse::Gateway;
+    let is_reserved = pools.iter().any(|pool| {
+        let mut cidrs = pool.status.cidrs.iter();
+        pool.exclude.iter().any(|one| one.addresses == text)
+            || cidrs.any(|one| {
+                one.gateway == Some(address) || (!is_gateway && one.subnet.0.last() == address)
+            })
+    });
+    // A former gateway reaches into the hosts' blocks, which come and go. Another exclusion would prevent a block.
+    let fitting = pools.iter().filter(|pool| {
+        if is_gateway {
+            pool.keep_empty_seconds.is_none()
+        } else {
+            pool.usable_only
+        }
+    });
+    let Some(pool) = fitting
+        .max_by_key(|pool| {
+            let mut cidrs = pool.status.allocated_cidrs.iter();
+            cidrs
+                .find(|one| one.0.contains_address(address))
+                .map(|one| one.0.length())
+        })
+        .filter(|_| !is_reserved)
+    else {
+        return Ok(());
+    };
+    let mut former: Vec<_> = pool
+        .status
+        .former_addresses
+        .iter()
+        .flatten()
+        .map(|one| json!(one))
+        .collect();
+    former.push(json!({"addresses": text, "was": was.as_str()}));
+    let (name, patch) = (&pool.name, json!({"formerAddresses": former}));
+    let edited = client
+        .pool_edit(tenant, name, &patch, Some(pool.status.revision))
+        .await;
+    edited.with_context(|| format!("cannot reserve {address} in pool {name}"))?;
+    log_to_stderr(&format!(
+        "pool {name} reserves {address}, which running pods rely on"
+    ));
+    Ok(())
+}

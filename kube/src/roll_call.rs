@@ -1,0 +1,57 @@
+//! Decides whom the roll call after an installation waits for. It does no I/O.
+//!
+//! 1. It waits for every Node, however long: nothing else knows the addresses of a secondary network.
+//! 2. A first installation does not wait for a Node that is down. It is the first if every host that has answered says so.
+
+use std::collections::BTreeSet;
+
+use allocator::name::Name;
+use api::views::TenantRecovery;
+
+use crate::kubernetes::Node;
+
+/// The Nodes that have yet to answer. None unless a roll call runs.
+pub(crate) fn awaited_nodes(reports: &TenantRecovery, nodes: &[Node]) -> BTreeSet<String> {
+    let report = |node: &Node| reports.report_of(&node.metadata.name);
+    let mut answers = nodes.iter().filter_map(report).peekable();
+    let is_first = answers.peek().is_some() && answers.all(|one| one.details.first_install);
+    nodes
+        .iter()
+        .filter(|node| reports.has_roll_call() && report(node).is_none())
+        .filter(|node| !is_first || node.is_ready())
+        .map(|node| node.metadata.name.clone())
+        .filter(|name| Name::new(name).is_ok())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_first_installation_leaves_out_a_node_that_is_down() {
+        let nodes = [("a", "True"), ("b", "True"), ("down", "Unknown")].map(|(name, ready)| {
+            let status = json!({"conditions": [{"type": "Ready", "status": ready}]});
+            from_value(json!({"metadata": {"name": name, "uid": name}, "status": status})).unwrap()
+        });
+        for (answers, expected) in [
+            (&[][..], "a b down"),
+            (&[("a", true)], "b"),
+            (&[("a", true), ("b", true)], ""),
+            (&[("a", true), ("b", false)], "down"),
+            (&[("stranger", true)], "a b down"),
+        ] {
+            let hosts = answers.iter().map(|(node, is_first)| {
+                json!({"node": node, "reportedAt": "2026-01-01T00:00:00.000Z", "recovered": 0, "conflictCount": 0,
+                    "conflicts": [], "details": {"firstInstall": is_first}})
+            });
+            let reports =
+                json!({"active": false, "rollCall": true, "hosts": hosts.collect::<Vec<_>>()});
+            let reports = serde_json::from_str(&reports.to_string()).unwrap();
+            let awaited = Vec::from_iter(awaited_nodes(&reports, &nodes));
+            assert_eq!(awaited.join(" "), expected, "{answers:?}");
+        }
+    }
+}

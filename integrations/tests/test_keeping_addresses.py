@@ -96,6 +96,8 @@ def test_a_claim_stays_when_its_pool_is_renamed_and_the_alias_freed(tofu, tenant
     before = generations(tenant)
     tenant.request("POST", "pools/office/rename", {"name": "floor"})
     tenant.request("DELETE", "aliases/office")
+    assert 'name = "floor"' in tofu.run("apply", status=1)
+    tofu.forget("ipamd_pool.office")
     assert 'pool = "floor"' in tofu.run("apply")
     assert generations(tenant) == before
 

@@ -62,5 +62,7 @@ def test_an_exclusion_with_the_reason_former_gateway_is_an_ordinary_one(tofu: Wo
     tofu.apply(block("pool", "office", **office))
     assert "exclude" not in tenant.request("GET", "pools/office")
     tenant.request("PATCH", "pools/office", {"exclude": [{"addresses": "10.90.0.7", "reason": "former gateway"}]})
+    assert "changed outside Terraform" in tofu.run("plan", status=1)
+    tofu.run("apply", "-refresh-only")
     assert tofu.apply(block("pool", "office", **office)) == {"office": "update"}
     assert "exclude" not in tenant.request("GET", "pools/office")

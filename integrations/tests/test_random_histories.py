@@ -1,5 +1,5 @@
-"""Random histories with the real Terraform. A record outside ipamd checks that no configured claim loses its block, and
-that no DHCP range loses an address that the configuration has not removed.
+"""Random histories with the real Terraform. A record outside ipamd checks that no configured claim loses its block or
+shares it, and that no DHCP range or exclusion loses an address that the configuration has not removed.
 
 HISTORIES=FIRST-LAST selects the seeds. Terraform runs its steps in parallel, so a seed does not repeat a history exactly.
 """
@@ -21,6 +21,7 @@ from workspace import block
 STEPS = 15
 FIRST, LAST = map(int, os.environ.get("HISTORIES", "1-2").split("-"))
 UNKNOWN_NAME = "A name is not known yet"
+MOVES = "The claim moves to another resource"
 # Its output is the tenant, and is unknown in each plan that changes its tick.
 CLOCK = 'resource "terraform_data" "clock" {\ninput = { tenant = "%s", tick = %d }\n}\n'
 
@@ -51,6 +52,8 @@ class History:
         self.record = {}
         # The addresses that must stay in a DHCP range, and those that an edit may remove from one.
         self.leased, self.removable = set(), set()
+        # The addresses that must stay excluded, and the `moved` blocks of the next apply.
+        self.excluded, self.moved = set(), []
         self.late = self.random.sample(["tenant", "pool", "parent", "name", "prefix_length", "cidrs", "cidr"], 3)
         for _ in range(6):
             self.add_claim()
@@ -58,6 +61,7 @@ class History:
     def run(self):
         self.settle()
         steps = [self.edit] * 5 + [self.operate] * 5 + [self.interrupt] * 2 + [self.test]
+        steps += [self.reuse_name, self.change_address, self.import_and_rename, self.merge_child]
         for _ in range(STEPS):
             self.random.choice(steps)()
         self.write().run("plan", "-detailed-exitcode")
@@ -77,7 +81,7 @@ class History:
             text = f"{value[1:]}.id" if str(value)[:1] == "@" else json.dumps(value)
             return late(text) if name in self.late else f"={text}"
 
-        blocks = [CLOCK % (self.tenant.name, self.tick)]
+        blocks = [CLOCK % (self.tenant.name, self.tick), *self.moved]
         for address, attributes in self.config.items():
             kind, label = address.removeprefix("ipamd_").split(".")
             blocks.append(block(kind, label, **{name: expression(name, value) for name, value in attributes.items()}))
@@ -104,6 +108,8 @@ class History:
         lost = self.leased - self.removable - leased
         assert not lost, f"{ip_address(min(lost))} has left its DHCP range"
         self.leased = leased
+        excluded = addresses_in([one for pool in pools for one in pool.get("exclude", []) if isinstance(one, str)])
+        assert self.excluded <= excluded, f"{ip_address(min(self.excluded - excluded))} is no longer excluded"
 
     def apply(self, *flags):
         """Returns the errors."""
@@ -286,6 +292,80 @@ class History:
         self.note(f"operator: {kind}", f"{path} {body}")
         self.check()
         return True
+
+    def expect_rename(self, old: str, new: str) -> None:
+        """Checks that a claim has kept its block under a new name."""
+        assert self.tenant.claims().get(new) == str(self.record.pop(old)[0]), f"{old} has lost its block as {new}"
+
+    def apply_unchecked(self, *flags: str) -> str:
+        return "".join(self.write().start("apply", *flags).communicate(timeout=900))
+
+    def reuse_name(self) -> None:
+        """Renames a claim, and gives its name to a new resource in the same apply."""
+        address, claim = self.pick("claim")
+        if not claim:
+            return
+        old, new = claim["name"], f"vm-{next(self.serial)}"
+        self.note("reuse name", f"{old} {new}")
+        successor, pool = f"ipamd_claim.{new}", self.tenant.request("GET", f"claims/{old}")["status"]["pool"]
+        self.config[successor] = {"name": old, "pool": pool, "prefix_length": self.record[old][0].prefixlen}
+        claim.update(name=new, previous_name=old)
+        self.tick += self.random.random() < 0.5
+        self.tofu.provider["adopt_existing"] = self.random.random() < 0.3
+        self.apply_unchecked(f"-refresh={self.random.choice(['true', 'false'])}")
+        self.tofu.provider["adopt_existing"] = False
+        assert all(one["generation"] != self.record[old][1] for label, one in self.tofu.instances("claim") if label == new)
+        self.apply_unchecked(f"-target={address}")
+        self.expect_rename(old, new)
+        self.settle()
+
+    def change_address(self) -> None:
+        """Renames a claim together with its resource, at first without a `moved` block."""
+        address, claim = self.pick("claim")
+        if not claim:
+            return
+        old, new = claim["name"], f"vm-{next(self.serial)}"
+        self.note("change address", f"{old} {new}")
+        self.config[f"ipamd_claim.{new}"] = self.config.pop(address) | {"name": new, "previous_name": old}
+        assert MOVES in self.apply_unchecked()
+        self.moved = [f"moved {{\nfrom = {address}\nto = ipamd_claim.{new}\n}}\n"]
+        self.apply_unchecked()
+        self.moved = []
+        self.expect_rename(old, new)
+        self.settle()
+
+    def import_and_rename(self) -> None:
+        old, new = f"vm-{next(self.serial)}", f"vm-{next(self.serial)}"
+        self.note("import and rename", f"{old} {new}")
+        pool = max(self.tenant.request("GET", "pools")["items"], key=lambda one: int(one["status"]["capacity"]["available"]))
+        self.tenant.request("POST", "claims", {"name": old, "pool": pool["name"], "prefixLength": 32})
+        claim = self.config[f"ipamd_claim.{old}"] = {"name": old, "pool": pool["name"], "prefix_length": 32}
+        self.settle()
+        self.tenant.request("POST", f"claims/{old}/rename", {"name": new, "generation": self.record[old][1]})
+        self.tick += self.random.random() < 0.5
+        self.apply_unchecked()
+        assert old not in self.tenant.claims(), f"{old} was created again"
+        self.expect_rename(old, new)
+        claim["name"] = new
+        self.settle()
+
+    def merge_child(self) -> None:
+        """Merges a child pool with an exclusion into a managed pool."""
+        parent, child = self.pick("pool")[1].get("name"), f"p{next(self.serial)}"
+        try:
+            created = self.tenant.request("POST", "pools", {"name": child, "parent": parent, "prefixLength": 30})
+            address = ip_network(created["status"]["allocatedCIDRs"][0])[2]
+            self.tenant.request("PATCH", f"pools/{child}", {"exclude": [str(address)]})
+            self.tenant.request("POST", f"pools/{parent}/merge", {"pools": [child]})
+        except HTTPError as error:
+            assert error.code < 500
+            return
+        self.note("merge child", f"{parent} {address}")
+        self.excluded = {int(address)}
+        self.tick += self.random.random() < 0.5
+        self.settle()
+        # A later resize may cut it off.
+        self.excluded = set()
 
     def interrupt(self):
         """Kills Terraform and the provider in the middle of an apply."""

@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 use crate::attributes::ResourceKind;
 use crate::convert::{self, differing_attributes, parse_cidr_or_address};
 use crate::diagnostic::{Diagnostic, ProviderError};
-use crate::existing::{require_adoptable, require_existing_matches_plan};
+use crate::existing::{kept_name_error, require_adoptable, require_existing_matches_plan};
 use crate::marker::{self, ObjectOwnership};
+use crate::private::ResourcePrivateState;
 use crate::recovery::find_unless_deleted;
 use crate::refresh::{unconfigured_lease_warning, without_automatic_changes};
 use crate::remote::RemoteObject;
+use crate::renamed::find_with_ownership;
 use crate::reshape::{self, ReshapeStep};
 use crate::schema::AttributeRole;
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
@@ -43,13 +45,13 @@ pub(crate) fn with_generated_identity(
     Ok(named)
 }
 
-/// Creates the object of a resource that has been [`with_generated_identity`], and returns its state. It may take over the object with the
-/// identity `replaces`.
+/// Creates the object of a resource that has been [`with_generated_identity`], and returns its state. `private` says which
+/// existing object it may take over.
 pub(crate) async fn create_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     planned: &Value,
-    replaces: &Value,
+    private: &ResourcePrivateState,
     warnings: &mut Vec<Diagnostic>,
 ) -> Result<Value, ProviderError> {
     let remote = RemoteObject::from_attributes(session, kind, planned)?;
@@ -73,7 +75,7 @@ pub(crate) async fn create_resource(
     request["annotations"][TERRAFORM_MARKER_ANNOTATION] = planned["marker"].clone();
     let mut attempt = 1;
     let object = loop {
-        match create_or_take_over(session, &remote, planned, &request, replaces, warnings).await {
+        match create_or_take_over(session, &remote, planned, &request, private, warnings).await {
             Ok(Some(object)) => break object,
             Ok(None) if attempt < WRITE_ATTEMPTS_MAX => attempt += 1,
             Ok(None) => return Err(retries_exhausted_error(&remote)),
@@ -106,7 +108,7 @@ async fn create_or_take_over(
     remote: &RemoteObject<'_>,
     planned: &Value,
     request: &Value,
-    replaces: &Value,
+    private: &ResourcePrivateState,
     warnings: &mut Vec<Diagnostic>,
 ) -> Result<Option<Value>, ProviderError> {
     let (existing, is_match) = match remote.create(request.clone()).await {
@@ -133,7 +135,10 @@ async fn create_or_take_over(
     if current["marker"] == planned["marker"] {
         return Ok(Some(existing));
     }
-    if marker::identity_attributes(&current) != *replaces {
+    if private.is_name_kept {
+        return Err(kept_name_error(remote.kind, &remote.id()).into());
+    }
+    if marker::identity_attributes(&current) != private.replaces {
         require_adoptable(session, remote, &current)?;
     }
     require_existing_matches_plan(remote, planned, &current, is_match)?;
@@ -192,6 +197,22 @@ pub(crate) async fn update_resource(
         }
         if !object["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION].is_null() {
             patch["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION] = Value::Null;
+        }
+        // A patch replaces a whole list, and a saved plan or one without a refresh has not seen all of its entries.
+        if let Some(list) = kind.attributes().iter().find(|one| {
+            patch.get(&one.field).is_some()
+                && reshape::drops_added_addresses(&one.name, prior, &current, planned)
+        }) {
+            let detail = format!(
+                "The pool {} has entries in {} that the plan has not seen. Plan again, with a refresh.",
+                remote.id(),
+                list.name
+            );
+            return Err(
+                Diagnostic::new("The object has changed since the plan", detail)
+                    .at_attribute(&list.name)
+                    .into(),
+            );
         }
         if patch == json!({}) {
             return Ok(fill_unknown_values(planned, &current));
@@ -277,7 +298,7 @@ pub(crate) async fn destroy_resource(
     for attempt in 0..WRITE_ATTEMPTS_MAX {
         let found = match attempt {
             0 => find_unless_deleted(&mut remote, prior).await?,
-            _ => remote.find_with_ownership(prior).await?,
+            _ => find_with_ownership(&mut remote, prior).await?,
         };
         let Some((object, ObjectOwnership::Own)) = found else {
             return Ok(());

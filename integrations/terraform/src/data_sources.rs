@@ -7,13 +7,10 @@ use serde_json::{Value, json};
 use crate::attributes::{ResourceKind, tenant_name_attribute};
 use crate::convert::{self, api_value_to_attribute, parse_cidr_or_address};
 use crate::diagnostic::ProviderError;
-use crate::remote::{RemoteObject, response_to_json};
+use crate::remote::{Listing, RemoteObject, list_all_pages, response_to_json};
 use crate::schema::{Attribute, AttributeRole, AttributeType, OPENAPI_SCHEMAS};
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
-use crate::value::{list_items, map_entries};
-
-/// The largest page of a list.
-const PAGE_ITEMS_MAX: u64 = 1_000;
+use crate::value::map_entries;
 
 /// A type of data source.
 #[derive(Debug, Clone, Copy)]
@@ -210,7 +207,7 @@ async fn list_objects(
     tenant: &Name,
     config: &Value,
 ) -> Result<Vec<Value>, ProviderError> {
-    let mut filter = Filter::new().limit(PAGE_ITEMS_MAX);
+    let mut filter = Filter::new();
     for (name, parameter, _) in list_filter_attributes(kind) {
         if let Some(value) = config[name].as_str() {
             let own = value
@@ -219,24 +216,11 @@ async fn list_objects(
             filter = filter.by(parameter, own.unwrap_or(value));
         }
     }
-    let (client, mut objects) = (session.client()?, Vec::new());
-    loop {
-        let page = session.record_reachability(match kind {
-            ResourceKind::Pool => client
-                .pool_list(tenant, &filter)
-                .await
-                .map(response_to_json),
-            ResourceKind::Claim | ResourceKind::Tenant => client
-                .claim_list(tenant, &filter)
-                .await
-                .map(response_to_json),
-        })?;
-        objects.extend(list_items(&page["items"]).cloned());
-        match page["nextPageToken"].as_str() {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(objects),
-        }
-    }
+    let listing = match kind {
+        ResourceKind::Pool => Listing::Pools,
+        ResourceKind::Claim | ResourceKind::Tenant => Listing::Claims,
+    };
+    list_all_pages(session, listing, tenant, filter).await
 }
 
 async fn lookup_cidr(session: &ProviderSession, config: &Value) -> Result<Value, ProviderError> {

@@ -1,5 +1,5 @@
 //! Decides what a create does if its name exists already. It fails, unless it replaces an object that this state holds, or the
-//! provider sets `adopt_existing`.
+//! provider sets `adopt_existing`. Neither applies to an object that another resource keeps.
 
 use api::problem::Code;
 use serde_json::Value;
@@ -43,15 +43,18 @@ pub(crate) async fn check_create_against_existing(
     };
     remote.refuse_former_pool_name(&object)?;
     let current = remote.to_attributes(&object);
-    if held
+    // Only a note permits the takeover. In an apply, `held` has the objects of other resources.
+    let is_noted = PlanToApplyNote::Replacing.take_from_other_process(kind, &current);
+    let is_held = held
         .iter()
-        .any(|state| marker::determine_ownership(state, &object, &current) == ObjectOwnership::Own)
-    {
+        .any(|state| marker::determine_ownership(state, &object, &current) == ObjectOwnership::Own);
+    if is_held {
         PlanToApplyNote::Replacing.write(kind, &current);
-        return Ok(marker::identity_attributes(&current));
     }
-    if PlanToApplyNote::Replacing.take(kind, &current) {
-        return Ok(marker::identity_attributes(&current));
+    if is_held || is_noted {
+        return Ok(is_noted
+            .then(|| marker::identity_attributes(&current))
+            .into());
     }
     require_adoptable(session, &remote, &current)?;
     require_existing_matches_plan(&remote, planned, &current, true)?;
@@ -64,6 +67,20 @@ pub(crate) async fn check_create_against_existing(
                   this object, a destroy of this one deletes it.";
     warnings.push(Diagnostic::new(summary, detail).at_attribute("name"));
     Ok(Value::Null)
+}
+
+/// The error for a create whose name still leads to the object of another resource.
+pub(crate) fn kept_name_error(kind: ResourceKind, id: &str) -> Diagnostic {
+    let noun = kind.noun();
+    let alias = match kind {
+        ResourceKind::Pool => ", and have an operator free the alias",
+        ResourceKind::Tenant | ResourceKind::Claim => "",
+    };
+    let detail = format!(
+        "Another resource keeps the {noun} that is named {id}. Choose another name. If this plan renames that {noun}, apply the \
+         rename first, with -target{alias}."
+    );
+    Diagnostic::new("The name is still in use", detail).at_attribute("name")
 }
 
 /// Refuses an existing object, unless `adopt_existing` is set and the object is from this workspace.
@@ -86,8 +103,8 @@ pub(crate) fn require_adoptable(
         ),
     };
     let detail = format!(
-        "The {noun} {id} was created {origin}\n\nIf no other state manages it, import it to this resource's address:\n  tofu import \
-         ADDRESS {id}"
+        "The {noun} {id} was created {origin}\n\nIf this plan renames it, apply that first, with -target. If no other resource \
+         or state manages it, import it to this resource's address:\n  tofu import ADDRESS {id}"
     );
     Err(Diagnostic::new(format!("The {noun} already exists"), detail).at_attribute("name"))
 }

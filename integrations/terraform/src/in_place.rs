@@ -209,7 +209,9 @@ impl InPlaceChange<'_> {
     /// Whether `previous_name` names the claim, or may turn out to.
     fn may_rename_claim(&self) -> bool {
         let previous = &self.config["previous_name"];
-        *previous == self.prior["name"] || !is_fully_known(previous)
+        *previous == self.prior["name"]
+            || self.refreshed.former_names.contains(previous)
+            || !is_fully_known(previous)
     }
 
     async fn plan_claim_rename(&mut self) -> Result<(), ProviderError> {
@@ -258,11 +260,15 @@ impl InPlaceChange<'_> {
         }
         let edited = differing_attributes(ResourceKind::Pool, &self.refreshed.before, &self.state);
         let mut outdated = differing_attributes(ResourceKind::Pool, self.prior, &self.state);
-        outdated.retain(|one| !edited.iter().any(|other| other.name == one.name));
+        let drops = |name: &str| {
+            reshape::drops_added_addresses(name, &self.refreshed.before, self.prior, &self.state)
+        };
+        outdated
+            .retain(|one| drops(&one.name) || !edited.iter().any(|other| other.name == one.name));
         let Some(first) = outdated
             .iter()
             .copied()
-            .find(|one| POOL_PLACEMENT_ATTRIBUTES.contains(&one.name.as_str()))
+            .find(|one| drops(&one.name) || POOL_PLACEMENT_ATTRIBUTES.contains(&one.name.as_str()))
         else {
             return Ok(());
         };
@@ -273,8 +279,8 @@ impl InPlaceChange<'_> {
             .map(|one| format!("  {} = {}", one.name, self.prior[&one.name]))
             .collect();
         let detail = format!(
-            "The pool {} was resized, moved, merged or renamed, or has other DHCP ranges. Its claims have kept their blocks. \
-             Update this resource to match:\n{}\n\nTo undo the change instead, run \
+            "The pool {} was resized, moved, merged or renamed, or has other exclusions or DHCP ranges. Its claims have kept their \
+             blocks. Update this resource to match:\n{}\n\nTo undo the change instead, run \
              `tofu apply -refresh-only`, and apply again.",
             self.remote.id(),
             lines.join("\n")

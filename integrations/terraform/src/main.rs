@@ -21,6 +21,7 @@ mod provider;
 mod recovery;
 mod refresh;
 mod remote;
+mod renamed;
 mod replacement;
 mod reshape;
 mod schema;

@@ -6,9 +6,10 @@
 //! A note is removed when it is read. A create that was not planned as a replacement is also planned twice, so a note that an
 //! abandoned plan has left cannot permit it. If its plan does not know the name yet, it removes all such notes instead.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::{env, fs};
 
 use serde_json::Value;
@@ -16,13 +17,15 @@ use serde_json::Value;
 use crate::attributes::ResourceKind;
 
 /// The notes of this process.
-static WRITTEN_NOTE_PATHS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+static WRITTEN_NOTE_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// A fact about one object.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PlanToApplyNote {
     /// This state holds the object, and replaces it under the same name.
     Replacing,
+    /// A resource keeps the object with this ID, perhaps under another name, so no create may take it over.
+    Kept,
     /// It was planned as an update, although that depends on values that only the apply knows.
     Undecided,
 }
@@ -32,10 +35,7 @@ impl PlanToApplyNote {
         let path = self.path(kind, resource);
         // A plan must work in a read-only directory.
         path.parent().map(fs::create_dir_all);
-        WRITTEN_NOTE_PATHS
-            .lock()
-            .expect("no holder of the lock panics")
-            .push(path.clone());
+        written_note_paths().insert(path.clone());
         fs::write(path, "").ok();
     }
 
@@ -46,11 +46,7 @@ impl PlanToApplyNote {
             .flatten()
             .flatten()
         {
-            if !WRITTEN_NOTE_PATHS
-                .lock()
-                .expect("no holder of the lock panics")
-                .contains(&file.path())
-            {
+            if !written_note_paths().contains(&file.path()) {
                 fs::remove_file(file.path()).ok();
             }
         }
@@ -58,7 +54,18 @@ impl PlanToApplyNote {
 
     /// Removes the note, and returns whether it was there.
     pub(crate) fn take(self, kind: ResourceKind, resource: &Value) -> bool {
-        fs::remove_file(self.path(kind, resource)).is_ok()
+        let path = self.path(kind, resource);
+        written_note_paths().remove(&path);
+        fs::remove_file(path).is_ok()
+    }
+
+    /// Like [`Self::take`], but leaves a note of this process for the apply.
+    pub(crate) fn take_from_other_process(self, kind: ResourceKind, resource: &Value) -> bool {
+        !self.is_from_this_process(kind, resource) && self.take(kind, resource)
+    }
+
+    pub(crate) fn is_from_this_process(self, kind: ResourceKind, resource: &Value) -> bool {
+        written_note_paths().contains(&self.path(kind, resource))
     }
 
     fn path(self, kind: ResourceKind, resource: &Value) -> PathBuf {
@@ -74,4 +81,10 @@ impl PlanToApplyNote {
         let directory = directory.map_or_else(|| ".terraform".into(), PathBuf::from);
         directory.join(format!("ipamd/{self:?}"))
     }
+}
+
+fn written_note_paths() -> MutexGuard<'static, BTreeSet<PathBuf>> {
+    WRITTEN_NOTE_PATHS
+        .lock()
+        .expect("no holder of the lock panics")
 }

@@ -156,6 +156,21 @@ pub(crate) async fn plan_resource(
             replace: Vec::new(),
         });
     }
+    let is_outdated = state["name"] != prior["name"]
+        && refreshed.former_names.contains(&state["name"])
+        && state["tenant"] == prior["tenant"];
+    if is_outdated && config["previous_name"] != prior["name"] {
+        let name = &prior["name"];
+        let detail = format!(
+            "The claim {} keeps its block, under another name. Update this resource to match:\n  name = {name}\n\nTo undo the \
+             rename instead, set previous_name = {name}.",
+            state["name"]
+        );
+        warnings.push(
+            Diagnostic::new("The claim was renamed outside Terraform", detail).at_attribute("name"),
+        );
+        state["name"] = name.clone();
+    }
     let changed = differing_attributes(kind, prior, &state);
     for Attribute { name, .. } in kind.attributes() {
         // The protocol lets a provider keep the state's spelling of a value, but not turn null into a value or back.

@@ -12,12 +12,22 @@ pub(crate) struct ResourcePrivateState {
     /// for resources that were removed from the configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Diagnostic>,
-    /// From a refresh: the former state of a pool whose blocks, place, name or DHCP ranges were changed outside Terraform.
+    /// From a refresh: the former state of a pool whose blocks, place, name, exclusions or DHCP ranges were changed outside Terraform.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) before: Value,
     /// From a refresh: the pool that has a claim's block, if the state names another.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) pool: Value,
+    /// The names that a claim had before it was renamed outside Terraform, and that its configuration may still have. Unlike the
+    /// other fields, every call passes this on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_names: Vec<Value>,
+    /// From a plan: the ID that was noted as kept, which a second plan for a replacement withdraws.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_id: Option<String>,
+    /// From a plan: another resource keeps the object that has the name of this create.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_name_kept: bool,
     /// From a plan: identifies the resource. Terraform plans a replacement twice, and passes this from the first to the second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ticket: Option<String>,

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
+use crate::convert::tenant_qualified_name;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::in_place::OtherResourceChanges;
 use crate::notes::PlanToApplyNote;
@@ -34,13 +35,26 @@ struct TerraformRunState {
     without_id: BTreeSet<(ResourceKind, Option<String>)>,
     /// The IDs of the deleted objects that have a configured name.
     deleted: BTreeSet<(ResourceKind, String)>,
+    /// The ticket of the create that has each claim's ID as its `previous_name`.
+    previous_ids: BTreeMap<String, String>,
+    /// The ticket of the resource that deletes each claim, by its current and former IDs.
+    deleted_claims: BTreeMap<String, String>,
     other_changes: OtherResourceChanges,
 }
 
 #[derive(Clone)]
 struct ResourceIdReservation {
     ticket: String,
-    deletes: bool,
+    usage: IdUsage,
+}
+
+/// What a resource does with the object that has an ID.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IdUsage {
+    Manages,
+    Renames,
+    Deletes,
+    Applied,
 }
 
 /// What a call returns, whether or not it fails.
@@ -85,12 +99,24 @@ impl Provider {
         &self,
         kind: ResourceKind,
         state: &Value,
+        private: ResourcePrivateState,
         outcome: &mut ProviderCallOutcome,
     ) -> Result<(), ProviderError> {
         outcome.state = state.clone();
         let session = self.session()?;
         (outcome.state, outcome.private) =
             refresh::refresh_state(&session, kind, state, &mut outcome.warnings).await?;
+        let names = &mut outcome.private.former_names;
+        if kind == ResourceKind::Claim {
+            names.extend(
+                private
+                    .former_names
+                    .into_iter()
+                    .chain([state["name"].clone()]),
+            );
+            names.retain(|name| *name != outcome.state["name"]);
+        }
+        self.record_prior_state_identity(kind, &outcome.state);
         // Only a plan refreshes, so such a note is from an earlier one.
         PlanToApplyNote::Undecided.take(kind, &outcome.state);
         Ok(())
@@ -107,18 +133,27 @@ impl Provider {
         let replacement = private.ticket.clone().filter(|_| prior.is_null());
         let ticket = replacement.unwrap_or_else(marker::random_suffix);
         let held_id = prior["id"].as_str().filter(|_| private.lost.is_none());
+        if !prior.is_null() {
+            outcome
+                .private
+                .former_names
+                .clone_from(&private.former_names);
+        } else if let Some(id) = &private.kept_id {
+            PlanToApplyNote::Kept.take(kind, &json!({ "id": id }));
+        }
         if config.is_null() {
-            self.record_planned_deletion(kind, prior, held_id)?;
+            self.record_planned_deletion(kind, prior, private, &ticket)?;
             return Ok(held_id.map_or(Ok(()), |id| {
-                self.reserve_resource_id(kind, id, &ticket, true)
+                self.reserve_resource_id(kind, id, &ticket, IdUsage::Deletes)
             })?);
         }
         if let Some(lost) = &private.lost
             && !prior.is_null()
             && (kind == ResourceKind::Pool
                 || !config["name"].is_string()
-                || config["name"] == prior["name"]
-                || config["previous_name"] == prior["name"])
+                || [&config["name"], &config["previous_name"]]
+                    .into_iter()
+                    .any(|name| *name == prior["name"] || private.former_names.contains(name)))
         {
             return Err(lost.clone().into());
         }
@@ -128,12 +163,13 @@ impl Provider {
             .all(is_fully_known);
         if prior.is_null() && !(has_id && session.has_client()) {
             PlanToApplyNote::Replacing.remove_notes_of_other_processes();
+            PlanToApplyNote::Kept.remove_notes_of_other_processes();
         }
         if !has_id && !config["name"].is_null() {
             self.record_planned_unknown_id(kind, config["name"].as_str())?;
         }
         let others = lock_mutex(&self.run).other_changes.clone();
-        let ResourcePlan { mut state, replace } = plan::plan_resource(
+        let planned = plan::plan_resource(
             &session,
             kind,
             prior,
@@ -143,36 +179,8 @@ impl Provider {
             &mut outcome.warnings,
         )
         .await?;
-        let id = RemoteObject::from_attributes(&session, kind, &state)
-            .map(|remote| remote.id())
-            .ok();
-        if let Some(old) = held_id.filter(|_| !replace.is_empty()) {
-            outcome
-                .warnings
-                .extend(replacement::replacement_warning(kind, prior, &replace));
-            if state["name"] != prior["name"] {
-                self.record_planned_deletion(kind, prior, held_id)?;
-            }
-            self.reserve_resource_id(kind, old, &ticket, id.as_deref() != Some(old))?;
-            if kind == ResourceKind::Pool {
-                lock_mutex(&self.run)
-                    .other_changes
-                    .replaced
-                    .insert(old.to_owned(), ticket.clone());
-            }
-        }
-        if let Some(id) = &id {
-            self.reserve_resource_id(kind, id, &ticket, false)?;
-            let others = &mut lock_mutex(&self.run).other_changes;
-            if kind != ResourceKind::Claim && state != *prior {
-                others.changing.insert(id.clone());
-            }
-            if let Some(old) =
-                held_id.filter(|old| kind == ResourceKind::Pool && old != id && replace.is_empty())
-            {
-                others.renames.insert(old.to_owned(), id.clone());
-            }
-        }
+        let id = self.record_plan(kind, prior, &planned, private, &ticket, outcome)?;
+        let ResourcePlan { mut state, replace } = planned;
         if !replace.is_empty() {
             outcome.warnings.extend(
                 replacement::dry_run_replacement(&session, kind, prior, config, &others.changing)
@@ -180,19 +188,8 @@ impl Provider {
             );
         }
         if let Some(id) = id.filter(|_| prior.is_null()) {
-            let held = lock_mutex(&self.run)
-                .identities
-                .get(&(kind, id.clone()))
-                .cloned()
-                .unwrap_or_default();
-            outcome.private.replaces = existing::check_create_against_existing(
-                &session,
-                kind,
-                &state,
-                &held,
-                &mut outcome.warnings,
-            )
-            .await?;
+            self.check_create(&session, kind, &id, &state, outcome)
+                .await?;
             // An unknown ID makes Terraform plan the claims of a replaced pool as changed.
             let is_replaced = others.replaced.values().any(|other| *other == ticket);
             state["id"] = if is_replaced {
@@ -206,16 +203,129 @@ impl Provider {
         Ok(())
     }
 
+    /// Checks a resource's plan against those of the others, in whichever order they come. Returns its ID, if that is known.
+    fn record_plan(
+        &self,
+        kind: ResourceKind,
+        prior: &Value,
+        ResourcePlan { state, replace }: &ResourcePlan,
+        private: &ResourcePrivateState,
+        ticket: &str,
+        outcome: &mut ProviderCallOutcome,
+    ) -> Result<Option<String>, Diagnostic> {
+        let session = self.session()?;
+        let held_id = prior["id"].as_str().filter(|_| private.lost.is_none());
+        let id = RemoteObject::from_attributes(&session, kind, state)
+            .map(|remote| remote.id())
+            .ok();
+        if let Some(old) = held_id.filter(|_| !replace.is_empty()) {
+            outcome
+                .warnings
+                .extend(replacement::replacement_warning(kind, prior, replace));
+            if state["name"] != prior["name"] {
+                self.record_planned_deletion(kind, prior, private, ticket)?;
+            }
+            let usage = if id.as_deref() == Some(old) {
+                IdUsage::Manages
+            } else {
+                IdUsage::Deletes
+            };
+            self.reserve_resource_id(kind, old, ticket, usage)?;
+            if kind == ResourceKind::Pool {
+                lock_mutex(&self.run)
+                    .other_changes
+                    .replaced
+                    .insert(old.to_owned(), ticket.to_owned());
+            }
+        }
+        if let Some(id) = &id {
+            self.reserve_resource_id(kind, id, ticket, IdUsage::Manages)?;
+            let others = &mut lock_mutex(&self.run).other_changes;
+            if kind != ResourceKind::Claim && state != prior {
+                others.changing.insert(id.clone());
+            }
+            if let Some(old) =
+                held_id.filter(|old| kind == ResourceKind::Pool && old != id && replace.is_empty())
+            {
+                others.renames.insert(old.to_owned(), id.clone());
+            }
+        }
+        if let Some(old) = held_id.filter(|_| replace.is_empty()) {
+            let may_rename = id.as_deref() != Some(old);
+            // A pool keeps its name as an alias, and an adoption must not depend on a note that a saved plan can lack.
+            if may_rename && (kind != ResourceKind::Claim || session.adopt_existing) {
+                self.reserve_resource_id(kind, old, ticket, IdUsage::Renames)?;
+            }
+            if may_rename || session.adopt_existing {
+                PlanToApplyNote::Kept.write(kind, &json!({ "id": old }));
+                outcome.private.kept_id = Some(old.to_owned());
+            }
+        }
+        let previous = &state["previous_name"];
+        if prior.is_null() && !previous.is_null() {
+            if let Some(id) = state["tenant"]
+                .as_str()
+                .and_then(|tenant| tenant_qualified_name(tenant, previous))
+            {
+                let mut run = lock_mutex(&self.run);
+                run.previous_ids.insert(id.clone(), ticket.to_owned());
+                run.refuse_rename_between_resources(&id)?;
+            } else {
+                self.record_planned_unknown_id(kind, previous.as_str())?;
+            }
+        }
+        Ok(id)
+    }
+
+    /// Decides what a create may do with an existing object of its name.
+    async fn check_create(
+        &self,
+        session: &ProviderSession,
+        kind: ResourceKind,
+        id: &str,
+        state: &Value,
+        outcome: &mut ProviderCallOutcome,
+    ) -> Result<(), ProviderError> {
+        let (kept, key) = (PlanToApplyNote::Kept, json!({ "id": id }));
+        outcome.private.is_name_kept =
+            kept.is_from_this_process(kind, &key) || kept.take(kind, &key);
+        let held = lock_mutex(&self.run)
+            .identities
+            .get(&(kind, id.to_owned()))
+            .cloned()
+            .unwrap_or_default();
+        outcome.private.replaces = existing::check_create_against_existing(
+            session,
+            kind,
+            state,
+            &held,
+            &mut outcome.warnings,
+        )
+        .await?;
+        Ok(())
+    }
+
     fn record_planned_deletion(
         &self,
         kind: ResourceKind,
         prior: &Value,
-        id: Option<&str>,
+        private: &ResourcePrivateState,
+        ticket: &str,
     ) -> Result<(), Diagnostic> {
-        let Some(id) = id.filter(|_| prior["name_prefix"].is_null()) else {
+        let Some(id) = prior["id"].as_str().filter(|_| private.lost.is_none()) else {
             return Ok(());
         };
         let mut run = lock_mutex(&self.run);
+        if let (ResourceKind::Claim, Some(tenant)) = (kind, prior["tenant"].as_str()) {
+            let names = private.former_names.iter().chain([&prior["name"]]);
+            for id in names.filter_map(|name| tenant_qualified_name(tenant, name)) {
+                run.deleted_claims.insert(id.clone(), ticket.to_owned());
+                run.refuse_rename_between_resources(&id)?;
+            }
+        }
+        if !prior["name_prefix"].is_null() {
+            return Ok(());
+        }
         run.deleted.insert((kind, id.to_owned()));
         let mut names = run.without_id.iter().filter(|(other, _)| *other == kind);
         names.try_for_each(|(_, name)| refuse_ambiguous_deletion(kind, id, name.as_deref()))
@@ -238,27 +348,36 @@ impl Provider {
         kind: ResourceKind,
         id: &str,
         ticket: &str,
-        deletes: bool,
+        usage: IdUsage,
     ) -> Result<(), Diagnostic> {
         let own = ResourceIdReservation {
             ticket: ticket.to_owned(),
-            deletes,
+            usage,
         };
         let other = lock_mutex(&self.run)
             .planned
             .entry((kind, id.to_owned()))
             .or_insert(own)
             .clone();
-        if other.ticket == ticket || (deletes && other.deletes) {
+        let usages = [usage, other.usage];
+        // The old object of a `create_before_destroy` is planned after the new one is applied.
+        if other.ticket == ticket
+            || matches!(
+                usages,
+                [IdUsage::Deletes, IdUsage::Deletes | IdUsage::Applied]
+            )
+        {
             return Ok(());
         }
         let noun = kind.noun();
-        Err(if deletes || other.deletes {
+        Err(if usages.contains(&IdUsage::Deletes) {
             let detail = format!(
                 "One resource would delete the {noun} {id}, and another one needs it, so its addresses could change. Use for_each \
                  rather than count, and use a moved block to rename a resource."
             );
             Diagnostic::new(format!("The {noun} moves to another resource"), detail)
+        } else if usages.contains(&IdUsage::Renames) {
+            existing::kept_name_error(kind, id)
         } else {
             let detail = format!(
                 "Another resource also manages the {noun} {id}, so both would get the same {noun}. Rename one of them."
@@ -277,6 +396,10 @@ impl Provider {
         outcome: &mut ProviderCallOutcome,
     ) -> Result<(), ProviderError> {
         outcome.state = prior.clone();
+        outcome
+            .private
+            .former_names
+            .clone_from(&private.former_names);
         let session = self.session()?;
         if planned.is_null() {
             apply::destroy_resource(&session, kind, prior).await?;
@@ -284,14 +407,8 @@ impl Provider {
             outcome.state = Value::Null;
         } else if prior.is_null() {
             let named = apply::with_generated_identity(&session, planned)?;
-            match apply::create_resource(
-                &session,
-                kind,
-                &named,
-                &private.replaces,
-                &mut outcome.warnings,
-            )
-            .await
+            match apply::create_resource(&session, kind, &named, private, &mut outcome.warnings)
+                .await
             {
                 Ok(state) => outcome.state = state,
                 Err(failure) => {
@@ -312,13 +429,34 @@ impl Provider {
         }
         if let Some(id) = outcome.state["id"].as_str() {
             let mut run = lock_mutex(&self.run);
-            // The old object of a `create_before_destroy` is planned next.
-            run.planned.remove(&(kind, id.to_owned()));
+            if let Some(own) = run.planned.get_mut(&(kind, id.to_owned())) {
+                own.usage = IdUsage::Applied;
+            }
+            run.previous_ids
+                .retain(|_, ticket| private.ticket.as_ref() != Some(ticket));
             if kind != ResourceKind::Claim {
                 run.other_changes.changing.remove(id);
             }
         }
         Ok(())
+    }
+}
+
+impl TerraformRunState {
+    /// Refuses to delete a claim that another resource expects to rename.
+    fn refuse_rename_between_resources(&self, id: &str) -> Result<(), Diagnostic> {
+        let tickets = self.previous_ids.get(id).zip(self.deleted_claims.get(id));
+        if tickets.is_none_or(|(creating, deleting)| creating == deleting) {
+            return Ok(());
+        }
+        let detail = format!(
+            "One resource would delete the claim {id}, and a new one has it as its previous_name, so its addresses could change. \
+             Add a moved block from the old resource or key to the new one. To give up the addresses, remove previous_name."
+        );
+        Err(Diagnostic::new(
+            "The claim moves to another resource",
+            detail,
+        ))
     }
 }
 

@@ -5,20 +5,22 @@
 
 use api::views::Pool;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::resource_blocks;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::ObjectOwnership;
 use crate::remote::RemoteObject;
+use crate::renamed::find_with_ownership;
+use crate::session::ProviderSession;
 
-/// Like [`RemoteObject::find_with_ownership`], but `None` means that the object was deleted, and not lost in a restore.
+/// Like [`find_with_ownership`], but `None` means that the object was deleted, and not lost in a restore.
 pub(crate) async fn find_unless_deleted(
     remote: &mut RemoteObject<'_>,
     state: &Value,
 ) -> Result<Option<(Value, ObjectOwnership)>, ProviderError> {
-    let found = remote.find_with_ownership(state).await?;
+    let found = find_with_ownership(remote, state).await?;
     // A create that got no response has left no block in the state.
     if found.is_some() || (remote.kind == ResourceKind::Claim && state["cidr"].is_null()) {
         return Ok(found);
@@ -27,7 +29,7 @@ pub(crate) async fn find_unless_deleted(
         return Err(unrecovered_error(remote.kind, state, "was not found"));
     }
     // A recovery may have added the object and ended since the first read.
-    remote.find_with_ownership(state).await
+    find_with_ownership(remote, state).await
 }
 
 /// Whether a recovery is active, and has not brought this object up to date.
@@ -39,15 +41,30 @@ pub(crate) async fn may_be_older_than_state(
     let Some(restore_revision) = remote.active_restore_revision().await? else {
         return Ok(false);
     };
-    let is_from_backup = match remote.kind {
+    let is_unrecovered = match remote.kind {
         ResourceKind::Tenant => false,
         ResourceKind::Pool => Pool::deserialize(object).is_ok_and(|pool| pool.is_closed()),
-        ResourceKind::Claim => object["status"]["revision"].as_u64() < Some(restore_revision),
+        ResourceKind::Claim => {
+            object["status"]["revision"].as_u64() < Some(restore_revision)
+                && object["status"]["generation"].as_u64() <= state["generation"].as_u64()
+        }
     };
     // Other evidence, such as a lease, may have confirmed the backup's block.
     let held = resource_blocks(&remote.to_attributes(object));
     let mut used = resource_blocks(state).into_iter();
-    Ok(is_from_backup || used.any(|block| !held.iter().any(|one| one.contains(block))))
+    Ok(is_unrecovered || used.any(|block| !held.iter().any(|one| one.contains(block))))
+}
+
+/// The warning for a data source that is read during a recovery. It has no earlier state to compare with.
+pub(crate) async fn outdated_data_warning(
+    session: &ProviderSession,
+    tenant: &Value,
+) -> Result<Option<Diagnostic>, ProviderError> {
+    let remote =
+        RemoteObject::from_attributes(session, ResourceKind::Tenant, &json!({ "name": tenant }))?;
+    let detail = "ipamd was restored from a backup, and its recovery has not ended. Check the plan for changed addresses.";
+    let restore = remote.active_restore_revision().await?;
+    Ok(restore.map(|_| Diagnostic::new("The data may be out of date", detail)))
 }
 
 /// The error for an object that the recovery has yet to record. `finding` completes a sentence about it.

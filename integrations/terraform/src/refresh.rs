@@ -5,7 +5,7 @@ use api::diff::is_automatic_exclusion;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
-use crate::convert::{differing_attributes, items_mut};
+use crate::convert::{differing_attributes, items_mut, tenant_qualified_name};
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::private::ResourcePrivateState;
@@ -51,7 +51,9 @@ pub(crate) async fn refresh_state(
         ) || !(is_changed || is_new)
         {
             current[name] = state[name].clone();
-        } else if kind == ResourceKind::Pool && POOL_PLACEMENT_ATTRIBUTES.contains(&name.as_str()) {
+        } else if kind == ResourceKind::Pool
+            && (name == "exclude" || POOL_PLACEMENT_ATTRIBUTES.contains(&name.as_str()))
+        {
             private.before = state.clone();
         }
     }
@@ -70,7 +72,14 @@ pub(crate) async fn refresh_state(
             let finding = format!("differs from the state in {}", input.name);
             return Err(unrecovered_error(kind, state, &finding));
         }
-        return Ok((state.clone(), private));
+        let mut kept = state.clone();
+        if kind == ResourceKind::Pool {
+            // The recovery may have created the pool again.
+            for name in ["marker", "created_at"] {
+                kept[name] = current[name].take();
+            }
+        }
+        return Ok((kept, private));
     }
     Ok((current, private))
 }
@@ -87,7 +96,7 @@ fn lost_ownership_error(
         Value::Null if object["name"] != state["name"] => json!([object["name"]]),
         pools => pools.clone(),
     };
-    if !successors.is_null() {
+    if kind == ResourceKind::Pool && !successors.is_null() {
         let detail = format!(
             "The addresses of the pool {id} are now in {successors}, and its claims have kept their blocks. Remove this resource from \
              the configuration, which deletes nothing. Import the pools that you want to manage, and refer each claim to the pool \
@@ -100,11 +109,15 @@ fn lost_ownership_error(
     let cause = match relation {
         ObjectOwnership::TakenOver => "was taken over by another resource of this workspace, perhaps in an interrupted replacement".to_owned(),
         _ if object["owner"].is_string() && object["owner"] != state["owner"] => format!("now belongs to the owner {}", object["owner"]),
+        _ if object["name"] != state["name"] => format!("may have been renamed to {}", object["name"]),
         _ => "was created again, or changed, by another client".to_owned(),
     };
+    let tenant = state["tenant"].as_str();
+    let current_id = tenant.and_then(|tenant| tenant_qualified_name(tenant, &object["name"]));
     let detail = format!(
         "The {noun} {id} {cause}. If it is no longer yours, remove this resource from the configuration, which deletes nothing. \
-         Otherwise import it again:\n  tofu state rm ADDRESS\n  tofu import ADDRESS {id}"
+         Otherwise import it again:\n  tofu state rm ADDRESS\n  tofu import ADDRESS {}",
+        current_id.as_deref().unwrap_or(id)
     );
     Diagnostic::new(
         format!("The {noun} no longer belongs to this resource"),

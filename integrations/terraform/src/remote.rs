@@ -2,7 +2,7 @@
 
 use allocator::name::Name;
 use api::problem::Code;
-use client::{Answer, Client};
+use client::{Answer, Client, Filter};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -13,10 +13,15 @@ use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::reshape::ReshapeStep;
 use crate::session::{ProviderSession, parse_name_attribute};
+use crate::value::list_items;
+
+/// The largest page of a list.
+const PAGE_ITEMS_MAX: u64 = 1_000;
 
 /// An object in ipamd, which need not exist.
+#[derive(Clone)]
 pub(crate) struct RemoteObject<'a> {
-    session: &'a ProviderSession,
+    pub(crate) session: &'a ProviderSession,
     pub(crate) kind: ResourceKind,
     /// For a tenant, its own name.
     pub(crate) tenant: Name,
@@ -129,7 +134,7 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// The object under this name, and how it relates to a resource's state. If the pool was renamed, `self` follows it.
-    pub(crate) async fn find_with_ownership(
+    pub(crate) async fn find_by_name(
         &mut self,
         state: &Value,
     ) -> Result<Option<(Value, ObjectOwnership)>, ProviderError> {
@@ -275,6 +280,45 @@ impl<'a> RemoteObject<'a> {
         let client = self.session.client()?;
         let step = client.pool_cascade(&self.tenant, &self.name, as_of, None, Some(revision));
         self.session.record_reachability(step.await.map(drop))
+    }
+}
+
+/// A list of a tenant.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Listing {
+    Pools,
+    Claims,
+    History,
+}
+
+pub(crate) async fn list_all_pages(
+    session: &ProviderSession,
+    listing: Listing,
+    tenant: &Name,
+    filter: Filter,
+) -> Result<Vec<Value>, ProviderError> {
+    let mut filter = filter.limit(PAGE_ITEMS_MAX);
+    let (client, mut items) = (session.client()?, Vec::new());
+    loop {
+        let page = session.record_reachability(match listing {
+            Listing::Pools => client
+                .pool_list(tenant, &filter)
+                .await
+                .map(response_to_json),
+            Listing::Claims => client
+                .claim_list(tenant, &filter)
+                .await
+                .map(response_to_json),
+            Listing::History => client
+                .history_list(Some(tenant), &filter)
+                .await
+                .map(response_to_json),
+        })?;
+        items.extend(list_items(&page["items"]).cloned());
+        match page["nextPageToken"].as_str() {
+            Some(token) => filter = filter.page_token(token),
+            None => return Ok(items),
+        }
     }
 }
 

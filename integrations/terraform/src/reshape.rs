@@ -2,6 +2,7 @@
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
+use api::diff::range_of_entry;
 use api::requests::{ClaimGrow, ClaimHandover, ClaimRename, PoolMove, PoolRename, PoolResize};
 use client::Client;
 use serde_json::Value;
@@ -116,6 +117,24 @@ pub(crate) fn plan_reshape_steps(
         ],
     };
     steps.into_iter().flatten().collect()
+}
+
+/// Whether the planned value of a pool's attribute lacks addresses that an operator has added between `before` and `current`.
+pub(crate) fn drops_added_addresses(
+    name: &str,
+    before: &Value,
+    current: &Value,
+    planned: &Value,
+) -> bool {
+    let listed = || {
+        list_items(&before[name])
+            .chain(list_items(&planned[name]))
+            .filter_map(range_of_entry)
+    };
+    let mut ranges = list_items(&current[name]).filter_map(range_of_entry);
+    ["exclude", "dhcp_ranges"].contains(&name)
+        && is_fully_known(&planned[name])
+        && ranges.any(|range| !range.without(listed()).is_empty())
 }
 
 /// The move to another parent of the same tenant, or to another space.

@@ -22,7 +22,7 @@ use crate::diagnostic::ProviderError;
 use crate::private::ResourcePrivateState;
 use crate::provider::{Provider, ProviderCallOutcome};
 use crate::schema::AttributeType;
-use crate::{plan, refresh, session, value};
+use crate::{plan, recovery, refresh, session, value};
 
 pub(super) async fn route_grpc_request(
     provider: &Provider,
@@ -156,7 +156,10 @@ async fn read_resource(
         decode_dynamic_value(call.current_state.as_ref())?,
     );
     let mut outcome = ProviderCallOutcome::default();
-    let result = provider.refresh_resource(kind, &state, &mut outcome).await;
+    let private = ResourcePrivateState::decode(&call.private);
+    let result = provider
+        .refresh_resource(kind, &state, private, &mut outcome)
+        .await;
     Ok(StateResponse {
         state: Some(encode_dynamic_value(&outcome.state)),
         diagnostics: encode_diagnostics(outcome.warnings, result, &state),
@@ -219,6 +222,7 @@ async fn apply_change(
         .await;
     Ok(ApplyResponse {
         new_state: Some(encode_dynamic_value(&outcome.state)),
+        private: outcome.private.encode(),
         diagnostics: encode_diagnostics(outcome.warnings, result, &config),
     })
 }
@@ -254,16 +258,17 @@ async fn read_data_source(
         .find(|source| source.type_name() == call.type_name);
     let source = source.ok_or_else(|| Status::not_found(call.type_name.as_str()))?;
     let config = decode_dynamic_value(call.config.as_ref())?;
-    let mut state = Value::Null;
+    let (mut state, mut warnings) = (Value::Null, Vec::new());
     let result: Result<(), ProviderError> = async {
         let session = provider.session()?;
         state = source.read(&session, &config).await?;
+        warnings.extend(recovery::outdated_data_warning(&session, &state["tenant"]).await?);
         Ok(())
     }
     .await;
     Ok(StateResponse {
         state: Some(encode_dynamic_value(&state)),
-        diagnostics: encode_diagnostics(Vec::new(), result, &config),
+        diagnostics: encode_diagnostics(warnings, result, &config),
         private: Vec::new(),
     })
 }

@@ -149,6 +149,8 @@ pub(super) struct ReadResourceRequest {
     pub(super) type_name: String,
     #[prost(message, optional, tag = "2")]
     pub(super) current_state: Option<DynamicValue>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) private: Vec<u8>,
 }
 
 /// A request to plan or to apply a change.
@@ -182,6 +184,8 @@ pub(super) struct PlanResponse {
 pub(super) struct ApplyResponse {
     #[prost(message, optional, tag = "1")]
     pub(super) new_state: Option<DynamicValue>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) private: Vec<u8>,
     #[prost(message, repeated, tag = "3")]
     pub(super) diagnostics: Vec<Diagnostic>,
 }

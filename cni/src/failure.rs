@@ -92,7 +92,7 @@ impl CniError {
             Some(ProblemCode::Forbidden) => (
                 CniErrorCode::Refused,
                 "A token with the role node is limited to one host, and possibly to certain pools: see `ipamctl whoami`. \
-                 ipam.nodeName must match the token's host."
+                 ipam.nodeName must match the token's host. ipam.sticky needs the role user (Helm value secondaryNetworks.sticky)."
                     .to_owned(),
             ),
             Some(ProblemCode::PoolClosed) => (CniErrorCode::TryAgain, POOL_CLOSED_HINT.to_owned()),

@@ -120,8 +120,11 @@ class RenderedStatefulSet(Rendered):
         run("kubectl", "label", "namespace", NAMESPACE, f"{LEVEL}-")
         ipamctl("tenant", "create", "with-quorum")
         # Helm does not adopt the accounts that kubectl has created.
-        kubectl("delete", "serviceaccounts,rolebindings,clusterrolebindings",
-                "--selector=app.kubernetes.io/name in (ipamd-agent, ipamd-controller)")
+        kubectl(
+            "delete",
+            "serviceaccounts,rolebindings,clusterrolebindings",
+            "--selector=app.kubernetes.io/name in (ipamd-agent, ipamd-controller)",
+        )
 
     def shrinking(self) -> None:
         """`replicas=1` is accepted once the other members are removed"""

@@ -84,19 +84,19 @@ class SecondaryNetworks(Reinstallation):
 
 class GrownNetwork(Reinstallation):
     hosts = [NODES["node-1"]]
-    _values = ("podNetwork.blockLength=30", "podNetwork.blockLength6=126", "cni.deletedNodeGraceSeconds=60")
-    _grown = ("podNetwork.cidr=10.244.0.0/26", "podNetwork.cidr6=fd00:244::/122")
+    _values = ("podNetwork.blockLength=30", "podNetwork.blockLength6=126", "cni.deletedNodeGraceSeconds=40")
+    _grown = ("podNetwork.cidr=10.244.0.0/26", "podNetwork.cidr6=fd00:244::/120")
 
     def installing(self) -> str:
         """A dual-stack pod network grows downwards, until pods have the first addresses of the new ranges"""
         run("kubectl", "cordon", "node-2", "node-3")
-        self._install(*self._values, "podNetwork.cidr=10.244.0.16/28", "podNetwork.cidr6=fd00:244::10/124")
+        self._install(*self._values, "podNetwork.cidr=10.244.0.16/28", "podNetwork.cidr6=fd00:244::40/122")
         self._start({f"old-{number}": f"node-{number}" for number in (1, 2, 3)})
         run(*helm_upgrade(*self._grown))
-        for number in range(12):
+        for number in range(4):
             if {"10.244.0.1", "fd00:244::1"} <= set(addresses_in_use()):
                 return f"{check_record(self._ipamd)} addresses"
-            self._start({f"grown-{number}-{node}": node for node in ("node-2", "node-3")})
+            self._start({f"grown-{number}-{index}": "node-3" for index in range(4)})
         raise AssertionError(addresses_in_use())
 
     def reinstalling(self) -> str:
@@ -109,7 +109,7 @@ class GrownNetwork(Reinstallation):
         self._install(*self._values, *self._grown)
         self._start({f"new-{number}": f"node-{number}" for number in (1, 2, 3)})
         gateways = {pool["status"]["cidrs"][0]["gateway"] for pool in items(self._ipamd, "pools")}
-        expect(gateways, {"10.244.0.17", "fd00:244::11"}, "the gateways")
+        expect(gateways, {"10.244.0.17", "fd00:244::41"}, "the gateways")
         expect(gateways & set(addresses_in_use()), set(), "gateways that pods have")
         for number in (1, 2, 3):
             for one in get("pod", f"old-{number % 3 + 1}", "--namespace=default")["status"]["podIPs"]:
@@ -132,7 +132,7 @@ class GrownNetwork(Reinstallation):
         self._start({"reimaged": "node-3"})
         wait("its claims are reported", lambda: "another installation" in _status(), PATIENCE, 2)
         wait("they are released", lambda: "Node node-3: released" in logs("ipamd-controller"), PATIENCE, 2)
-        expect([pool.get("owner") for pool in items(self._ipamd, "pools")].count("node-3"), 2, "its blocks")
+        wait("it has one block per family", lambda: [one.get("owner") for one in items(self._ipamd, "pools")].count("node-3") == 2)
         return f"{check_record(self._ipamd)} addresses"
 
 

@@ -89,6 +89,8 @@ class RollCall:
         kubectl("patch", "node", "slow", "--subresource=status", '--patch={"status": {"nodeInfo": {"bootID": "2"}}}')
         wait("they are released", lambda: "Node slow: released" in (self._work / "controller.log").read_text(), PATIENCE)
         expect(set(self._used) - self._held(), earlier - kept, "the released addresses")
+        for address in earlier - kept:
+            del self._used[address]
 
     def ending(self) -> None:
         """`cluster recover --end` ends a roll call that waits for a host"""

@@ -305,7 +305,10 @@ impl Controller<'_> {
                 (node, None) => release_claims(client, tenant, node, &claims).await?,
                 (node, Some(reason)) => {
                     let count = claims.len();
-                    kept.insert((node.clone(), format!("{count} addresses of an earlier installation of this host are kept, because {reason}. See `ipamctl cluster recover --status`")));
+                    let message = format!(
+                        "addresses of an earlier installation of this host ({count}) are kept, because {reason}. See `ipamctl cluster recover --status`"
+                    );
+                    kept.insert((node.clone(), message));
                 }
             }
         }

@@ -148,7 +148,7 @@ impl State {
         let details = &report.details;
         let longest = details.gateways.len().max(details.other_host_ids.len());
         count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
-        let had_roll_call = !tenant.roll_call.is_empty();
+        let was_asking = !tenant.roll_call.is_empty();
         if let Some(hosts) = &report.roll_call {
             count_limit_check("hosts", len_to_u64(hosts.len()), REPORTS_MAX)?;
             tenant.roll_call = Arc::new(hosts.clone());
@@ -156,7 +156,7 @@ impl State {
         let has_roll_call = !tenant.roll_call.is_empty();
         let reports = Arc::make_mut(&mut tenant.reports);
         // An earlier report is no answer.
-        if has_roll_call && !had_roll_call && !self.meta.recovering {
+        if has_roll_call && !was_asking && !self.meta.recovering {
             reports.clear();
         }
         reports.remove(&report.node);
@@ -183,7 +183,7 @@ impl State {
         }
         self.ensure_command_revision();
         self.tenant_replace(id, tenant);
-        if had_roll_call && !has_roll_call && !self.meta.recovering {
+        if was_asking && !has_roll_call && !self.meta.recovering {
             let pools = self
                 .tables
                 .pools

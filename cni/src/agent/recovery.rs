@@ -94,9 +94,10 @@ pub(super) async fn recover_networks(
                     installed: None,
                     is_first_install: marker.exists(),
                 });
-                match network {
-                    Some(_) => group.hosts.push(host),
-                    None => (group.status, group.installed) = (status, Some(host)),
+                if network.is_some() {
+                    group.hosts.push(host);
+                } else {
+                    (group.status, group.installed) = (status, Some(host));
                 }
             }
             (Ok((None, _)), _) => {}

@@ -132,7 +132,9 @@ class GrownNetwork(Reinstallation):
         self._start({"reimaged": "node-3"})
         wait("its claims are reported", lambda: "another installation" in _status(), PATIENCE, 2)
         wait("they are released", lambda: "Node node-3: released" in logs("ipamd-controller"), PATIENCE, 2)
-        wait("it has one block per family", lambda: [one.get("owner") for one in items(self._ipamd, "pools")].count("node-3") == 2)
+        wait(
+            "it has one block per family", lambda: [one.get("owner") for one in items(self._ipamd, "pools")].count("node-3") == 2
+        )
         return f"{check_record(self._ipamd)} addresses"
 
 

@@ -156,5 +156,9 @@ class RollCall:
         return self._ipamctl("cluster", "recover", "--status")
 
     def _ipamctl(self, *arguments: str) -> str:
-        settings = [f"IPAMCTL_ENDPOINTS={self._url}", f"IPAMCTL_CA_FILE={self._tls}/ca.crt", f"IPAMCTL_TOKEN_FILE={self._tls}/token"]
+        settings = [
+            f"IPAMCTL_ENDPOINTS={self._url}",
+            f"IPAMCTL_CA_FILE={self._tls}/ca.crt",
+            f"IPAMCTL_TOKEN_FILE={self._tls}/token",
+        ]
         return run("env", *settings, self._context.programs / "ipamctl", "--tenant=default", *arguments)

@@ -54,6 +54,10 @@ pub struct Evidence {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TerraformResource {
+    /// Identifies its state through all versions.
+    pub lineage: Option<String>,
+    /// The version of its state.
+    pub serial: Option<u64>,
     /// When its pool or tenant was created.
     pub created_at: Option<Time>,
     /// How its claim got a pool.

@@ -39,9 +39,13 @@ pub(crate) fn parse_terraform_state(document: &Value, tenant: &Name) -> Option<V
     let mut resources = managed_resources(module);
     // The pipeline takes the rows before the first claim in advance.
     resources.sort_by_key(|(kind, _)| *kind == "claim");
-    let rows = resources
-        .into_iter()
-        .map(|(kind, attributes)| parse_resource(kind, &to_api_value("", attributes), tenant));
+    let rows = resources.into_iter().map(|(kind, attributes)| {
+        let mut resource = to_api_value("", attributes);
+        if let Some(fields) = resource.as_object_mut() {
+            fields.extend(["lineage", "serial"].map(|it| (it.to_owned(), document[it].clone())));
+        }
+        parse_resource(kind, &resource, tenant)
+    });
     Some(rows.collect::<Vec<_>>()).filter(|rows| !rows.is_empty())
 }
 
@@ -69,7 +73,7 @@ fn parse_resource(kind: &str, resource: &Value, tenant: &Name) -> ParsedRow {
     let owner = &resource[if kind == "tenant" { "name" } else { "tenant" }];
     match (kind, owner.as_str()) {
         (_, Some(other)) if other != tenant.as_str() => ParsedRow::Skipped(format!(
-            "it belongs to tenant {other}; pass the state again with --tenant {other}"
+            "it belongs to tenant {other}; pass the state with that tenant's files, too"
         )),
         ("tenant", Some(_)) => {
             ParsedRow::Tenant(request_fields(TenantCreate::FIELDS, resource, tenant))
@@ -166,8 +170,8 @@ fn request_fields(known: Fields, resource: &Value, tenant: &Name) -> Map<String,
         TERRAFORM_MARKER_ANNOTATION,
         marker.into(),
     );
-    let more = json!({ "createdAt": resource["createdAt"], "nodeBlock": resource["nodeBlock"] });
-    fields.insert(TERRAFORM_ROW_FIELD.to_owned(), more);
+    let more = ["lineage", "serial", "createdAt", "nodeBlock"].map(|it| (it, resource[it].clone()));
+    fields.insert(TERRAFORM_ROW_FIELD.to_owned(), more.into_iter().collect());
     fields
 }
 

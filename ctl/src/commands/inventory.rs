@@ -68,7 +68,10 @@ impl Inventory {
     pub(super) async fn load_pools_only(client: &Client, tenant: &Name) -> Result<Self, CliError> {
         let page = |filter| async move { client.pool_list(tenant, &filter).await };
         let (pools, _) = collect(Filter::new(), None, page).await?;
-        let pools = pools.into_iter().map(|pool| (pool.name.to_string(), pool));
+        let pools = pools.into_iter().map(|mut pool: Pool| {
+            drop_own_tenant(pool.parent.as_mut(), tenant);
+            (pool.name.to_string(), pool)
+        });
         Ok(Self {
             pools: pools.collect(),
             claims: BTreeMap::new(),
@@ -186,6 +189,13 @@ impl ClaimSummary {
             Some(owner) => format!("{name} of {owner} at {block}"),
             None => format!("{name} at {block}"),
         }
+    }
+}
+
+/// A reference is shown as it was written, which may be with the tenant's own name.
+pub(super) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
+    if let Some(pool) = pool {
+        pool.tenant.take_if(|it| it == tenant.as_str());
     }
 }
 

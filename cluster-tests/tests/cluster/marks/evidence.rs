@@ -165,6 +165,54 @@ async fn sightings_and_new_pools_wait_for_the_hosts_of_pods() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_and_leases_do_not_speak_for_other_clients() -> Result<()> {
+    let marked = |name| {
+        format!("claim create {name} --pool lan --annotation terraform.ipamd/marker=main/{name}")
+    };
+    let claims = ["gone", "kept", "later"].map(marked).join(";");
+    let (_lost, mut terminal) = start(&[LAN, SERVER, &claims, BACKUP]).await?;
+    let status = &shown(&terminal, "t", "claim show kept")?["status"];
+    for serial in [1, 2] {
+        let attributes = json!({
+            "tenant": "t", "name": "kept", "pool": "t/lan", "marker": "main/kept", "description": format!("serial {serial}"),
+            "cidr": status["allocatedCIDR"], "generation": status["generation"],
+        });
+        let resource = json!({ "mode": "managed", "type": "ipamd_claim", "instances": [{ "attributes": attributes }] });
+        let state = json!({ "terraform_version": "1.11.0", "lineage": "x", "serial": serial, "resources": [resource] });
+        terminal.write(&format!("state{serial}"), &state.to_string())?;
+    }
+    terminal.write("leases.csv", &kea_leases(&[(50, 5, "laptop")]))?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        "
+        cluster recover state1 state2 | 0 | pool lan stays closed: only a Terraform state covers it
+        claim show kept -o json | 0 | serial 2
+        cluster recover --release-unlisted state2 | 0 | 1 released, 2 unlisted and kept
+        claim list --phase Released | 0 | gone
+        cluster recover --release-unlisted leases.csv | 0 | 0 released, 2 unlisted and kept",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_replaces_pools_whose_parent_is_written_with_their_own_tenant() -> Result<()> {
+    let (_lost, mut terminal) = start(&[
+        "tenant create t; pool create vpc --cidr 10.3.0.0/26; pool create x --parent t/vpc --cidr 10.3.0.0/28",
+        "pool create same --cidr 10.4.0.0/24 --default-length 32",
+        BACKUP,
+        "pool delete x --yes; pool resize vpc --cidr 10.3.0.0/25 --yes",
+        "pool create x --parent t/vpc --cidr 10.3.0.64/28; claim create a --pool x",
+    ])
+    .await?;
+    let files = terminal.export("t", "csv")?;
+    let _restored = restore(&mut terminal).await?;
+    let recover = format!(
+        "cluster recover --release-unlisted {files} | 0 | 1 unchanged, 3 added, 0 replaced"
+    );
+    check_transcript(&terminal, &recover)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_root_pool_says_how_to_open_it() -> Result<()> {
     let (_lost, mut terminal) = start(&[LAN, BACKUP]).await?;
     let _restored = restore(&mut terminal).await?;
@@ -227,7 +275,7 @@ async fn older_terraform_state_replaces_no_newer_claim() -> Result<()> {
         cluster recover old-name | 5 | b at 10.3.0.5/32 is newer than the state
         cluster recover old-pool | 5 | the holder of 10.3.0.5/32 is newer than the state
         cluster recover --keep-closed current | 0 | 1 replaced
-        cluster recover old-block | 5 | c at 10.3.0.5/32 is newer than the state
+        cluster recover old-block | 5 | c at 10.3.0.5/32 was recorded since the restore
         cluster recover current | 0 | 1 unchanged, 0 added, 0 replaced
         claim show c -o json | 0 | main/current",
     )

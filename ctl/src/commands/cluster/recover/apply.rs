@@ -95,6 +95,9 @@ pub(super) async fn apply_recovery(
             }
             line.pool = claim.status.pool.to_string();
             differences.pools_with_claims.insert(line.pool.clone());
+            differences
+                .coverage
+                .add_row(&wanted.location, &wanted.claim, &line.pool);
         }
     }
     Ok(())

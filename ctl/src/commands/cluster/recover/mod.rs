@@ -15,9 +15,9 @@ mod reclaim;
 mod report;
 mod reserved;
 pub(super) mod status;
+mod steps;
 mod tenant;
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use allocator::name::Name;
@@ -70,6 +70,7 @@ pub(super) async fn run_recover_command(
     while let Some(step) = pipeline.next().await? {
         steps.push(step);
     }
+    steps::prepare_steps(&mut steps, tenant, &inventory);
     if recover.release_unlisted {
         delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }
@@ -90,29 +91,30 @@ pub(super) async fn run_recover_command(
     if !is_dry {
         apply_recovery(&context.client, tenant, &mut differences).await?;
     }
-    let failed = unreadable + differences.conflict_count();
-    let unlisted = differences.unlisted_claims();
-    let releases = recover.release_unlisted && failed == 0;
-    if releases && !is_dry {
-        release_claims(&context.client, tenant, &unlisted).await?;
+    let is_applied = unreadable + differences.conflict_count() == 0;
+    let mut released = Vec::new();
+    for held in differences.unlisted_claims() {
+        let change = if recover.release_unlisted && is_applied && differences.has_ended(held) {
+            released.push(held);
+            RecoveryChange::Release
+        } else {
+            RecoveryChange::Unlisted
+        };
+        differences.lines.push(unlisted_claim_row(change, held));
     }
-    let change = if releases {
-        RecoveryChange::Release
-    } else {
-        RecoveryChange::Unlisted
-    };
-    let lines = unlisted.iter().map(|held| unlisted_claim_row(change, held));
-    differences.lines.extend(lines);
-    if releases {
+    if !is_dry {
+        release_claims(&context.client, tenant, &released).await?;
+    }
+    if recover.release_unlisted && is_applied {
         let writer = (!is_dry).then_some(&context.client);
         reclaim::reclaim_unlisted(writer, tenant, &mut differences, restore_revision).await?;
     }
-    if failed == 0 && !is_dry {
+    if is_applied && !is_dry {
         let free = check::find_free_evidence(&fresh, tenant, &differences.evidence).await?;
         differences.lines.extend(free);
     }
     let failed = unreadable + differences.conflict_count();
-    print_recovery_report(context, &differences, is_dry)?;
+    print_recovery_report(context, &differences, recover)?;
     if failed > 0 {
         return Err(CliError::Partial(format!(
             "{} could not be applied, so no pool was opened; correct the files, or resize or delete a pool that is in the way, and run the command again",
@@ -172,20 +174,7 @@ async fn delete_contradicted_pools(
 }
 
 /// Compares the rows with the state. Returns the number of rows that cannot be read.
-fn compare_rows_with_state(
-    mut steps: Vec<ImportStep>,
-    differences: &mut RecoveryDiff<'_>,
-) -> usize {
-    // Of two rows for one claim the first one counts, so those that know more go first.
-    steps.sort_by_key(|step| match step {
-        ImportStep::Claim { location, .. } => match (&location.terraform, location.generation) {
-            (None, Some(_)) => (1, Reverse(None)),
-            (Some(_), generation) => (2, Reverse(generation)),
-            (None, None) if location.kind.is_sighting() => (4, Reverse(None)),
-            (None, None) => (3, Reverse(None)),
-        },
-        _ => (0, Reverse(None)),
-    });
+fn compare_rows_with_state(steps: Vec<ImportStep>, differences: &mut RecoveryDiff<'_>) -> usize {
     let (mut unreadable, mut skipped) = (0, BTreeMap::<String, u64>::new());
     for step in steps {
         match step {
@@ -247,7 +236,7 @@ fn unlisted_claim_row(change: RecoveryChange, held: &ClaimSummary) -> RecoveryRe
 fn print_recovery_report(
     context: &Context,
     differences: &RecoveryDiff<'_>,
-    is_dry: bool,
+    recover: &RecoverArguments,
 ) -> Result<(), CliError> {
     if !differences.lines.is_empty()
         || matches!(context.output.format(), Format::Json | Format::Yaml)
@@ -268,8 +257,25 @@ fn print_recovery_report(
         count(RecoveryChange::Replace),
         count(RecoveryChange::Release),
         count(RecoveryChange::Unlisted),
-        if is_dry { " (dry run)" } else { "" }
+        match (
+            recover.import.dry_run.dry_run,
+            differences.has_replaceable_pool
+        ) {
+            (true, _) => " (dry run)",
+            (false, true) => " (nothing was applied)",
+            (false, false) => "",
+        }
     ));
+    if recover.release_unlisted
+        && differences
+            .unlisted_claims()
+            .iter()
+            .any(|it| !differences.has_ended(it))
+    {
+        output::note(
+            "leases release no claim, and a Terraform state only older ones of its workspace; release the others yourself if they have ended",
+        );
+    }
     for held in differences.kept_reservations() {
         output::note(&format!(
             "the reservation {} is in the backup, and not in the export; it is kept",
@@ -293,6 +299,7 @@ async fn open_recovered_pools(
     differences: &RecoveryDiff<'_>,
 ) -> Result<(), CliError> {
     let tenant = context.tenant()?;
+    let with_other_clients = differences.pools_with_other_clients();
     let with_pods = status::pools_of_pods(inventory);
     let hosts = status::reason_to_wait_for_hosts(
         inventory,
@@ -315,6 +322,8 @@ async fn open_recovered_pools(
             )
         } else if !differences.pools_with_claims.contains(pool) {
             Some("no file lists a claim in it".to_owned())
+        } else if with_other_clients.contains(pool.as_str()) {
+            Some("only a Terraform state covers it, and it also has claims of other clients; pass their files, too".to_owned())
         } else if pool.contains('/') {
             Some("it belongs to another tenant".to_owned())
         } else if differences.shared.contains(pool)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use allocator::command::PRIORITY_DEFAULT;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use api::requests::{ClaimCreate, PoolCreate};
@@ -112,6 +113,12 @@ pub(super) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
             if fields.get("strategy").is_some_and(|it| it == "FirstFit") {
                 fields.remove("strategy");
             }
+            if fields
+                .get("priority")
+                .is_some_and(|it| *it == PRIORITY_DEFAULT)
+            {
+                fields.remove("priority");
+            }
             fields
         });
     let mut patch = PoolCreate::FIELDS.patch(&before, &after);
@@ -119,6 +126,26 @@ pub(super) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
     if !is_typed_export(row) {
         patch.retain(|field, value| field != "returnByName" || !value.is_null());
         return patch;
+    }
+    // A CSV export omits the lengths that equal their defaults.
+    let bits = Some(known.status.family.bits());
+    let widest = known
+        .status
+        .allocated_cidrs
+        .iter()
+        .map(|it| it.0.length())
+        .min();
+    for (field, is_default) in [
+        ("minPrefixLength", known.min_prefix_length == widest),
+        ("maxPrefixLength", known.max_prefix_length == bits),
+        (
+            "defaultPrefixLength",
+            known.default_prefix_length == bits && row.max_prefix_length.is_none(),
+        ),
+    ] {
+        if is_default && patch.get(field).is_some_and(Value::is_null) {
+            patch.remove(field);
+        }
     }
     // Removing a legacy key would also remove a manager that the patch does not state.
     let changes_keys = patch.contains_key("labels") || patch.contains_key("annotations");

@@ -18,7 +18,7 @@ use ctl_core::output::shown;
 use ctl_import::{Evidence, RowKind, RowRef, is_name_of_row};
 use serde_json::Value;
 
-use super::allocations::Allocations;
+use super::allocations::{Allocations, BlockUse};
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims,
 };
@@ -92,6 +92,7 @@ pub(super) struct RecoveryDiff<'a> {
     pub(super) has_replaceable_pool: bool,
     /// The pools in which the files list a claim.
     pub(super) pools_with_claims: BTreeSet<String>,
+    pub(super) coverage: unlisted::Coverage,
     /// Names of the cluster's claims that a row confirms or replaces.
     matched_claims: BTreeSet<&'a str>,
     /// Those of them that a row replaces.
@@ -148,6 +149,7 @@ impl<'a> RecoveryDiff<'a> {
             shared: BTreeSet::new(),
             has_replaceable_pool: false,
             pools_with_claims: BTreeSet::new(),
+            coverage: unlisted::Coverage::default(),
             matched_claims: BTreeSet::new(),
             blocks: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -179,6 +181,7 @@ impl<'a> RecoveryDiff<'a> {
         }
         let pool = carved_from.unwrap_or_else(|| self.pool_for_claim_row(&claim, &name, block));
         self.pools_with_claims.insert(pool.clone());
+        self.coverage.add_row(location, &claim, &pool);
         let blocking = self.inventory.overlapping(&pool, block);
         if claim.exported.is_some() && location.terraform.is_none() {
             self.pools_with_exported_claims.insert(pool.clone());
@@ -286,16 +289,18 @@ impl<'a> RecoveryDiff<'a> {
         self.blockers.extend(blockers);
         self.ended_claims
             .extend(blocking.iter().map(|held| held.name.as_str()));
-        let change = if blocking.is_empty() {
-            RecoveryChange::Add
-        } else {
-            RecoveryChange::Replace
+        let mut taken = self.allocations.overlapping(pool, block);
+        let (change, detail) = match taken.find(|it| it.used_as == BlockUse::Foreign) {
+            _ if !blocking.is_empty() => {
+                (RecoveryChange::Replace, describe_replaced_claims(&blocking))
+            }
+            Some(other) => (
+                RecoveryChange::Replace,
+                format!("another tenant had {}", other.block),
+            ),
+            None => (RecoveryChange::Add, String::new()),
         };
-        self.lines.push(claim_report_row(
-            change,
-            &claim,
-            describe_replaced_claims(&blocking),
-        ));
+        self.lines.push(claim_report_row(change, &claim, detail));
         self.claims.push(RecoveryClaim {
             line: self.lines.len() - 1,
             is_successor: namesake.is_some() && claim.exported.is_none(),
@@ -536,7 +541,7 @@ impl<'a> RecoveryDiff<'a> {
         }
         if !held.is_from_backup && !block.contains(held.block) {
             return Some(format!(
-                "{} was recovered since the restore; release that claim if the file is right",
+                "{} was recovered since the restore; if the file is right, release that claim, and pass all earlier files again with this one",
                 held.short_description()
             ));
         }

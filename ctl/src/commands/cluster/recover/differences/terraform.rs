@@ -7,7 +7,7 @@ use allocator::prefix::Prefix;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
-use ctl_import::RowRef;
+use ctl_import::{RowRef, leased_ranges};
 
 use super::RecoveryDiff;
 use crate::commands::cluster::recover::allocations::{BlockUse, TakenBlock};
@@ -81,6 +81,8 @@ impl RecoveryDiff<'_> {
                 && marker.is_some()
                 && held.marker.as_ref() == marker
                 && held.block.contains(block)
+                // An earlier run may have had an older state, and the resource would not recognize another owner.
+                && (held.is_from_backup || held.owner == claim.owner || !self.is_pool_closed_or_unknown(pool))
         });
         if let Some(held) = own {
             self.record_claim_in_use(held, None);
@@ -98,7 +100,7 @@ impl RecoveryDiff<'_> {
             |it: &TakenBlock| it.used_as == BlockUse::Foreign && it.generation > generation;
         let conflict = match newer.first() {
             Some(held) if !held.is_from_backup => Some(format!(
-                "{} is newer than the state; release that claim if the state is right",
+                "{} was recorded since the restore; release that claim if the state is right",
                 held.short_description()
             )),
             Some(held) => Some(format!(
@@ -182,13 +184,18 @@ impl RecoveryDiff<'_> {
             std::mem::swap(first, &mut other);
             self.without_gateway.remove(&row.name);
         }
+        // A CSV export omits the lengths that equal their defaults.
+        first.min_prefix_length = first.min_prefix_length.or(other.min_prefix_length);
+        first.max_prefix_length = first.max_prefix_length.or(other.max_prefix_length);
+        first.default_prefix_length = first.default_prefix_length.or(other.default_prefix_length);
         other
             .exclude
             .retain(|one| first.exclude.iter().all(|it| it.addresses != one.addresses));
         first.exclude.extend(other.exclude);
-        other
-            .dhcp_ranges
-            .retain(|one| !first.dhcp_ranges.contains(one));
+        let ranges: Vec<_> = leased_ranges(first).collect();
+        other.dhcp_ranges.retain(|one| {
+            api::address_range(one).is_none_or(|it| !it.without(ranges.iter().copied()).is_empty())
+        });
         first.dhcp_ranges.extend(other.dhcp_ranges);
         self.unchanged += 1;
         true

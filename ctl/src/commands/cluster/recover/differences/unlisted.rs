@@ -1,16 +1,66 @@
 //! Finds the backup's claims that the files do not list.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::command::Placement;
 use allocator::name::Name;
-use ctl_import::{Evidence, leased_ranges};
+use api::requests::ClaimCreate;
+use ctl_import::{Evidence, RowRef, leased_ranges};
 
 use super::RecoveryDiff;
 use crate::commands::cluster::recover::check::space_of_evidence;
-use crate::commands::inventory::{ClaimSummary, Inventory};
+use crate::commands::inventory::{ClaimSummary, Inventory, terraform_marker};
+
+/// Which claims the files are able to list.
+#[derive(Debug, Default)]
+pub(crate) struct Coverage {
+    /// The pools with rows that are not from a Terraform state, and whether any of those is not from a DHCP server either.
+    pools: BTreeMap<String, bool>,
+    /// The workspaces of the states, each with its latest generation.
+    workspaces: BTreeMap<String, u64>,
+}
+
+impl Coverage {
+    pub(crate) fn add_row(&mut self, location: &RowRef, claim: &ClaimCreate, pool: &str) {
+        if location.terraform.is_none() {
+            *self.pools.entry(pool.to_owned()).or_default() |= !location.kind.is_for_dhcp_clients();
+        } else if let Some(workspace) = workspace_of(terraform_marker(&claim.annotations)) {
+            let latest = self.workspaces.entry(workspace.to_owned()).or_default();
+            *latest = location.generation.unwrap_or_default().max(*latest);
+        }
+    }
+
+    fn latest_generation(&self, held: &ClaimSummary) -> Option<u64> {
+        self.workspaces
+            .get(workspace_of(held.marker.as_ref())?)
+            .copied()
+    }
+}
+
+fn workspace_of(marker: Option<&String>) -> Option<&str> {
+    Some(marker?.split_once('/')?.0)
+}
 
 impl<'a> RecoveryDiff<'a> {
+    /// Whether the files would list an unlisted claim if it still existed.
+    pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
+        match self.coverage.latest_generation(held) {
+            _ if self.is_exported(&held.pool) => true,
+            Some(latest) => held.generation <= latest,
+            None => self.coverage.pools.get(&held.pool) == Some(&true),
+        }
+    }
+
+    /// The pools that only Terraform states cover, although other clients have claims there. Those may have made more since.
+    pub(crate) fn pools_with_other_clients(&self) -> BTreeSet<&'a str> {
+        let of_others = self.unlisted_claims().into_iter().filter(|held| {
+            held.host.is_none()
+                && !self.coverage.pools.contains_key(&held.pool)
+                && self.coverage.latest_generation(held).is_none()
+        });
+        of_others.map(|held| held.pool.as_str()).collect()
+    }
+
     /// The backup's claims in the files' pools that no row mentions. A reservation is among them only if a range has replaced it.
     /// Only an export can show that a router is gone, because the rows of gateways in other files are skipped.
     pub(crate) fn unlisted_claims(&self) -> Vec<&'a ClaimSummary> {

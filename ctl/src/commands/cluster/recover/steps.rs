@@ -1,0 +1,102 @@
+//! Prepares the steps of all files for the comparison: their order, and the names by which the cluster knows their pools.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use allocator::name::Name;
+use api::fields::PoolRef;
+use ctl_import::{ImportStep, TerraformResource};
+
+use crate::commands::inventory::{Inventory, drop_own_tenant, is_node_block_pool};
+
+pub(super) fn prepare_steps(steps: &mut [ImportStep], tenant: &Name, inventory: &Inventory) {
+    skip_older_states(steps);
+    for step in steps.iter_mut() {
+        drop_own_tenant(named_pool(step), tenant);
+    }
+    rename_host_blocks(steps, inventory);
+    // Of two rows for one claim the first one counts, so those that know more go first.
+    steps.sort_by_key(|step| match step {
+        ImportStep::Claim { location, .. } => match (&location.terraform, location.generation) {
+            (None, Some(_)) => (1, Reverse(None)),
+            (Some(_), generation) => (2, Reverse(generation)),
+            (None, None) if location.kind.is_sighting() => (4, Reverse(None)),
+            (None, None) => (3, Reverse(None)),
+        },
+        _ => (0, Reverse(None)),
+    });
+}
+
+/// Of several versions of a state, such as `terraform.tfstate` and its backup, only the latest counts.
+fn skip_older_states(steps: &mut [ImportStep]) {
+    let mut latest = BTreeMap::new();
+    for resource in steps.iter().filter_map(terraform_resource) {
+        let serial = latest.entry(resource.lineage.clone()).or_default();
+        *serial = resource.serial.max(*serial);
+    }
+    for step in steps {
+        if terraform_resource(step).is_some_and(|it| it.serial < latest[&it.lineage])
+            && let ImportStep::Claim { location, .. } | ImportStep::Pool { location, .. } = step
+        {
+            *step = ImportStep::Skipped {
+                location: location.clone(),
+                reason: "another file has a later version of its Terraform state".to_owned(),
+                detail: None,
+            };
+        }
+    }
+}
+
+/// An agent recovers its host's block under a new name. An export still has the old one.
+fn rename_host_blocks(steps: &mut [ImportStep], inventory: &Inventory) {
+    let mut by_place = BTreeMap::new();
+    for (name, pool) in inventory
+        .pools
+        .iter()
+        .filter(|(_, it)| is_node_block_pool(it))
+    {
+        let parent = pool.parent.as_ref().map(ToString::to_string);
+        let block = pool.status.allocated_cidrs.first().map(ToString::to_string);
+        by_place.insert(
+            (parent, block, pool.owner.as_ref().map(ToString::to_string)),
+            name,
+        );
+    }
+    let mut renamed = BTreeMap::new();
+    for step in steps.iter_mut() {
+        if let ImportStep::Pool { location, pool } = step
+            && let place = (
+                pool.parent.as_ref().map(ToString::to_string),
+                pool.cidr.clone(),
+                pool.owner.clone(),
+            )
+            && let Some(name) = by_place.get(&place).filter(|name| ***name != pool.name)
+        {
+            renamed.insert(pool.name.clone(), *name);
+            *step = ImportStep::Exists(location.clone());
+        }
+    }
+    for pool in steps.iter_mut().filter_map(named_pool) {
+        if let Some(name) = renamed.get(&pool.name).filter(|_| pool.tenant.is_none()) {
+            pool.name.clone_from(name);
+        }
+    }
+}
+
+/// The pool of a claim, or the parent of a pool.
+fn named_pool(step: &mut ImportStep) -> Option<&mut PoolRef> {
+    match step {
+        ImportStep::Claim { claim, .. } => claim.pool.as_mut(),
+        ImportStep::Pool { pool, .. } => pool.parent.as_mut(),
+        _ => None,
+    }
+}
+
+fn terraform_resource(step: &ImportStep) -> Option<&TerraformResource> {
+    match step {
+        ImportStep::Claim { location, .. } | ImportStep::Pool { location, .. } => {
+            location.terraform.as_deref()
+        }
+        _ => None,
+    }
+}

@@ -200,7 +200,7 @@ async fn export_replaces_pools_whose_parent_is_written_with_their_own_tenant() -
         "tenant create t; pool create vpc --cidr 10.3.0.0/26; pool create x --parent t/vpc --cidr 10.3.0.0/28",
         "pool create same --cidr 10.4.0.0/24 --default-length 32",
         BACKUP,
-        "pool delete x --yes; pool resize vpc --cidr 10.3.0.0/25 --yes",
+        "pool delete x --yes; pool resize vpc --to 10.3.0.0/25",
         "pool create x --parent t/vpc --cidr 10.3.0.64/28; claim create a --pool x",
     ])
     .await?;

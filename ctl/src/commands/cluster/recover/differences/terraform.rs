@@ -161,7 +161,7 @@ impl RecoveryDiff<'_> {
             ));
         }
         (networks(&known.status.cidrs) != networks(&row.resolved_cidrs)).then(|| {
-            "the pool differs from the state in its blocks or gateways; repeat that change with ipamctl, or refresh an outdated state".to_owned()
+            format!("the pool differs from the state in its blocks or gateways; repeat that change with ipamctl. If the pool is right, {OLDER_STATE_ADVICE}")
         })
     }
 

@@ -52,7 +52,7 @@ pub(crate) fn parse_terraform_state(document: &Value, tenant: &Name) -> Option<V
 /// The kind and the attributes of each instance in a module and in its descendants.
 fn managed_resources(module: &Value) -> Vec<(&str, &Value)> {
     let mut found = Vec::new();
-    for resource in items(&module["resources"]).filter(|it| it["mode"] == "managed") {
+    for resource in items(&module["resources"]).filter(|it| it["mode"] != "data") {
         let kind = resource["type"].as_str();
         if let Some(kind) = kind.and_then(|it| it.strip_prefix("ipamd_")) {
             // A deposed instance may have the same claim as the one that has taken it over.

@@ -59,13 +59,17 @@ fn gateway_of(held: &ClaimRecord, listed: &[Claim]) -> Option<HostGateway> {
 pub(super) async fn other_host_ids(host: &HostNetworkContext) -> Result<Vec<Name>, CniError> {
     let labels = format!("node={},{HOST_ID_LABEL}!={}", host.node, host.host_id);
     let mut ids = BTreeSet::new();
-    for owner in [host.node.as_str(), STICKY_OWNER_PREFIX] {
+    // The role `node` has no sticky claims, and each refusal would be a line in the audit log.
+    let caller = host.client.whoami_show().await?.body;
+    let may_be_sticky = !caller.access_control || caller.roles.iter().any(|it| it.role != "node");
+    let sticky = may_be_sticky.then_some(STICKY_OWNER_PREFIX);
+    for owner in [host.node.as_str()].into_iter().chain(sticky) {
         let filter = Filter::new().by("ownerPrefix", owner);
         let claims = match host
             .list_claims(filter.by("labelSelector", labels.as_str()))
             .await
         {
-            // The role `node` has no sticky claims, and the first ADD may have yet to create the tenant.
+            // The other role may be in another tenant, and the first ADD may have yet to create the tenant.
             Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => continue,
             listed => listed?,
         };

@@ -40,6 +40,10 @@ pub struct ImportInputs {
 pub(crate) struct StreamedFileQueue(VecDeque<StreamedFile>);
 
 /// A message from a reader thread.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "all messages but the last are rows"
+)]
 enum ReaderMessage {
     Row(RowRef, ParsedRow),
     End(Result<ScannedTables, CliError>),

@@ -119,7 +119,8 @@ impl ImportStep {
     reason = "they are independent facts about the row"
 )]
 pub struct RowRef {
-    pub(crate) file: Arc<str>,
+    /// The file, with the sheet or list in it.
+    pub file: Arc<str>,
     /// From 1; 0 if the file itself is the row.
     pub(crate) line: u64,
     /// What `line` counts.

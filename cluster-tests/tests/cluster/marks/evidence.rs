@@ -180,17 +180,33 @@ async fn state_and_leases_do_not_speak_for_other_clients() -> Result<()> {
         let resource = json!({ "mode": "managed", "type": "ipamd_claim", "instances": [{ "attributes": attributes }] });
         let state = json!({ "terraform_version": "1.11.0", "lineage": "x", "serial": serial, "resources": [resource] });
         terminal.write(&format!("state{serial}"), &state.to_string())?;
+        let resource = json!({ "mode": "managed", "type": "ipamd_claim", "values": attributes });
+        let values = json!({ "root_module": { "child_modules": [{ "resources": [resource] }] } });
+        terminal.write(
+            "shown",
+            &json!({ "terraform_version": "1.11.0", "values": values }).to_string(),
+        )?;
     }
+    terminal.write("hosts.csv", "name,cidr\nsrv1,10.3.0.10\n")?;
+    terminal.write(
+        "stale.csv",
+        &format!("name,cidr\nold,{}\n", status["allocatedCIDR"]),
+    )?;
     terminal.write("leases.csv", &kea_leases(&[(50, 5, "laptop")]))?;
     let _restored = restore(&mut terminal).await?;
     check_transcript(
         &terminal,
         "
-        cluster recover state1 state2 | 0 | pool lan stays closed: only a Terraform state covers it
+        cluster recover state1 shown | 2 | pass only the current state
+        cluster recover state1 state2 leases.csv | 0 | stays closed: no file is from the client that has srv1
+        cluster recover stale.csv | 5 | was recovered since the restore
         claim show kept -o json | 0 | serial 2
         cluster recover --release-unlisted state2 | 0 | 1 released, 2 unlisted and kept
         claim list --phase Released | 0 | gone
-        cluster recover --release-unlisted leases.csv | 0 | 0 released, 2 unlisted and kept",
+        cluster recover --release-unlisted leases.csv | 0 | 0 released, 2 unlisted and kept
+        cluster recover --release-unlisted hosts.csv | 0 | stays closed: no file is from the client that has later
+        cluster recover hosts.csv state2 | 0 | pool lan opened
+        claim show later | 0 | Allocated",
     )
 }
 

@@ -70,7 +70,7 @@ pub(super) async fn run_recover_command(
     while let Some(step) = pipeline.next().await? {
         steps.push(step);
     }
-    steps::prepare_steps(&mut steps, tenant, &inventory);
+    steps::prepare_steps(&mut steps, tenant, &inventory)?;
     if recover.release_unlisted {
         delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }
@@ -117,7 +117,7 @@ pub(super) async fn run_recover_command(
     print_recovery_report(context, &differences, recover)?;
     if failed > 0 {
         return Err(CliError::Partial(format!(
-            "{} could not be applied, so no pool was opened; correct the files, or resize or delete a pool that is in the way, and run the command again",
+            "{} could not be applied, so no pool was opened; resolve each conflict, and run the command again",
             counted(failed, "row")
         )));
     }
@@ -273,7 +273,7 @@ fn print_recovery_report(
             .any(|it| !differences.has_ended(it))
     {
         output::note(
-            "leases release no claim, and a Terraform state only older ones of its workspace; release the others yourself if they have ended",
+            "some unlisted claims are kept, since they are of other clients than the files, or newer than a state; release them yourself if they have ended",
         );
     }
     for held in differences.kept_reservations() {
@@ -322,8 +322,16 @@ async fn open_recovered_pools(
             )
         } else if !differences.pools_with_claims.contains(pool) {
             Some("no file lists a claim in it".to_owned())
-        } else if with_other_clients.contains(pool.as_str()) {
-            Some("only a Terraform state covers it, and it also has claims of other clients; pass their files, too".to_owned())
+        } else if let Some(held) = with_other_clients.get(pool.as_str()) {
+            let file = if held.marker.is_some() {
+                "Terraform state"
+            } else {
+                "table or export"
+            };
+            Some(format!(
+                "no file is from the client that has {}; pass its {file}, too",
+                held.short_description()
+            ))
         } else if pool.contains('/') {
             Some("it belongs to another tenant".to_owned())
         } else if differences.shared.contains(pool)

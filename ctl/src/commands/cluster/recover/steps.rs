@@ -5,12 +5,20 @@ use std::collections::BTreeMap;
 
 use allocator::name::Name;
 use api::fields::PoolRef;
+use ctl_core::failure::CliError;
 use ctl_import::{ImportStep, TerraformResource};
 
-use crate::commands::inventory::{Inventory, drop_own_tenant, is_node_block_pool};
+use crate::commands::inventory::{
+    Inventory, drop_own_tenant, is_node_block_pool, terraform_marker,
+};
 
-pub(super) fn prepare_steps(steps: &mut [ImportStep], tenant: &Name, inventory: &Inventory) {
+pub(super) fn prepare_steps(
+    steps: &mut [ImportStep],
+    tenant: &Name,
+    inventory: &Inventory,
+) -> Result<(), CliError> {
     skip_older_states(steps);
+    refuse_unordered_states(steps)?;
     for step in steps.iter_mut() {
         drop_own_tenant(named_pool(step), tenant);
     }
@@ -25,6 +33,7 @@ pub(super) fn prepare_steps(steps: &mut [ImportStep], tenant: &Name, inventory: 
         },
         _ => (0, Reverse(None)),
     });
+    Ok(())
 }
 
 /// Of several versions of a state, such as `terraform.tfstate` and its backup, only the latest counts.
@@ -45,6 +54,34 @@ fn skip_older_states(steps: &mut [ImportStep]) {
             };
         }
     }
+}
+
+/// The output of `tofu show -json` has no serial, so nothing tells which of two versions is the latest.
+fn refuse_unordered_states(steps: &[ImportStep]) -> Result<(), CliError> {
+    let mut by_marker = BTreeMap::new();
+    for step in steps {
+        let (location, annotations) = match step {
+            ImportStep::Claim {
+                location, claim, ..
+            } => (location, &claim.annotations),
+            ImportStep::Pool { location, pool } => (location, &pool.annotations),
+            _ => continue,
+        };
+        if let Some(resource) = &location.terraform
+            && let Some((file, serial)) = by_marker.insert(
+                terraform_marker(annotations),
+                (&location.file, resource.serial),
+            )
+            && *file != location.file
+            && serial.and(resource.serial).is_none()
+        {
+            return Err(CliError::Usage(format!(
+                "{} is also in {file}; pass only the current state, or the output of 'tofu state pull'",
+                location.at()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// An agent recovers its host's block under a new name. An export still has the old one.

@@ -539,7 +539,11 @@ impl<'a> RecoveryDiff<'a> {
                 held.short_description()
             ));
         }
-        if !held.is_from_backup && !block.contains(held.block) {
+        // A table would take the marker from a resource's claim.
+        let is_of_resource = held.marker.is_some()
+            && location.generation.is_none()
+            && !is_name_of_row(location, &held.name);
+        if !held.is_from_backup && (is_of_resource || !block.contains(held.block)) {
             return Some(format!(
                 "{} was recovered since the restore; if the file is right, release that claim, and pass all earlier files again with this one",
                 held.short_description()

@@ -37,8 +37,9 @@ impl RecoveryDiff<'_> {
                 cidrs.any(|it| it.0.contains(block))
                     && self.inventory.pool_and_ancestors(name).any(is_top)
             });
-            let names = around.map(|(name, _)| name.clone());
-            names.max_by_key(|name| self.inventory.pool_and_ancestors(name).count())
+            around
+                .map(|(name, _)| name.clone())
+                .max_by_key(|name| self.inventory.pool_and_ancestors(name).count())
         };
         if let Some(pool) = innermost_below(&|pool| pool.name.as_str() == name) {
             if claim.class.is_none() {

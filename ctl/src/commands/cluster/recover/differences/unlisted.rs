@@ -1,4 +1,7 @@
 //! Finds the backup's claims that the files do not list.
+//!
+//! A file speaks only for the claims that it could list: an export for all, a Terraform state for those of its workspace, a table
+//! for those that no workspace has, and a DHCP server for none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +17,9 @@ use crate::commands::inventory::{ClaimSummary, Inventory, terraform_marker};
 /// Which claims the files are able to list.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
-    /// The pools with rows that are not from a Terraform state, and whether any of those is not from a DHCP server either.
-    pools: BTreeMap<String, bool>,
+    /// The pools with rows of tables, and those with resources of Terraform states.
+    table_pools: BTreeSet<String>,
+    state_pools: BTreeSet<String>,
     /// The workspaces of the states, each with its latest generation.
     workspaces: BTreeMap<String, u64>,
 }
@@ -23,8 +27,13 @@ pub(crate) struct Coverage {
 impl Coverage {
     pub(crate) fn add_row(&mut self, location: &RowRef, claim: &ClaimCreate, pool: &str) {
         if location.terraform.is_none() {
-            *self.pools.entry(pool.to_owned()).or_default() |= !location.kind.is_for_dhcp_clients();
-        } else if let Some(workspace) = workspace_of(terraform_marker(&claim.annotations)) {
+            if !location.kind.is_for_dhcp_clients() {
+                self.table_pools.insert(pool.to_owned());
+            }
+            return;
+        }
+        self.state_pools.insert(pool.to_owned());
+        if let Some(workspace) = workspace_of(terraform_marker(&claim.annotations)) {
             let latest = self.workspaces.entry(workspace.to_owned()).or_default();
             *latest = location.generation.unwrap_or_default().max(*latest);
         }
@@ -42,23 +51,31 @@ fn workspace_of(marker: Option<&String>) -> Option<&str> {
 }
 
 impl<'a> RecoveryDiff<'a> {
-    /// Whether the files would list an unlisted claim if it still existed.
-    pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
-        match self.coverage.latest_generation(held) {
-            _ if self.is_exported(&held.pool) => true,
-            Some(latest) => held.generation <= latest,
-            None => self.coverage.pools.get(&held.pool) == Some(&true),
-        }
+    /// Whether a file speaks for a claim.
+    fn is_covered(&self, held: &ClaimSummary) -> bool {
+        self.is_exported(&held.pool)
+            || match workspace_of(held.marker.as_ref()) {
+                Some(workspace) => self.coverage.workspaces.contains_key(workspace),
+                None => self.coverage.table_pools.contains(&held.pool),
+            }
     }
 
-    /// The pools that only Terraform states cover, although other clients have claims there. Those may have made more since.
-    pub(crate) fn pools_with_other_clients(&self) -> BTreeSet<&'a str> {
+    /// Whether the files would list an unlisted claim if it still existed. A state may be older than the claim.
+    pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
+        let latest = self.coverage.latest_generation(held);
+        self.is_exported(&held.pool)
+            || (self.is_covered(held) && latest.is_none_or(|it| held.generation <= it))
+    }
+
+    /// The pools that Terraform uses, and in which no file speaks for some client, each with a claim of that client. It may have
+    /// made more claims since the backup.
+    pub(crate) fn pools_with_other_clients(&self) -> BTreeMap<&'a str, &'a ClaimSummary> {
         let of_others = self.unlisted_claims().into_iter().filter(|held| {
             held.host.is_none()
-                && !self.coverage.pools.contains_key(&held.pool)
-                && self.coverage.latest_generation(held).is_none()
+                && !self.is_covered(held)
+                && (held.marker.is_some() || self.coverage.state_pools.contains(&held.pool))
         });
-        of_others.map(|held| held.pool.as_str()).collect()
+        of_others.map(|held| (held.pool.as_str(), held)).collect()
     }
 
     /// The backup's claims in the files' pools that no row mentions. A reservation is among them only if a range has replaced it.

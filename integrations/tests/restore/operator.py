@@ -110,6 +110,7 @@ class Operator:
                 return
             # The operator finds out who has the addresses of the conflicts, and replaces exports that are out of date.
             conflicts = [line for line in done.stdout.splitlines() if line.startswith("conflict")]
+            assert not any(" pods.host-" in line for line in conflicts), f"an export contradicts an agent: {conflicts}"
             addresses = re.findall(r"\d+\.\d+\.\d+\.\d+", " ".join([*conflicts, done.stderr]))
             self.disputed.update(lease for lease in self.dhcp.active() if str(lease.address) in addresses)
             advice = r"(?:pool \S+ has|the pod's claim) (\S+) .*, or release that claim"

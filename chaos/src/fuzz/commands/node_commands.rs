@@ -6,8 +6,9 @@ use allocator::cascade::PoolCascade;
 use allocator::command::{AllocationReclaim, Command, Operation};
 use allocator::edit::{TenantChange, TenantEdit};
 use allocator::filter::AllocationFilter;
-use allocator::name::Owner;
+use allocator::name::{Name, Owner};
 use allocator::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
+use allocator::prefix::Prefix;
 use allocator::reconcile::{Live, Reconcile, Scope};
 use allocator::recovery::{HostDetails, RecoveryReport};
 use allocator::settings::{SettingChange, SettingsEdit};
@@ -119,15 +120,7 @@ pub(super) fn random_node_or_admin_command(
         },
         20 => Command::RecoveryEnd,
         21 => Command::PoolOpen { tenant, pool },
-        22 => Command::RecoveryReport(Box::new(RecoveryReport {
-            tenant,
-            node: parse_name("n0"),
-            restore_revision: state.restores().last().map_or(0, |it| it.revision),
-            recovered: 1,
-            conflicts: Vec::new(),
-            details: HostDetails::default(),
-            roll_call: None,
-        })),
+        22 => Command::RecoveryReport(Box::new(host_report(state, pool))),
         23 => {
             let mut commands = (0..8)
                 .filter_map(|_| requests::next_random_request(choices, state, false).to_command());
@@ -185,4 +178,31 @@ fn random_batch_operations(choices: &mut FuzzChoices<'_>, state: &State) -> Vec<
         _ => None,
     });
     operations.collect()
+}
+
+/// A report that may also start or end a roll call. The revision decides, so that recorded seeds keep their other commands.
+fn host_report(state: &State, pool: Name) -> RecoveryReport {
+    let mut report = RecoveryReport {
+        tenant: parse_name(OWNER_TENANT),
+        node: parse_name("n0"),
+        restore_revision: state.restores().last().map_or(0, |it| it.revision),
+        recovered: 1,
+        conflicts: Vec::new(),
+        details: HostDetails::default(),
+        roll_call: None,
+    };
+    match state.revision() % 3 {
+        _ if state.version() < 6 => {}
+        0 => {
+            let gateway = [10, 0, 0, 1].into();
+            report.details = HostDetails {
+                gateways: vec![(pool, Prefix::single(gateway), gateway)],
+                other_host_ids: vec![parse_name("earlier")],
+                first_install: true,
+            };
+        }
+        _ if state.has_roll_call(&report.tenant) => report.roll_call = Some(Vec::new()),
+        _ => report.roll_call = Some(vec![parse_name("n0"), parse_name("n1")]),
+    }
+    report
 }

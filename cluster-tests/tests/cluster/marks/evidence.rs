@@ -170,7 +170,8 @@ async fn state_and_leases_do_not_speak_for_other_clients() -> Result<()> {
         format!("claim create {name} --pool lan --annotation terraform.ipamd/marker=main/{name}")
     };
     let claims = ["gone", "kept", "later"].map(marked).join(";");
-    let (_lost, mut terminal) = start(&[LAN, SERVER, &claims, BACKUP]).await?;
+    let other = "pool create other --cidr 10.4.0.0/24";
+    let (_lost, mut terminal) = start(&[LAN, SERVER, &claims, other, BACKUP]).await?;
     let status = &shown(&terminal, "t", "claim show kept")?["status"];
     for serial in [1, 2] {
         let attributes = json!({
@@ -187,7 +188,7 @@ async fn state_and_leases_do_not_speak_for_other_clients() -> Result<()> {
             &json!({ "terraform_version": "1.11.0", "values": values }).to_string(),
         )?;
     }
-    terminal.write("hosts.csv", "name,cidr\nsrv1,10.3.0.10\n")?;
+    terminal.write("hosts.csv", "name,cidr\nsrv1,10.3.0.10\nlb,10.4.0.1\n")?;
     terminal.write(
         "stale.csv",
         &format!("name,cidr\nold,{}\n", status["allocatedCIDR"]),
@@ -205,6 +206,7 @@ async fn state_and_leases_do_not_speak_for_other_clients() -> Result<()> {
         claim list --phase Released | 0 | gone
         cluster recover --release-unlisted leases.csv | 0 | 0 released, 2 unlisted and kept
         cluster recover --release-unlisted hosts.csv | 0 | stays closed: no file is from the client that has later
+        cluster recover hosts.csv | 0 | pool other stays closed
         cluster recover hosts.csv state2 | 0 | pool lan opened
         claim show later | 0 | Allocated",
     )

@@ -313,6 +313,10 @@ async fn open_recovered_pools(
         if known.is_some_and(|known| !known.is_closed()) || pool.is_empty() {
             continue;
         }
+        // A client without evidence may have begun to use other pools after the backup.
+        let elsewhere = with_other_clients.values().next().filter(|_| {
+            !differences.terraform_pools.contains(pool) && !differences.is_exported(pool)
+        });
         let reason = if recover.keep_closed {
             Some("--keep-closed was given".to_owned())
         } else if differences.without_gateway.contains(pool) {
@@ -322,7 +326,7 @@ async fn open_recovered_pools(
             )
         } else if !differences.pools_with_claims.contains(pool) {
             Some("no file lists a claim in it".to_owned())
-        } else if let Some(held) = with_other_clients.get(pool.as_str()) {
+        } else if let Some(held) = with_other_clients.get(pool.as_str()).or(elsewhere) {
             let file = if held.marker.is_some() {
                 "Terraform state"
             } else {

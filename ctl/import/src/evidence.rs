@@ -1,4 +1,4 @@
-//! What the rows of a file prove about addresses, for `ipamctl cluster recover`.
+//! The kinds of rows, and the evidence of addresses in use, for `ipamctl cluster recover`.
 
 use allocator::command::Range;
 use allocator::name::Name;

@@ -1,4 +1,4 @@
-//! What `ipamctl cluster recover` concludes from sightings, exports and Terraform states, and the check of its result.
+//! Tests of `ipamctl cluster recover` with sightings, exports and Terraform states, and of the check of its result.
 
 use std::collections::BTreeMap;
 

@@ -115,8 +115,8 @@ def test_follower_stays_correct_through_changes_of_the_plan(tenant: Tenant) -> N
         tenant.claim(f"h{number}", f"10.20.0.{number}", f"h{number}.example.org")
         expected.append(f"h{number} 10.20.0.{number}")
         until(lambda: records(tenant), expected)
-    # No file in between lacked a host.
-    assert re.findall(r"wrote .*: (\d+)", follower.printed()) == ["2", "3", "4", "5", "6", "7"]
+    # No file in between lacked a host. The message follows the sync of the directory, so it may come after the file.
+    until(lambda: re.findall(r"wrote .*: (\d+)", follower.printed()), ["2", "3", "4", "5", "6", "7"])
     tenant.ctl("pool", "edit", "other", "--label=site=fra")
     until(lambda: records(tenant), [*expected, "unselected 10.21.0.9"])
 

@@ -241,7 +241,8 @@ def test_a_follower_leaves_a_node_that_hangs(tenant: Tenant) -> None:
         run(*command, "claim", "release", "web", "--yes")
         until(lambda: MAC not in (tenant.home / "kea.json").read_text())
     finally:
-        tenant.cluster.nodes[1].child.send_signal(signal.SIGCONT)
+        # A node that was paused during a sync would exit when it resumes. The next test starts it again.
+        tenant.cluster.kill(1)
 
 
 @pytest.mark.parametrize(

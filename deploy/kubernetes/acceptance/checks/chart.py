@@ -133,6 +133,8 @@ class Chart:
         ipamctl("--tenant=default", "claim", "create", "late", "--pool=hosts")
         self._follow("docs/guides/backup.md", "On Kubernetes", 5)
         expect(self._claims(), before, "the restored claims")
+        wait("all hosts have reported", lambda: "has not reported" not in ipamctl("cluster", "recover", "--status"), PATIENCE, 2)
+        ipamctl("cluster", "recover", "--end", "--yes")
         nightly_backup("after")
 
     def growing(self) -> None:

@@ -33,6 +33,7 @@
 podNetwork.enabled={{ .enabled }}
 {{- if .enabled }} podNetwork.hosts={{ join "," .hosts }} podNetwork.dataDir={{ .dataDir }} podNetwork.cidr={{ .cidr }} podNetwork.cidr6={{ .cidr6 | default "" }}
 {{- else }} replicas={{ $.Values.replicas }} secondaryNetworks.enabled={{ $.Values.secondaryNetworks.enabled }}
+{{- with $.Values.secondaryNetworks.clusterIP }} secondaryNetworks.clusterIP={{ . }}{{ end }}
 {{- end }}
 {{- end }}
 {{- if include "ipamd.hasCni" . }} cni.tenant={{ .Values.cni.tenant }} serviceAccountIssuer={{ .Values.serviceAccountIssuer }}{{ end }}

@@ -15,12 +15,13 @@ spec:
   matchConstraints:
     objectSelector:
       matchExpressions:
-        - {key: app.kubernetes.io/name, operator: In, values: [ipamd, ipamd-agent, ipamd-controller, ipamd-setup]}
+        - {key: app.kubernetes.io/name, operator: In, values: [ipamd, ipamd-agent, ipamd-backup, ipamd-controller, ipamd-renewal, ipamd-setup]}
     resourceRules:
       - apiGroups: ["", apps, batch, policy, rbac.authorization.k8s.io]
         apiVersions: [v1]
         operations: [CREATE, UPDATE]
-        resources: [configmaps, services, daemonsets, deployments, statefulsets, jobs, poddisruptionbudgets, roles, clusterroles]
+        resources: [configmaps, services, serviceaccounts, daemonsets, deployments, statefulsets, jobs, cronjobs,
+          poddisruptionbudgets, roles, rolebindings, clusterroles, clusterrolebindings]
   matchConditions:
     - name: of-this-release
       expression: >-

@@ -28,6 +28,7 @@ metadata:
   name: ipamd-backup
   labels:
     app.kubernetes.io/name: ipamd-backup
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid

@@ -3,7 +3,7 @@
 {{- $rules := list
   "resources: [secrets], resourceNames: [ipamd-ca], verbs: [get]"
   "resources: [secrets], resourceNames: [ipamd-tls], verbs: [get, update]" }}
-{{- include "ipamd.account" (dict "name" "ipamd-renewal" "namespace" .Release.Namespace "rules" $rules) }}
+{{- include "ipamd.account" (dict "name" "ipamd-renewal" "namespace" .Release.Namespace "rules" $rules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -11,6 +11,7 @@ metadata:
   name: ipamd-renewal
   labels:
     app.kubernetes.io/name: ipamd-renewal
+  annotations: {{ include "ipamd.guarded" . }}
 spec:
   replicas: 1
   selector:

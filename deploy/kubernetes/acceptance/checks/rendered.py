@@ -26,6 +26,10 @@ from .requests import Failed
 
 APPLY = ("kubectl", "--namespace", NAMESPACE, "apply", "--filename=-")
 LEVEL = "pod-security.kubernetes.io/enforce"
+KINDS = (
+    "daemonsets,statefulsets,deployments,cronjobs,configmaps,services,"
+    "serviceaccounts,roles,rolebindings,clusterroles,clusterrolebindings"
+)
 HARMFUL = {
     "cni.tenant=other": "this cluster uses the tenant default",
     "podNetwork.dataDir=/var/lib/other": "dataDir cannot be changed",
@@ -101,7 +105,7 @@ class RenderedPodNetwork(Rendered):
 
 
 class RenderedStatefulSet(Rendered):
-    values = "resources.requests.cpu=100m"
+    values = "resources.requests.cpu=100m,backup.enabled=true"
 
     def installing(self) -> None:
         """Helm installs three members"""
@@ -114,17 +118,11 @@ class RenderedStatefulSet(Rendered):
         refused("run `kubectl scale` first", *helm_upgrade("replicas=1", f"image.tag={PREVIOUS}"))
         expect(_installed(), before, "the objects")
         _check_refusal(f"{self.values},replicas=1", "node 2 is still a member")
-        _check_refusal(POD_NETWORK, "podNetwork.enabled cannot be changed")
+        _check_refusal(f"{POD_NETWORK},backup.enabled=true", "podNetwork.enabled cannot be changed")
         run("kubectl", "label", "namespace", NAMESPACE, f"{LEVEL}=restricted")
         _check_refusal(f"{self.values},secondaryNetworks.enabled=true", "Pod Security level restricted")
         run("kubectl", "label", "namespace", NAMESPACE, f"{LEVEL}-")
         ipamctl("tenant", "create", "with-quorum")
-        # Helm does not adopt the accounts that kubectl has created.
-        kubectl(
-            "delete",
-            "serviceaccounts,rolebindings,clusterrolebindings",
-            "--selector=app.kubernetes.io/name in (ipamd-agent, ipamd-controller)",
-        )
 
     def shrinking(self) -> None:
         """`replicas=1` is accepted once the other members are removed"""
@@ -205,8 +203,9 @@ def _await_rollouts() -> None:
     kubectl("rollout", "status", "daemonsets,statefulsets,deployments", TIMEOUT)
 
 
-def _installed(kinds: str = "daemonsets,statefulsets,deployments,configmaps,services,roles,clusterroles") -> dict[str, object]:
-    found = get(kinds, "--selector=app.kubernetes.io/name in (ipamd, ipamd-agent, ipamd-controller)")["items"]
+def _installed(kinds: str = KINDS) -> dict[str, object]:
+    """The version of each object, except those of the hook that checks the values."""
+    found = get(kinds, "--selector=app.kubernetes.io/name,app.kubernetes.io/name!=ipamd-secrets")["items"]
     return {
         f"{one['kind']}/{one['metadata']['name']}": one["metadata"].get("generation") or one["metadata"]["resourceVersion"]
         for one in found

@@ -54,9 +54,9 @@ pub(crate) struct AgentArgs {
     /// How long a pod must be gone before its address is freed.
     #[arg(long, value_name = "TIME", default_value = "120s", value_parser = parse_duration)]
     pub(crate) grace: Duration,
-    /// The container runtime's cache of CNI results.
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/cni/results")]
-    pub(crate) results_dir: PathBuf,
+    /// A cache of CNI results; may be repeated. The defaults are those of the container runtime and of Multus.
+    #[arg(long, value_name = "DIR", default_values = ["/var/lib/cni/results", "/var/lib/cni/multus/results"])]
+    pub(crate) results_dir: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]

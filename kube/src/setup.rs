@@ -116,9 +116,8 @@ async fn ensure_ipamd_objects(
             make_pools: role == "node" && arguments.make_pools,
             ..RoleRequest::default()
         };
-        let mut agent = vec![role("node")];
-        // The routes need the blocks of the other hosts.
-        agent.extend(arguments.pool.is_some().then(|| role("viewer")));
+        // A host reads the other hosts' blocks for its routes, and the claims that were imported from whereabouts.
+        let mut agent = vec![role("node"), role("viewer")];
         // A sticky address belongs to its pod, not to a host.
         agent.extend(arguments.sticky.then(|| role("user")));
         for (account, roles) in [("agent", agent), ("controller", vec![role("operator")])] {

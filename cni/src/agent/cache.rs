@@ -1,8 +1,8 @@
-//! Reads the container runtime's CNI result cache, in which libcni keeps one file per attachment.
+//! Reads the CNI result caches of the container runtime and of Multus, in which libcni keeps one file per attachment.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use allocator::prefix::Address;
 use base64::Engine;
@@ -65,8 +65,22 @@ impl CachedAttachment {
         addresses.origin(index, address)
     }
 
+    /// Whether the attachment was added with this `ipam.type`.
+    pub(super) fn has_ipam_type(&self, name: &str) -> bool {
+        let list = self.config_text().unwrap_or_default();
+        let list: Value = serde_json::from_slice(&list).unwrap_or_default();
+        let plugins = list["plugins"].as_array().into_iter().flatten();
+        plugins
+            .chain([&list])
+            .any(|one| one["ipam"]["type"] == name)
+    }
+
+    fn config_text(&self) -> Option<Vec<u8>> {
+        STANDARD.decode(self.document["config"].as_str()?).ok()
+    }
+
     fn config(&self) -> Option<CniConfig> {
-        let list = STANDARD.decode(self.document["config"].as_str()?).ok()?;
+        let list = self.config_text()?;
         let runtime = json!({ "ipRanges": self.document["capabilityArgs"]["ipRanges"] });
         CniConfig::from_conf_or_conflist(&list, runtime).ok()
     }
@@ -98,8 +112,8 @@ struct CachedInterface {
 }
 
 /// Reads all entries, and skips those that cannot be parsed.
-pub(super) fn read_cached_attachments(dir: &Path) -> Vec<CachedAttachment> {
-    let listed = fs::read_dir(dir).into_iter().flatten().flatten();
+pub(super) fn read_cached_attachments(dirs: &[PathBuf]) -> Vec<CachedAttachment> {
+    let listed = dirs.iter().flat_map(fs::read_dir).flatten().flatten();
     listed
         .filter_map(|entry| parse_cached_attachment(entry.path(), &fs::read(entry.path()).ok()?))
         .collect()

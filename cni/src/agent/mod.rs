@@ -10,6 +10,7 @@
 
 mod cache;
 mod details;
+mod imported;
 mod namespaces;
 mod origin;
 mod recovery;
@@ -25,7 +26,7 @@ use crate::arguments::AgentArgs;
 use crate::call::Attachment;
 use crate::config::defaults::installed_connection;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostNetworkContext, attachment_from_labels, claim_record};
+use crate::host::{HostNetworkContext, claim_record};
 use crate::state::{AttachmentRecord, ClaimRecord, NetworkStateDir, boot_id};
 use crate::{build_async_runtime, install, log_to_stderr, pending_deletes};
 
@@ -101,6 +102,7 @@ async fn run_agent_pass(
         cached,
     };
     let installed = installed_connection(state_dir);
+    imported::record_imported_attachments(state_dir, installed.as_ref(), &pods).await;
     let networks = networks.into_iter().filter_map(|(network, state)| {
         Some((
             network,
@@ -162,10 +164,13 @@ impl LocalPods {
         network: &str,
         attachment: &Attachment,
     ) -> Option<&CachedAttachment> {
-        self.cached_attachment(network, attachment).filter(|one| {
-            one.file.exists()
-                && self.namespaces.presence(Path::new(&one.namespace)) == NamespacePresence::Present
-        })
+        self.cached_attachment(network, attachment)
+            .filter(|one| self.is_running(one))
+    }
+
+    fn is_running(&self, cached: &CachedAttachment) -> bool {
+        cached.file.exists()
+            && self.namespaces.presence(Path::new(&cached.namespace)) == NamespacePresence::Present
     }
 
     /// Whether the attachment runs, or may run.
@@ -223,7 +228,6 @@ async fn release_orphaned_claims(
     let listed = host.list_claims_by_host_name().await?;
     for claim in &listed {
         let Some(attachment) = host.attachment_if_own(claim) else {
-            adopt_imported_claim(host, pods, claim);
             continue;
         };
         known.retain(|record| record.attachment() != attachment);
@@ -269,32 +273,4 @@ async fn release_orphaned_claims(
         }
     }
     origin::backfill_attachment_records(host, &listed).await
-}
-
-/// Creates a record for an imported claim, which has no host ID, if its container runs on this host.
-fn adopt_imported_claim(host: &HostNetworkContext, pods: &LocalPods, claim: &api::views::Claim) {
-    if claim.labels.0.contains_key(crate::identity::HOST_ID_LABEL) {
-        return;
-    }
-    let Some(attachment) = attachment_from_labels(claim) else {
-        return;
-    };
-    let is_running = |cached: &&CachedAttachment| {
-        cached.network == host.network
-            && cached.attachment == attachment
-            && pods.namespaces.presence(Path::new(&cached.namespace)) == NamespacePresence::Present
-    };
-    let Some(cached) = pods.cached.iter().find(is_running) else {
-        return;
-    };
-    let owner = claim.owner.as_ref().map(ToString::to_string);
-    // The sweep adds its claims afterwards: there may be several.
-    let record = AttachmentRecord {
-        namespace: cached.namespace.clone(),
-        boot: pods.boot.clone(),
-        ..AttachmentRecord::new(&attachment, owner.unwrap_or_default())
-    };
-    if let Err(error) = host.state.save_record(&record) {
-        log_to_stderr(&format!("failed to record an imported address: {error}"));
-    }
 }

@@ -16,7 +16,7 @@ use api::views::{Claim, HostDetails, TenantRecovery};
 
 use super::cache::CachedAttachment;
 use super::namespaces::NamespacePresence;
-use super::{LocalPods, REQUEST_TIMEOUT, details, origin};
+use super::{LocalPods, REQUEST_TIMEOUT, details, imported, origin};
 use crate::call::Attachment;
 use crate::config::ConnectionConfig;
 use crate::failure::{CniError, CniErrorCode};
@@ -193,7 +193,11 @@ async fn recover_unknown_addresses(
         }
         let listed = host.list_claims_by_host_name().await?;
         for record in &records {
-            if are_all_addresses_claimed(record, &listed) {
+            let cached = pods.cached_attachment(&host.network, &record.attachment());
+            let unclaimed = unclaimed_addresses(record, &listed);
+            if unclaimed.is_empty()
+                || imported::are_held_by_import(host, cached, &unclaimed).await?
+            {
                 already_held += record.claims.len() as u64;
                 continue;
             }
@@ -239,8 +243,8 @@ async fn recover_unknown_addresses(
     Ok(())
 }
 
-/// Whether each address has a claim of the attachment, or one that `ipam-kube controller` made for its pod.
-fn are_all_addresses_claimed(record: &AttachmentRecord, listed: &[Claim]) -> bool {
+/// The addresses that have neither a claim of the attachment, nor one that `ipam-kube controller` made for its pod.
+fn unclaimed_addresses<'a>(record: &'a AttachmentRecord, listed: &[Claim]) -> Vec<&'a ClaimRecord> {
     let is_of_pod = |claim: &Claim| {
         let is_equal = |key: &str| {
             let label = claim.labels.0.get(key);
@@ -251,13 +255,13 @@ fn are_all_addresses_claimed(record: &AttachmentRecord, listed: &[Claim]) -> boo
             None => is_equal("namespace") && is_equal("pod"),
         }
     };
-    record.claims.iter().all(|one| {
-        let mut claims = listed.iter();
-        claims.any(|claim| {
+    let unclaimed = record.claims.iter().filter(|one| {
+        !listed.iter().any(|claim| {
             Some(claim.status.allocated_cidr.0.first()) == one.ip()
                 && (claim.name.as_str() == one.name || is_of_pod(claim))
         })
-    })
+    });
+    unclaimed.collect()
 }
 
 async fn recover_after_restore(
@@ -401,6 +405,7 @@ async fn recover_attachment(
                 recovered += 1;
             }
             Err(failure) if failure.code == CniErrorCode::TryAgain => return Err(failure),
+            Err(_) if imported::are_held_by_import(host, cached, &[one]).await? => recovered += 1,
             Err(failure) => conflict(&one.address, &failure.message),
         }
     }

@@ -1,5 +1,6 @@
 """Reinstallations of ipamd and of hosts, under running pods. The first line of each case's docstring is its title."""
 
+import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,6 +14,7 @@ from .pod_record import addresses_in_use, check_record
 
 NETWORKS: dict[str, Object] = {
     "plain": {"range": "192.0.2.0/24", "range_start": "192.0.2.100"},
+    "storage": {"range": "10.1.0.0/24"},
     "dual": {"ipRanges": [{"range": "198.51.100.0/24"}, {"range": "2001:db8::/64"}]},
     "left": {"range": "203.0.113.0/24", "network_name": "link", "gateway": "203.0.113.1"},
     "right": {"range": "203.0.113.0/24", "network_name": "link", "gateway": "203.0.113.8"},
@@ -29,6 +31,7 @@ class SecondaryNetworks(Reinstallation):
         _signal_kubelet("node-4", "STOP")
         run("kubectl", "wait", "node/node-4", "--for=condition=Ready=Unknown", TIMEOUT)
         self._install_secondary()
+        self._import_from_whereabouts()
         for node in NODES:
             self._attach(node, "old")
         _signal_kubelet("node-4", "CONT")
@@ -37,6 +40,8 @@ class SecondaryNetworks(Reinstallation):
 
     def reinstalling(self) -> str:
         """After a reinstallation, a new pod waits for a silent host, and no address is given twice"""
+        records = "ls /var/lib/cni/ipam-cni/networks/storage/held"
+        wait("the agent has recorded the imported pod", lambda: "imported" in on("node-2", records), PATIENCE, 2)
         self._uninstall()
         _signal_kubelet("node-3", "STOP")
         before = len(self._used)
@@ -63,6 +68,20 @@ class SecondaryNetworks(Reinstallation):
         values = f"--set=image.repository={REPOSITORY},secondaryNetworks.enabled=true,replicas=1"
         run("helm", "install", "ipamd", CHART, "--namespace", NAMESPACE, "--create-namespace", "--timeout=10m", values)
         self._ipamd = endpoint(get("service", "ipamd")["spec"]["clusterIP"])
+
+    def _import_from_whereabouts(self) -> None:
+        """Only the cache of Multus ties this pod to its host."""
+        config = json.dumps({"name": "storage", "type": "macvlan", "ipam": NETWORKS["storage"] | {"type": "whereabouts"}})
+        entry: Object = {"containerId": "imported", "ifName": "net1", "networkName": "storage"}
+        entry["netns"] = "/var/run/netns/imported"
+        entry |= {"config": base64.b64encode(config.encode()).decode(), "result": {"ips": [{"address": "10.1.0.1/24"}]}}
+        cache = "/var/lib/cni/multus/results"
+        on("node-2", f"ip netns add imported; mkdir -p {cache}; cat >{cache}/storage-imported-net1", json.dumps(entry))
+        spec = {"range": "10.1.0.0/24", "allocations": {"1": {"id": "imported", "podref": "default/old", "ifname": "net1"}}}
+        export = {"kind": "IPPool", "metadata": {"name": "10.1.0.0-24"}, "spec": spec}
+        (self._context.reader.folder / "ippool.json").write_text(json.dumps(export))
+        self._context.reader.follow("docs/guides/kubernetes.md", "Secondary networks", 2)
+        self._used.append("10.1.0.1/24")
 
     def _attach(self, node: str, name: str) -> None:
         """Attaches a new namespace to every network, and repeats a failed ADD as a runtime does."""

@@ -13,7 +13,8 @@ use crate::recovery_fixture::{RecoveryFixture, WAIT_MAX};
 
 const LINK_POOLS: [(&str, &str); 2] = [
     ("cni.link.10.8.0.0-24", "10.8.0.0/24"),
-    ("cni.link.fd00:8::-64", "fd00:8::/64"),
+    // Named as whereabouts does, and not as the plugin would.
+    ("cni.link.fd00-8---64", "fd00:8::/64"),
 ];
 
 /// Imports the pods of a host that has never called the plugin, and waits until its agent has recorded them.

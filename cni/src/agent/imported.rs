@@ -57,9 +57,9 @@ pub(super) async fn record_imported_attachments(
                 {
                     save(&host, &record)
                         .map_err(|error| CniError::from_file_error(state_dir, &error))?;
-                    let container = &record.container;
+                    let pod = record.describe_pod();
                     log_to_stderr(&format!(
-                        "recorded the imported addresses of container {container} in network {network}"
+                        "recorded the imported addresses of {pod} in network {network}"
                     ));
                 }
             }

@@ -18,9 +18,7 @@ use crate::config::subnet::{SubnetPoolSpec, is_range_pool_space};
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{HostNetworkContext, attachment_from_labels, claim_record, fetch_all_pages};
 use crate::log_to_stderr;
-use crate::range_pools::{
-    NetworkPoolProvisioner, network_space_name, pool_contains_address, subnet_pool_name,
-};
+use crate::range_pools::{NetworkPoolProvisioner, network_space_name, pool_contains_address};
 use crate::shared_space::{NOTICE_FOR_SPACE_LABEL, SharedSpace};
 use crate::state::ClaimRecord;
 
@@ -192,7 +190,7 @@ pub(super) async fn origin_from_pool(
     ))
 }
 
-/// The range for which the plugin would create this pool.
+/// The range for which the plugin would use this pool. It uses any root pool of the space, whatever its name.
 fn subnet_spec_for_pool(
     host: &HostNetworkContext,
     pool: &Pool,
@@ -207,12 +205,10 @@ fn subnet_spec_for_pool(
     let is_own = space == network_space_name(&host.network);
     // The own space of another network is used only through ipam.pools.
     let is_shared = is_range_pool_space(space) && !space.starts_with(&network_space_name(""));
-    ((is_own || is_shared) && pool.name.as_str() == subnet_pool_name(space, cidr.subnet.0)).then(
-        || SubnetPoolSpec {
-            shared_space: is_shared.then(|| space.to_owned()),
-            ..SubnetPoolSpec::in_own_space(cidr.subnet.0, cidr.gateway)
-        },
-    )
+    ((is_own || is_shared) && pool.parent.is_none()).then(|| SubnetPoolSpec {
+        shared_space: is_shared.then(|| space.to_owned()),
+        ..SubnetPoolSpec::in_own_space(cidr.subnet.0, cidr.gateway)
+    })
 }
 
 /// How the pool was carved, if it is a host's block.

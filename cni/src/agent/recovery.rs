@@ -380,7 +380,7 @@ async fn recover_attachment(
             ));
         }
     }
-    let pod = describe_pod(&record);
+    let pod = record.describe_pod();
     let mut conflict = |what: &str, reason: &str| {
         let network = &host.network;
         outcome
@@ -559,11 +559,4 @@ fn live_attachment_record(
         record.labels.extend(holder.labels(&args).0);
     }
     Some(record)
-}
-
-fn describe_pod(record: &AttachmentRecord) -> String {
-    match (record.labels.get("namespace"), record.labels.get("pod")) {
-        (Some(namespace), Some(pod)) => format!("pod {namespace}/{pod}"),
-        _ => format!("container {:.12}", record.container),
-    }
 }

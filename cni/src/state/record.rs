@@ -107,6 +107,14 @@ impl AttachmentRecord {
         serde_json::from_slice(&text).ok()
     }
 
+    /// Names its pod, or else its container, for a message.
+    pub(crate) fn describe_pod(&self) -> String {
+        match (self.labels.get("namespace"), self.labels.get("pod")) {
+            (Some(namespace), Some(pod)) => format!("pod {namespace}/{pod}"),
+            _ => format!("container {:.12}", self.container),
+        }
+    }
+
     pub(crate) fn attachment(&self) -> Attachment {
         Attachment {
             container: self.container.clone(),

@@ -1,7 +1,6 @@
 """Hosts that call the CNI plugin as a container runtime does, each with its own state directory and agent."""
 
 import json
-import re
 import signal
 import subprocess
 import time
@@ -152,5 +151,6 @@ class Pods:
 
 
 def handles_sigterm(pid):
-    caught = re.search(r"SigCgt:\s*(\w+)", Path(f"/proc/{pid}/status").read_text())[1]
-    return int(caught, 16) >> (signal.SIGTERM - 1) & 1
+    """A signal is lost while its handler is being registered. The agent registers that of SIGINT next, so wait for both."""
+    caught = int(Path(f"/proc/{pid}/status").read_text().split("SigCgt:")[1].split()[0], 16)
+    return all(caught >> (number - 1) & 1 for number in (signal.SIGTERM, signal.SIGINT))

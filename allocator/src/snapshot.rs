@@ -20,7 +20,7 @@ use crate::cow_pages::{CowPages, LeafPage};
 use crate::digest::{DigestSum, RecordHasher};
 use crate::record::{
     Allocation, Class, Content, Credential, EndedAllocation, Event, Meta, Pool,
-    ReconcileScopeRecord, SuspectedOrphan, Tenant, table,
+    ReconcileScopeRecord, Replaced, SuspectedOrphan, Tenant, table,
 };
 
 pub use crate::cow_pages::LOADED;
@@ -47,6 +47,7 @@ impl Page {
         match self.0 {
             Body::Credentials(_) => 3,
             Body::Classes(_) => 4,
+            Body::Replaced(_) => 6,
             Body::Meta(_)
             | Body::Tenants(_)
             | Body::Pools(_)
@@ -78,6 +79,8 @@ pub(crate) enum Body {
     Credentials(Arc<CredentialLeaf>),
     /// Since version 4.
     Classes(Arc<ClassLeafPage>),
+    /// Since version 6.
+    Replaced(Arc<LeafPage<Replaced, { size::REPLACED_PER_PAGE }>>),
 }
 
 /// The number of records per page in each table, chosen so that a page of typical records is below 16 KiB.
@@ -93,6 +96,7 @@ pub(crate) mod size {
     pub(crate) const SUSPECTS_PER_PAGE: usize = 32;
     pub(crate) const CREDENTIALS_PER_PAGE: usize = 16;
     pub(crate) const CLASSES_PER_PAGE: usize = 8;
+    pub(crate) const REPLACED_PER_PAGE: usize = 8;
 }
 
 pub(crate) type TenantLeaf = LeafPage<Tenant, { size::TENANTS_PER_PAGE }>;
@@ -162,6 +166,7 @@ pub struct Snapshot {
     pub(crate) suspects: CowPages<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>,
     pub(crate) credentials: CowPages<Credential, { size::CREDENTIALS_PER_PAGE }>,
     pub(crate) classes: CowPages<Class, { size::CLASSES_PER_PAGE }>,
+    pub(crate) replaced: CowPages<Replaced, { size::REPLACED_PER_PAGE }>,
 }
 
 impl Snapshot {
@@ -196,6 +201,7 @@ impl Snapshot {
         sum.add_table(table::SUSPECTS_TABLE_ID, self.suspects.iter());
         sum.add_table(table::CREDENTIALS_TABLE_ID, self.credentials.iter());
         sum.add_table(table::CLASSES_TABLE_ID, self.classes.iter());
+        sum.add_table(table::REPLACED_TABLE_ID, self.replaced.iter());
         sum.sum
     }
 
@@ -286,6 +292,12 @@ impl Snapshot {
                 &self.classes,
                 epoch,
                 Body::Classes,
+            ))
+            .chain(page_changes_since(
+                table::REPLACED_TABLE_ID,
+                &self.replaced,
+                epoch,
+                Body::Replaced,
             ))
     }
 }

@@ -202,7 +202,7 @@ fn paginated_list_schema(schema: &str) -> Value {
             "revision": { "type": "integer", "format": "int64", "description": "The revision at which the page was read." },
         },
     });
-    if matches!(schema, "Holding" | "Change") {
+    if matches!(schema, "Holding" | "Change" | "ObjectChange") {
         list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "The start of the retained history." });
     }
     list
@@ -272,6 +272,8 @@ fn component_schemas() -> BTreeMap<String, Value> {
     register_schema::<requests::ClaimHandover>(&mut schemas, "ClaimHandover");
     register_schema::<requests::ClaimRename>(&mut schemas, "ClaimRename");
     register_schema::<requests::ClaimMove>(&mut schemas, "ClaimMove");
+    register_schema::<requests::ClaimRestore>(&mut schemas, "ClaimRestore");
+    register_schema::<views::ObjectChange>(&mut schemas, "ObjectChange");
     register_schema::<views::PlanChange>(&mut schemas, "PlanChange");
     register_schema::<views::Free>(&mut schemas, "Free");
     register_schema::<views::PoolTree>(&mut schemas, "PoolTree");

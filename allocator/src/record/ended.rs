@@ -4,9 +4,9 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Address, EndReason, FreedBy, Name, Prefix};
+use crate::types::{Address, EndReason, FreedBy, Name, Phase, Prefix};
 
-use super::{Extras, InternedStringId, Lifecycle, RequestedClaimFields};
+use super::{Allocation, Claim, Extras, Holder, InternedStringId, Lifecycle, RequestedClaimFields};
 
 /// The final state of an allocation. It is self-contained, because its pool and tenant may be deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +59,40 @@ impl EndedAllocation {
         match &self.holder {
             EndedHolder::Claim { name, .. } | EndedHolder::Child { name, .. } => name,
         }
+    }
+
+    /// Its last state as an allocation. The ids in it are those of no record.
+    pub(crate) fn to_allocation(&self) -> Allocation {
+        const NO_ID: u32 = u32::MAX;
+        Allocation {
+            block: self.block,
+            phase: Phase::Released,
+            returned: self.returned,
+            pool: NO_ID,
+            generation: self.generation,
+            revision: self.revision,
+            allocated_at_ms: self.allocated_at_ms,
+            holder: match self.holder.clone() {
+                EndedHolder::Claim {
+                    asked,
+                    name,
+                    extras,
+                    lifecycle,
+                } => Holder::Claim(Claim {
+                    tenant: NO_ID,
+                    asked,
+                    name,
+                    extras,
+                    lifecycle,
+                }),
+                EndedHolder::Child { .. } => Holder::Child { pool: NO_ID },
+            },
+        }
+    }
+
+    pub(crate) fn subnet_and_gateway(&self) -> (Prefix, Option<Address>) {
+        let subnet = Prefix::around(self.block.first(), self.subnet_length);
+        (subnet.unwrap_or(self.block), self.gateway)
     }
 
     /// The interned strings that it refers to.

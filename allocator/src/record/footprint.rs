@@ -11,13 +11,13 @@ use alloc::vec::Vec;
 use crate::types::{
     AllocationView, Bearer, ChangeView, ClaimFrom, ClaimView, ClassChoice, ClassView,
     CredentialView, FeedEvent, Grant, HoldingView, LabelRequirement, Labels, Name, NetworkConfig,
-    PoolSelector, PoolView, Sharing, TenantView, ViewBytes, WatchedEvent, WatchedObject,
-    len_to_u64,
+    ObjectChange, PoolSelector, PoolView, Sharing, TenantView, ViewBytes, WatchedEvent,
+    WatchedObject, len_to_u64,
 };
 
 use super::{
     Allocation, Class, Content, Credential, EndedAllocation, Event, Extras, Holder, Lifecycle,
-    PackedLabels, Pool, ReconcileScopeRecord, SuspectedOrphan, Tenant,
+    PackedLabels, Pool, ReconcileScopeRecord, Replaced, ReplacedRecord, SuspectedOrphan, Tenant,
 };
 
 /// The minimum size counted for an allocation. A plain claim needs less, but a confirmation, a renewal or a release
@@ -58,6 +58,20 @@ impl MemoryFootprint for EndedAllocation {
             self.optional_fields().map_or(0, optional_fields_footprint),
             lifecycle_footprint(self.lifecycle()),
         ])
+    }
+}
+
+impl MemoryFootprint for Replaced {
+    fn footprint(&self) -> u64 {
+        let record = match &self.record {
+            ReplacedRecord::Claim(allocation) | ReplacedRecord::Reservation(.., allocation) => {
+                allocation.footprint()
+            }
+            ReplacedRecord::Pool(_, pool) => pool.footprint(),
+        };
+        // Edits can replace the whole history within a second, so each checkpoint has its own copy. With the actual size, a node of
+        // 256 MiB runs out of memory through fragmentation.
+        saturating_sum([128, record, record])
     }
 }
 
@@ -309,7 +323,19 @@ impl ViewBytes for CredentialView {
 
 impl ViewBytes for WatchedEvent {
     fn view_bytes(&self) -> u64 {
-        match &self.object {
+        self.object.view_bytes()
+    }
+}
+
+impl ViewBytes for ObjectChange {
+    fn view_bytes(&self) -> u64 {
+        saturating_sum([self.before.view_bytes(), self.after.view_bytes()])
+    }
+}
+
+impl ViewBytes for WatchedObject {
+    fn view_bytes(&self) -> u64 {
+        match self {
             WatchedObject::Claim(view) => view.view_bytes(),
             WatchedObject::Pool(view) => view.view_bytes(),
             WatchedObject::Tenant(view) => view.view_bytes(),
@@ -321,7 +347,13 @@ impl ViewBytes for WatchedEvent {
 
 impl ViewBytes for FeedEvent {
     fn view_bytes(&self) -> u64 {
-        self.allocation.as_ref().map_or(0, ViewBytes::view_bytes)
+        let pools = self
+            .pool
+            .iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.view_bytes());
+        saturating_sum(pools.chain(self.allocation.as_ref().map(ViewBytes::view_bytes)))
     }
 }
 
@@ -330,6 +362,12 @@ impl ViewBytes for HoldingView {
         saturating_sum([
             label_map_footprint(&self.labels),
             boxed_string_footprint(&self.description),
+            saturating_sum(self.earlier.iter().map(|it| {
+                saturating_sum([
+                    label_map_footprint(&it.labels),
+                    boxed_string_footprint(&it.description),
+                ])
+            })),
         ])
     }
 }

@@ -55,6 +55,12 @@ pub(crate) struct Meta {
     /// The latest moves between spaces, oldest first.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) space_moves: Option<Arc<[SpaceMove]>>,
+    /// The sequence numbers of the oldest replaced record and of the next one.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) replaced: (u64, u64),
+    /// The changes after this revision keep the records that they replace.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) keeps_replaced_after: Option<u64>,
 }
 
 /// The limits on event retention. Events are dropped as soon as any limit is exceeded.
@@ -84,6 +90,8 @@ impl Meta {
             },
             events: (0, 0),
             ended: (0, 0),
+            replaced: (0, 0),
+            keeps_replaced_after: None,
             dropped: None,
             dropped_at_ms: 0,
             activated: None,

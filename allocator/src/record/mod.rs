@@ -14,6 +14,7 @@ mod labels;
 mod lifecycle;
 mod meta;
 mod pool;
+mod replaced;
 mod suspect;
 mod tenant;
 
@@ -29,6 +30,7 @@ pub(crate) use meta::Meta;
 pub(crate) use pool::{
     Closure, Content, FormerDhcpRange, GatewayRole, GatewayRolesByAddress, Pool, PoolBlock,
 };
+pub(crate) use replaced::{Replaced, ReplacedRecord};
 pub(crate) use suspect::{ReconcileScopeRecord, SuspectedOrphan};
 pub(crate) use tenant::Tenant;
 
@@ -62,4 +64,5 @@ pub(crate) mod table {
     pub(crate) const SUSPECTS_TABLE_ID: u8 = 9;
     pub(crate) const CREDENTIALS_TABLE_ID: u8 = 10;
     pub(crate) const CLASSES_TABLE_ID: u8 = 11;
+    pub(crate) const REPLACED_TABLE_ID: u8 = 12;
 }

@@ -35,6 +35,9 @@ impl State {
         {
             self.activate_gateway_rules();
         }
+        if is_new(VersionedRule::ReplacedValuesAreKept) {
+            self.meta.keeps_replaced_after = Some(self.meta.revision);
+        }
     }
 
     fn convert_pool_marks(&mut self, id: PoolId) {

@@ -17,6 +17,7 @@
 //! 7. Every index maps each key to exactly the records that have it.
 //! 8. Generations of allocations are unique. No generation or revision exceeds its counter.
 //! 9. Events are in order. A record of an ended allocation exists exactly for each event that removed an allocation.
+//!    Replaced records are in order too, and each has a retained event of its revision.
 //! 10. A string is interned once, and stays exactly as long as a record refers to it.
 //! 11. The digest is the sum of the hashes of all records.
 //! 12. Loading the pages of a snapshot yields the same state.
@@ -86,6 +87,7 @@ use validation::check_expected_revision;
 pub use crate::types::history::Compacted;
 pub use access::Held;
 pub use history::effects::{ClaimBlockChange, EventRef};
+pub use history::past_search::SearchedHistory;
 pub use reads::list_by_claim::{ClaimBlock, ListKey};
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
@@ -111,6 +113,8 @@ pub struct State {
     epoch: u64,
     /// Whether a savepoint is open, so that writes are journaled.
     is_journaling: bool,
+    /// Whether the writes undo others, and so add nothing to the history.
+    is_rolling_back: bool,
     /// The undo journal.
     journal: Vec<UndoEntry>,
     /// Whether the current command has created its revision.
@@ -145,6 +149,7 @@ impl State {
             alarm: None,
             epoch: LOADED.saturating_add(1),
             is_journaling: false,
+            is_rolling_back: false,
             journal: Vec::new(),
             has_new_revision: false,
             ordinal: 0,

@@ -5,15 +5,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Extras, GracePeriod, Holder,
+    Allocation, AllocationId, Claim, EndedAllocation, Extras, GracePeriod, Holder,
     InternedStringId, Pool, PoolBlock, PoolId, RequestedClaimFields, TenantId,
 };
 use crate::rules::VersionedRule;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
-    AllocationView, Blocks, Capacity, ClaimFrom, ClaimLifecycle, ClaimSpec, ClaimView, Count,
-    ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Inherited, Labels, Name,
-    NetworkConfig, Phase, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix, Range, ReservedAs,
+    Address, AllocationView, Blocks, Capacity, ClaimCounts, ClaimFrom, ClaimLifecycle, ClaimSpec,
+    ClaimView, Count, ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Inherited, Labels,
+    Name, NetworkConfig, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix, Range, ReservedAs,
     TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
 };
 
@@ -59,17 +59,6 @@ impl State {
             .filter(|_| pool.defaults_to_single_address())
             .count();
         PoolView {
-            spec: PoolSpec::clone(&pool.spec),
-            space: pool.space.clone(),
-            cidrs: pool
-                .blocks
-                .iter()
-                .map(|block| self.cidr_view_with_inherited(block))
-                .collect(),
-            family: pool.family,
-            min_prefix_length: pool.min_prefix_length,
-            max_prefix_length: pool.max_prefix_length,
-            default_prefix_length: pool.default_prefix_length,
             network_config: self.effective_network_config(pool),
             capacity,
             blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
@@ -85,13 +74,33 @@ impl State {
             largest_free_prefix_length: largest,
             out_of_policy: self.count_policy_violations(id),
             out_of_policy_since_ms: content.and_then(|content| content.out_of_policy_since_ms),
-            draining_since_ms: pool.not_allocating_since_ms(),
-            closed_since_ms: pool.closed_since_ms(),
             exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
             children: len_to_u64(index.usage.child_pools.len()),
             claims: index.usage.claims,
-            revision: pool.revision,
             content_revision: content.map_or(pool.revision, |content| content.revision),
+            leasable_ranges: self.leasable_ranges(id),
+            ..self.pool_view_without_usage(pool)
+        }
+    }
+
+    /// The part of a pool's view that follows from its own record, which may be a past one.
+    pub(super) fn pool_view_without_usage(&self, pool: &Pool) -> PoolView {
+        PoolView {
+            spec: PoolSpec::clone(&pool.spec),
+            space: pool.space.clone(),
+            cidrs: pool
+                .blocks
+                .iter()
+                .map(|block| self.cidr_view_with_inherited(block))
+                .collect(),
+            family: pool.family,
+            min_prefix_length: pool.min_prefix_length,
+            max_prefix_length: pool.max_prefix_length,
+            default_prefix_length: pool.default_prefix_length,
+            draining_since_ms: pool.not_allocating_since_ms(),
+            closed_since_ms: pool.closed_since_ms(),
+            revision: pool.revision,
+            content_revision: pool.revision,
             created_at_ms: pool.created_at_ms,
             updated_at_ms: pool.updated_at_ms,
             alias_of: Vec::new(),
@@ -99,7 +108,18 @@ impl State {
             former_addresses: self
                 .is_rule_active(VersionedRule::MarksAreTyped)
                 .then(|| self.former_addresses(pool)),
-            leasable_ranges: self.leasable_ranges(id),
+            network_config: NetworkConfig::default(),
+            capacity: Capacity::default(),
+            blocks: None,
+            utilization_e4: 0,
+            fragmentation_e4: 0,
+            largest_free_prefix_length: None,
+            out_of_policy: 0,
+            out_of_policy_since_ms: None,
+            exhausted_since_ms: None,
+            children: 0,
+            claims: ClaimCounts::default(),
+            leasable_ranges: Vec::new(),
         }
     }
 
@@ -170,32 +190,45 @@ impl State {
     /// The view of an allocation's claim.
     pub(super) fn claim_view(&self, allocation: &Allocation, claim: &Claim) -> ClaimView {
         let pool = self.tables.pool(allocation.pool);
-        let (subnet, gateway) = holder_subnet_and_gateway(pool, allocation.block);
-        let tenant = self.tenant_name(claim.tenant);
-        let lifecycle = claim.lifecycle.as_deref();
-        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
-        let (lease, kept) = (allocation.lease(), allocation.grace_period());
         let named = ClaimAndPoolNames {
-            tenant,
+            tenant: self.tenant_name(claim.tenant),
             name: &claim.name,
             pool_tenant: &pool.spec.tenant,
             pool: &pool.spec.name,
         };
+        let link = holder_subnet_and_gateway(pool, allocation.block);
+        let mut view = self.claim_view_without_pool(allocation, claim, &named, link);
+        view.network_config = self.effective_network_config(pool);
+        view.taken_in = (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in);
+        view
+    }
+
+    /// The part of a claim's view that needs no other record.
+    pub(super) fn claim_view_without_pool(
+        &self,
+        allocation: &Allocation,
+        claim: &Claim,
+        named: &ClaimAndPoolNames<'_>,
+        (subnet, gateway): (Prefix, Option<Address>),
+    ) -> ClaimView {
+        let lifecycle = claim.lifecycle.as_deref();
+        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
+        let (lease, kept) = (allocation.lease(), allocation.grace_period());
         ClaimView {
             spec: reconstruct_claim_spec(
-                &named,
+                named,
                 allocation.block,
                 claim.asked,
                 claim.extras.as_deref(),
                 claim.requested_lifecycle(),
             ),
-            pool_tenant: pool.spec.tenant.clone(),
-            pool: pool.spec.name.clone(),
+            pool_tenant: named.pool_tenant.clone(),
+            pool: named.pool.clone(),
             phase: allocation.phase,
             block: allocation.block,
             subnet,
             gateway,
-            network_config: self.effective_network_config(pool),
+            network_config: NetworkConfig::default(),
             generation: allocation.generation,
             returned: allocation.returned,
             allocated_at_ms: allocation.allocated_at_ms,
@@ -215,7 +248,7 @@ impl State {
             moved: kept
                 .filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
                 .map(|it| it.moved),
-            taken_in: (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in),
+            taken_in: None,
             abridged: false,
             origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
         }
@@ -238,55 +271,16 @@ impl State {
             pool_tenant: &pool_tenant,
             pool: &pool,
         };
-        let EndedHolder::Claim {
-            asked,
-            extras,
-            lifecycle,
-            ..
-        } = &ended.holder
-        else {
-            return None;
-        };
-        let lifecycle = lifecycle.as_deref();
-        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
-        let subnet = Prefix::around(ended.block.first(), ended.subnet_length);
+        let allocation = ended.to_allocation();
+        let (claim, kept) = (allocation.claim()?, allocation.grace_period());
         Some(ClaimView {
-            spec: reconstruct_claim_spec(
-                &named,
-                ended.block,
-                *asked,
-                extras.as_deref(),
-                lifecycle.map_or_else(ClaimLifecycle::default, |lifecycle| lifecycle.asked),
-            ),
-            pool_tenant: named.pool_tenant.clone(),
-            pool: named.pool.clone(),
-            phase: Phase::Released,
-            block: ended.block,
-            subnet: subnet.unwrap_or(ended.block),
-            gateway: ended.gateway,
-            network_config: NetworkConfig::default(),
-            generation: ended.generation,
-            returned: ended.returned,
-            allocated_at_ms: ended.allocated_at_ms,
-            first_allocated_at_ms: past
-                .map_or(ended.allocated_at_ms, |past| past.first_allocated_at_ms),
-            previously_released_at_ms: past
-                .filter(|_| ended.returned)
-                .map(|past| past.released_at_ms),
-            in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
             expires_at_ms: None,
             expiring_since_ms: None,
             released_at_ms: Some(ended.until_ms),
             // Its grace period has ended, or the block was returned to its holder.
-            reclaim_at_ms: lifecycle
-                .is_none_or(|lifecycle| lifecycle.kept.is_none())
-                .then_some(ended.until_ms),
-            revision: ended.revision,
-            grown_from: lifecycle.and_then(|lifecycle| lifecycle.grown_from),
-            moved: lifecycle.and_then(|it| it.kept?.moved.then_some(true)),
-            taken_in: None,
-            abridged: false,
-            origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
+            reclaim_at_ms: kept.is_none().then_some(ended.until_ms),
+            moved: kept.and_then(|it| it.moved.then_some(true)),
+            ..self.claim_view_without_pool(&allocation, claim, &named, ended.subnet_and_gateway())
         })
     }
 
@@ -370,11 +364,11 @@ impl State {
 }
 
 /// The names of a claim's tenant and pool.
-struct ClaimAndPoolNames<'a> {
-    tenant: &'a Name,
-    name: &'a Name,
-    pool_tenant: &'a Name,
-    pool: &'a Name,
+pub(super) struct ClaimAndPoolNames<'a> {
+    pub(super) tenant: &'a Name,
+    pub(super) name: &'a Name,
+    pub(super) pool_tenant: &'a Name,
+    pub(super) pool: &'a Name,
 }
 
 /// Reconstructs a claim's specification from its stored fields.

@@ -116,7 +116,7 @@ pub struct ExportedMarks {
     pub moved: Option<bool>,
     /// Whether an inserted pool has taken it in.
     pub taken_in: Option<bool>,
-    /// The selector that chose its pool.
+    /// The selector that chose its pool. A restored claim states it too.
     pub selector: Option<Box<PoolSelector>>,
 }
 

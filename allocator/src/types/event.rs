@@ -79,3 +79,16 @@ pub enum EventKind {
     /// A class was deleted.
     ClassDeleted,
 }
+
+/// A change that replaces a claim's generation with the next one, in several events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Succession {
+    /// The claim grew into a wider block.
+    Growth,
+    /// The claim got another owner.
+    Handover,
+    /// The claim got another name.
+    Rename,
+    /// The claim got another block.
+    Move,
+}

@@ -4,6 +4,7 @@
 //! are known, however long ago they began.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::answer::Rejection;
 use super::name::{Labels, Name, Owner};
 use super::prefix::Prefix;
-use super::view::{Asker, EventId, EventKind, LookupView, Phase, Purpose};
+use super::selector::LabelSelector;
+use super::view::{Asker, EventId, EventKind, LookupView, Phase, PoolView, Purpose, Succession};
+use super::watch::WatchedObject;
 
 /// Why an allocation ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -74,6 +77,28 @@ pub struct HoldingView {
     pub from_by: Option<Asker>,
     /// How it ended; `None` while it is active.
     pub end: Option<HoldingEnd>,
+    /// The values that edits have replaced, oldest first.
+    pub earlier: Vec<EarlierValues>,
+    /// Whether more edits follow those in `earlier`.
+    pub earlier_omitted: bool,
+    /// The time of the last edit that did not keep the values it replaced.
+    pub values_unknown_before_ms: Option<u64>,
+}
+
+/// The most earlier values in one item of the history.
+pub const EARLIER_VALUES_MAX: usize = 16;
+
+/// The labels and the description that a holder had until an edit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierValues {
+    /// The time of the edit.
+    pub to_ms: u64,
+    /// Its revision.
+    pub to_revision: u64,
+    /// The labels.
+    pub labels: Labels,
+    /// The description.
+    pub description: Box<str>,
 }
 
 /// How an allocation ended.
@@ -92,6 +117,8 @@ pub struct HoldingEnd {
     pub freed: Option<FreedBy>,
     /// Who requested the end; `None` for an expiry.
     pub by: Option<Asker>,
+    /// Whether the claim moved to another block.
+    pub moved: bool,
 }
 
 /// An entry of the audit log.
@@ -113,6 +140,30 @@ pub struct ChangeView {
     pub claim: Option<(Name, Prefix)>,
     /// The generation of that allocation.
     pub generation: Option<u64>,
+    /// The change of a claim that it is a part of.
+    pub part_of: Option<Succession>,
+}
+
+/// An entry of the change log of a claim or pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectChange {
+    /// What happened, and who requested it.
+    pub change: ChangeView,
+    /// The claim or pool before. A pool has no usage here.
+    pub before: WatchedObject,
+    /// The claim or pool afterwards.
+    pub after: WatchedObject,
+    /// Its values were not kept, because it is older than state version 6.
+    pub values_unknown: bool,
+}
+
+/// The pagination key of a change log, which follows renames.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeLogKey {
+    /// The log continues before this revision.
+    pub revision: u64,
+    /// The object's name before that revision.
+    pub name: Name,
 }
 
 /// An event with all the data that an archive stores.
@@ -122,7 +173,7 @@ pub struct FeedEvent {
     pub change: ChangeView,
     /// The log clock at the event.
     pub clock_ms: u64,
-    /// The allocation that it concerns. Its phase and end are as of the event.
+    /// The allocation that it concerns. It is as of the event, and an edit has one entry in `earlier`.
     pub allocation: Option<HoldingView>,
     /// The allocation's block is free from this event on.
     pub frees: bool,
@@ -130,6 +181,8 @@ pub struct FeedEvent {
     pub in_recovery: bool,
     /// The move to another space that the event reports.
     pub moved: Option<super::plan::SpaceMove>,
+    /// For the event of a pool: the pool of that name before and after the revision, if that is known.
+    pub pool: Option<[Option<Box<PoolView>>; 2]>,
 }
 
 /// How far back the history reaches.
@@ -169,6 +222,12 @@ pub struct HistoryFilter {
     pub pool: Option<Name>,
     /// By this owner.
     pub owner: Option<Owner>,
+    /// In this current or final phase.
+    pub phase: Option<Phase>,
+    /// Not ended before this point. Earlier values are listed from here on.
+    pub since: Option<Moment>,
+    /// Whose last labels match.
+    pub labels: LabelSelector,
 }
 
 /// The pagination key of the history. Ended allocations come first, in the order in which their blocks were freed.
@@ -204,6 +263,8 @@ pub struct PastView {
     pub revision: u64,
     /// The result as of that revision.
     pub lookup: LookupView,
+    /// The time of a later edit of the holder or its pools that did not keep the values it replaced.
+    pub values_unknown_before_ms: Option<u64>,
 }
 
 /// Why a history query failed.

@@ -16,7 +16,7 @@ pub struct MemoryBudget {
 pub struct MemoryUse {
     /// Bytes of everything but history.
     pub objects_bytes: u64,
-    /// Bytes of events and ended allocations.
+    /// Bytes of events, ended allocations and replaced values.
     pub history_bytes: u64,
 }
 

@@ -11,7 +11,7 @@ pub struct Settings {
     pub events_max_age_seconds: u64,
     /// Maximum number of events.
     pub events_max_count: u64,
-    /// Maximum size of the events and the records of ended allocations, in bytes.
+    /// Maximum size of the events, ended allocations and replaced values, in bytes.
     pub events_max_bytes: u64,
 }
 
@@ -45,8 +45,11 @@ pub const EVENTS_COUNT: RangeInclusive<u64> = 1_000..=100_000_000;
 /// 1 MiB to 16 GiB.
 pub const EVENTS_BYTES: RangeInclusive<u64> = 1_048_576..=17_179_869_184;
 
+/// A year: the age limit that a new cluster sets through its log.
+pub const EVENTS_AGE_SECONDS_DEFAULT: u64 = 31_536_000;
+
 impl Default for Settings {
-    /// Seven days, a million events, 128 MiB.
+    /// The settings before the first log entry: seven days, a million events, 128 MiB. Replicas would diverge if these changed.
     fn default() -> Self {
         Self {
             events_max_age_seconds: 604_800,

@@ -20,7 +20,7 @@ use super::prefix::{Address, Family, Prefix};
 use super::range::Range;
 use super::tenant::TenantSpec;
 
-pub use super::event::{EventId, EventKind};
+pub use super::event::{EventId, EventKind, Succession};
 pub use super::lifecycle::Phase;
 pub use super::origin::{ClaimOrigin, PoolOrigin};
 
@@ -230,7 +230,7 @@ pub struct PoolCidrView {
 }
 
 /// A pool's addresses: `total = allocated + released + reserved + available`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capacity {
     /// All.
     pub total: Count,

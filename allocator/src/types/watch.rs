@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::class::ClassView;
 use super::name::{Labels, Name, Owner};
 use super::selector::LabelSelector;
-use super::view::{ClaimView, EventId, EventKind, Phase, PoolView, TenantView};
+use super::view::{ClaimView, EventId, EventKind, Phase, PoolView, Succession, TenantView};
 
 /// What kind of object an event concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -94,6 +94,8 @@ pub struct WatchedEvent {
     pub object: WatchedObject,
     /// The aliases of that pool that apply to the object.
     pub aliases: Vec<Name>,
+    /// The change of a claim that it is a part of.
+    pub part_of: Option<Succession>,
 }
 
 /// The object that an event affects.

@@ -101,6 +101,7 @@ pub fn bodies() -> Vec<(&'static str, Value)> {
             "claim_move",
             json!({ "cidr": "10.20.8.0/28", "generation": 10 }),
         ),
+        ("claim_restore", json!({ "generation": 10 })),
         ("pool_resize", json!({ "cidrs": ["10.20.0.0/15"] })),
         ("pool_move", json!({ "space": "red" })),
         ("pool_merge", json!({ "pools": ["annex"] })),
@@ -179,6 +180,7 @@ mod tests {
         assert_example_round_trips::<views::Health>("Health");
         assert_example_round_trips::<views::Holding>("Holding");
         assert_example_round_trips::<views::Lookup>("Lookup");
+        assert_example_round_trips::<views::ObjectChange>("ObjectChange");
         assert_example_round_trips::<views::OwnerReleased>("OwnerReleased");
         assert_example_round_trips::<views::PlanChange>("PlanChange");
         assert_example_round_trips::<views::Pool>("Pool");

@@ -1,4 +1,4 @@
-//! Request bodies that confirm and renew claims, reclaim released blocks, and advance a test cluster's clock.
+//! Request bodies that confirm, renew and restore claims, reclaim released blocks, and advance a test cluster's clock.
 
 use allocator::command::{self, Command, SPACE_DEFAULT};
 use allocator::name::Name;
@@ -39,6 +39,19 @@ pub struct ClaimRenew {
     /// The new lease duration in seconds. Defaults to the current duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds: Option<u32>,
+}
+
+/// A request to bring back a released claim.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClaimRestore {
+    /// The generation of the released allocation. Defaults to the latest release of that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u64>,
+    /// Confirms that no other client leases the address, if it lies in a DHCP range. It needs the role `operator` then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub in_dhcp_range: bool,
 }
 
 /// A request to free a released block before its grace period ends.
@@ -99,6 +112,13 @@ impl ClaimRenew {
             generation: document.generation,
             ttl_seconds: document.ttl_seconds,
         }))
+    }
+}
+
+impl ClaimRestore {
+    /// Parses the body.
+    pub fn parse(body: &[u8]) -> Result<Self, Problem> {
+        decode_optional_body(body)
     }
 }
 

@@ -34,7 +34,7 @@ pub use batch::{Batch, BatchOperation, BatchRead, ClaimRelease, RefusedOperation
 pub use claim::{ClaimCreate, ClaimPatch, Naming, generated_name};
 pub use class::{ClassCreate, ClassPatch};
 pub use cluster::MemberAdd;
-pub use lifecycle::{AllocationReclaim, ClaimConfirm, ClaimRenew, ClockAdvance};
+pub use lifecycle::{AllocationReclaim, ClaimConfirm, ClaimRenew, ClaimRestore, ClockAdvance};
 pub use owners::{HoldingRef, OwnerRelease};
 pub use plan::{
     ClaimGrow, ClaimHandover, ClaimMove, ClaimRename, PlanTarget, PoolInsert, PoolMerge, PoolMove,

@@ -1,7 +1,7 @@
 //! The request body that edits the cluster-wide settings for event retention.
 
 use allocator::command::Command;
-use allocator::settings::{SettingChange, SettingsEdit};
+use allocator::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -34,7 +34,14 @@ impl SettingsPatch {
             None => SettingChange::Keep,
         };
         Ok(Command::SettingsEdit(SettingsEdit {
-            events_max_age_seconds: change("eventsMaxAgeSeconds", document.events_max_age_seconds),
+            events_max_age_seconds: match change(
+                "eventsMaxAgeSeconds",
+                document.events_max_age_seconds,
+            ) {
+                // In the log, a reset stands for the seven days of the first releases.
+                SettingChange::Reset => SettingChange::To(EVENTS_AGE_SECONDS_DEFAULT),
+                other => other,
+            },
             events_max_count: change("eventsMaxCount", document.events_max_count),
             events_max_bytes: change("eventsMaxBytes", document.events_max_bytes),
         }))

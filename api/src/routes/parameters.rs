@@ -51,7 +51,7 @@ groups! {
     FREE = FREE_LENGTH FREE_LIMIT COUNT;
     LAYOUT = CELL_LENGTH FROM_ADDRESS RUNS;
     GRID = GRID_CIDR GRID_LENGTH;
-    WORDS = QUERY;
+    WORDS = QUERY WITH_HISTORY;
     EVENTS = AFTER_EVENT PAGE_LIMIT;
     FROM = FROM_REVISION LAST_EVENT IF_MIN_REVISION;
     CHANGE_FILTERS = OF_TENANT WHO SINCE;
@@ -59,7 +59,7 @@ groups! {
     POOL_FILTERS = PARENT POOL_CLASS SPACE FAMILY POOL_PHASE OWNER OWNER_PREFIX WITHIN CONTAINS LABEL_SELECTOR;
     CLAIM_FILTERS = POOL CLASS SPACE FAMILY CLAIM_PURPOSE PHASE OWNER OWNER_PREFIX WITHIN CONTAINS ALLOCATED_BEFORE LABEL_SELECTOR;
     ALLOCATION_FILTERS = POOL SPACE FAMILY PURPOSE PHASE OWNER OWNER_PREFIX WITHIN CONTAINS ALLOCATED_BEFORE LABEL_SELECTOR;
-    HISTORY_FILTERS = OVERLAPS SPACE CLAIM POOL_NAME OWNER;
+    HISTORY_FILTERS = OVERLAPS SPACE CLAIM POOL_NAME OWNER PHASE HELD_SINCE LABEL_SELECTOR;
     WATCH_FILTERS = KIND WATCHED_POOL OWNER LABEL_SELECTOR;
 }
 
@@ -116,6 +116,10 @@ parameters! {
         "Prefix length of a cell, at most 8 more than that of `within`; the next multiple of 8 by default.";
     QUERY Query "q" Needed,
         "Words that must all occur in the name, owner, description, labels, annotations or addresses. Case and accents do not matter.";
+    WITH_HISTORY Query "history" Flag,
+        "Also search released claims, and the earlier values of claims and pools.";
+    HELD_SINCE Query "since" Text,
+        "Only allocations that had not ended before this revision (a number) or time (RFC 3339).";
     FROM_REVISION Query "fromRevision" REVISION_RANGE,
         "Send the events after this revision; wait if it is in the future. Without this and `Last-Event-ID`, the stream starts with a bookmark, followed by new events.";
     LAST_EVENT Header "Last-Event-ID" Text,

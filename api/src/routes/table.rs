@@ -254,6 +254,12 @@ operations! {
         200 Claim "The claim with its new block."
         fails QuotaExceeded TenantNotFound PoolNotFound ClaimNotFound AddressTaken PoolDraining PoolClosed PlanBlocked GenerationStale
             PrefixLengthOutOfBounds FamilyMismatch PoolExhausted VersionRefused MemoryFull;
+    claim_restore Post "/v1/tenants/{tenant}/claims/{claim}/restore" body ClaimRestore needs Claim takes [DRY_RUN]
+        "Brings back a released claim with its block and its fields, as a new generation. It never gets another block."
+        201 Claim "The claim has its block again."
+        200 Claim "The claim had its block again already."
+        fails QuotaExceeded TenantNotFound PoolNotFound ClaimNotFound ClassNotFound ClaimMismatch AddressTaken PoolDraining PoolClosed
+            PlanBlocked PrefixLengthOutOfBounds MemoryFull;
     batch_apply Post "/v1/tenants/{tenant}/batch" body Batch needs Claim takes [DRY_RUN]
         "Creates and releases up to 1,000 claims, either atomically or independently of each other."
         200 BatchAnswer "One result for each operation. A rejected atomic batch returns the status and code of the first rejected operation, with `failedIndex` and `results`."
@@ -312,6 +318,14 @@ operations! {
     history_list_all Get "/v1/history" needs Read takes [HISTORY_FILTERS PAGING READING]
         "Lists the allocation history of all tenants, in the same order. Each item names its tenant."
         200 [Holding] "A page of the list.";
+    claim_changes Get "/v1/tenants/{tenant}/claims/{claim}/changes" needs Read takes [PAGING READING]
+        "Lists who changed a claim and when, with the values before and after, newest first. It follows renames, and omits renewals."
+        200 [ObjectChange] "A page of the list."
+        fails TenantNotFound ClaimNotFound;
+    pool_changes Get "/v1/tenants/{tenant}/pools/{pool}/changes" needs Read takes [PAGING READING]
+        "Lists who changed a pool and when, with the values before and after, newest first. It follows renames."
+        200 [ObjectChange] "A page of the list."
+        fails TenantNotFound PoolNotFound;
     event_list Get "/v1/events" needs Read takes [EVENTS READING]
         "Lists the events of all tenants for archiving, each with its allocation and actor. Gaps and restores are reported."
         200 EventPage "A page of events, the oldest first.";

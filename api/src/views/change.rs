@@ -6,7 +6,7 @@ use allocator::view::{Asker, EventKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::WatchType;
+use super::{HoldingChange, WatchType};
 use crate::scalar::{Cidr, Time};
 
 /// An audit log entry: a change, and who requested it.
@@ -48,6 +48,9 @@ pub struct Change {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
+    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<HoldingChange>,
 }
 
 /// The text, unless it is empty.
@@ -83,6 +86,7 @@ impl From<&ChangeView> for Change {
             claim: view.claim.as_ref().map(|(name, _)| name.clone()),
             cidr: view.claim.as_ref().map(|(_, block)| Cidr(*block)),
             generation: view.generation,
+            part_of: view.part_of.map(Into::into),
             name: view.name.clone().filter(|_| is_not_of_pool),
         }
     }

@@ -2,16 +2,17 @@
 //! time corrections.
 
 use allocator::clock::{Correction, Instant};
+use allocator::command::PoolSource;
 use allocator::history::{FeedEvent, HoldingView};
 use allocator::name::{Name, Owner};
 use allocator::recovery::Restore;
-use allocator::view::{Phase, Purpose};
+use allocator::view::{Phase, PoolView, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::change::non_empty_string;
-use super::{Change, WatchType};
-use crate::fields::Labels;
+use super::{Change, EarlierValues, HoldingChange, WatchType};
+use crate::fields::{Labels, PoolRef};
 use crate::scalar::{Cidr, Hex128, Time};
 
 /// A page of the events of all tenants.
@@ -89,6 +90,60 @@ pub struct LoggedEvent {
     /// In a `poolMoved` event: the addresses that have moved to another space.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<LoggedMove>,
+    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<HoldingChange>,
+    /// In a `claimChanged` event: the values before it. Absent before state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<EarlierValues>,
+    /// In the event of a pool: the pool of that name before and after the revision. Absent before state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool_change: Option<LoggedPoolChange>,
+}
+
+/// The change of a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LoggedPoolChange {
+    /// Absent if no pool had that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<LoggedPool>,
+    /// Absent if no pool has that name afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<LoggedPool>,
+}
+
+/// The place of a pool in the address plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LoggedPool {
+    /// The address space (routing domain).
+    #[schema(value_type = String)]
+    pub space: Name,
+    /// Its CIDRs.
+    pub cidrs: Vec<Cidr>,
+    /// Its parent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<PoolRef>,
+    /// Its labels.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    /// Its description.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+impl From<&PoolView> for LoggedPool {
+    fn from(view: &PoolView) -> Self {
+        Self {
+            space: view.space.clone(),
+            cidrs: view.cidrs.iter().map(|it| Cidr(it.cidr)).collect(),
+            parent: match &view.spec.source {
+                PoolSource::Root { .. } => None,
+                PoolSource::Child { parent, .. } => Some(PoolRef::from(parent)),
+            },
+            labels: Labels::from(&view.spec.labels),
+            description: non_empty_string(&view.spec.description),
+        }
+    }
 }
 
 /// The move of a pool to another space. The allocations in it get no events.
@@ -148,10 +203,10 @@ pub struct LoggedAllocation {
     /// When it was restored from a backup, if it began before the last restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_at: Option<Time>,
-    /// The holder's labels, as last edited when the event was read.
+    /// The holder's labels after the event. If a later edit lacks `replaced`, this may be a later value.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The holder's description, as last edited when the event was read.
+    /// The holder's description after the event. If a later edit lacks `replaced`, this may be a later value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -236,6 +291,15 @@ impl LoggedEvent {
             tenant: change.tenant.filter(|_| allocation.is_none()),
             pool: change.pool.filter(|_| allocation.is_none()),
             name: change.name,
+            part_of: change.part_of,
+            replaced: event
+                .allocation
+                .as_ref()
+                .and_then(|it| it.earlier.first().map(Into::into)),
+            pool_change: event.pool.as_ref().map(|[before, after]| LoggedPoolChange {
+                before: before.as_deref().map(Into::into),
+                after: after.as_deref().map(Into::into),
+            }),
             moved: event.moved.as_ref().map(|moved| LoggedMove {
                 tenants: moved.tenants.clone(),
                 cidrs: moved.cidrs.iter().copied().map(Cidr).collect(),

@@ -1,12 +1,13 @@
 //! Response types for the allocation history: who held which block, and when.
 
-use allocator::history::{EndReason, FreedBy, HoldingView};
+use allocator::history::{self, EndReason, FreedBy, HoldingView};
 use allocator::name::{Name, Owner};
 use allocator::prefix::Family;
 use allocator::view::{Phase, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::HoldingChange;
 use super::change::{actor_name, non_empty_string};
 use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
@@ -90,12 +91,49 @@ pub struct Holding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = end_reason_schema)]
     pub reason: Option<HoldingReason>,
-    /// The change that replaced it, if it ended without a release. `reason` is then absent.
+    /// The change that replaced it, if it ended without a release. `reason` is then absent, except after a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<HoldingChange>,
     /// The revision at which the block stopped being kept for its holder. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gone_revision: Option<u64>,
+    /// The labels and descriptions that edits have replaced, oldest first, from `since` on; at most 16.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<EarlierValues>,
+    /// More edits may follow those in `earlier`. Repeat the request with a later `since`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub earlier_omitted: bool,
+    /// Its values before this time are unknown, because it was edited before state version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub values_unknown_before: Option<Time>,
+}
+
+/// The labels and the description that a holder had until an edit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierValues {
+    /// The time of the edit.
+    pub to: Time,
+    /// The revision of the edit.
+    pub to_revision: u64,
+    /// The labels.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    /// The description.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+impl From<&history::EarlierValues> for EarlierValues {
+    fn from(view: &history::EarlierValues) -> Self {
+        Self {
+            to: Time(view.to_ms),
+            to_revision: view.to_revision,
+            labels: Labels::from(&view.labels),
+            description: non_empty_string(&view.description),
+        }
+    }
 }
 
 /// Why an allocation ended or, if its block was kept for a grace period, how that period ended.
@@ -112,23 +150,6 @@ pub enum HoldingReason {
     Returned,
     /// The child pool was deleted.
     PoolDeleted,
-}
-
-/// A change that ends an allocation without releasing its block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum HoldingChange {
-    /// The claim grew into a wider block.
-    Growth,
-    /// The claim was handed to another owner.
-    Handover,
-    /// The child pool was resized, split, merged or moved.
-    PlanChange,
-    /// The claim got another name.
-    Rename,
-    /// A change that this client does not know.
-    #[serde(other)]
-    Other,
 }
 
 impl Holding {
@@ -182,13 +203,23 @@ impl Holding {
                 (None, EndReason::Expired) => Some(HoldingReason::Expired),
                 (None, EndReason::PoolDeleted) => Some(HoldingReason::PoolDeleted),
             }),
-            replaced_by: end.and_then(|end| match end.freed? {
-                FreedBy::Growth => Some(HoldingChange::Growth),
-                FreedBy::Handover => Some(HoldingChange::Handover),
-                FreedBy::PlanChange => Some(HoldingChange::PlanChange),
-                FreedBy::Rename => Some(HoldingChange::Rename),
-                FreedBy::Reclaim | FreedBy::Return => None,
+            replaced_by: end.and_then(|end| match end.freed {
+                Some(FreedBy::Growth) => Some(HoldingChange::Growth),
+                Some(FreedBy::Handover) => Some(HoldingChange::Handover),
+                Some(FreedBy::PlanChange) => Some(HoldingChange::PlanChange),
+                Some(FreedBy::Rename) => Some(HoldingChange::Rename),
+                Some(FreedBy::Reclaim | FreedBy::Return) | None => {
+                    end.moved.then_some(HoldingChange::Move)
+                }
             }),
+            earlier: view
+                .earlier
+                .iter()
+                .filter(|_| seen)
+                .map(Into::into)
+                .collect(),
+            earlier_omitted: seen && view.earlier_omitted,
+            values_unknown_before: view.values_unknown_before_ms.filter(|_| seen).map(Time),
             gone_revision: end.and_then(|end| end.gone_revision),
         }
     }
@@ -211,18 +242,6 @@ impl std::fmt::Display for HoldingReason {
             Self::Reclaimed => "reclaimed",
             Self::Returned => "returned",
             Self::PoolDeleted => "poolDeleted",
-        })
-    }
-}
-
-impl std::fmt::Display for HoldingChange {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Growth => "growth",
-            Self::Handover => "handover",
-            Self::PlanChange => "planChange",
-            Self::Rename => "rename",
-            Self::Other => "other",
         })
     }
 }

@@ -43,9 +43,13 @@ pub struct Lookup {
     /// With `at`: the start of the retained history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
-    /// With `at`: why the answer may be wrong, if the dates of events around that time are uncertain.
+    /// With `at`: why the answer may be wrong, such as uncertain dates of the events around that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// With `at`: the labels and other values of that time were not recorded, so the result may show later ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub values_unknown: bool,
     /// The revision at which the result was read.
     pub revision: u64,
 }
@@ -81,8 +85,21 @@ impl Lookup {
             elsewhere: Vec::new(),
             history_since: None,
             warning: None,
+            values_unknown: false,
             revision,
         }
+    }
+
+    /// Adds a sentence to the warning.
+    pub fn warn(&mut self, text: String) {
+        let all: Vec<String> = self.warning.take().into_iter().chain([text]).collect();
+        self.warning = Some(all.join(" "));
+    }
+
+    /// Marks the values as those of a later time, for a reason that follows "because".
+    pub fn warn_of_unknown_values(&mut self, reason: &str) {
+        self.values_unknown = true;
+        self.warn(format!("The labels and other values at that time are unknown, because {reason}. Those shown may be later ones."));
     }
 }
 

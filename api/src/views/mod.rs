@@ -12,6 +12,7 @@ mod batch;
 mod cascade;
 mod cells;
 mod change;
+mod change_log;
 pub(crate) mod claim;
 pub(crate) mod class;
 mod cluster;
@@ -25,6 +26,7 @@ mod reconcile;
 mod recovery;
 mod search;
 mod settings;
+mod succession;
 pub(crate) mod tenant;
 mod time;
 mod watch;
@@ -46,13 +48,15 @@ pub use batch::{Batch, BatchResult};
 pub use cascade::{PoolCascaded, PoolDeletion};
 pub use cells::{Cell, CellPool, PoolCells};
 pub use change::Change;
+pub use change_log::{FieldChange, ObjectChange};
 pub use claim::{Claim, ClaimStatus, ExportedStatus};
 pub use class::{Class, ClassStatus};
 pub use cluster::{ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild};
 pub use events::{
-    Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, LoggedMove, TimeCorrection,
+    Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, LoggedMove, LoggedPool,
+    LoggedPoolChange, TimeCorrection,
 };
-pub use history::{HistoryPage, Holding, HoldingChange, HoldingReason};
+pub use history::{EarlierValues, HistoryPage, Holding, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};
 pub use owners::OwnerReleased;
@@ -63,6 +67,7 @@ pub use reconcile::{Reconciled, ReleasedHolding, Suspect};
 pub use recovery::{HostDetails, HostGateway, HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};
 pub use settings::Settings;
+pub use succession::HoldingChange;
 pub use tenant::{Quota, Tenant, TenantStatus, Usage};
 pub use time::{TimeCorrected, redated_warning};
 pub use watch::{EVENT_STREAM, WatchEvent, WatchObject, WatchType};

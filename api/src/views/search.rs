@@ -1,12 +1,14 @@
 //! Response types for the text search over tenants, pools and claims.
 
+use allocator::history::ChangeView;
 use allocator::name::{Name, Owner};
 use allocator::search::Found;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::change_log::change_type;
 use crate::fields::{Labels, PoolRef};
-use crate::scalar::Cidr;
+use crate::scalar::{Cidr, Time};
 
 /// What kind of object was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -54,6 +56,39 @@ pub struct SearchHit {
     /// Its annotations.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub annotations: Labels,
+    /// For a result from the history: when it stopped having these values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Time>,
+    /// For a result from the history: the `type` of that change in the change log, such as `released` or `edited`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_by: Option<String>,
+    /// For a claim from the history: the generation of its allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u64>,
+}
+
+impl SearchHit {
+    /// A result from the history. A block may be kept for longer than the event of its release.
+    pub fn past(found: &Found, change: Option<&ChangeView>) -> Self {
+        let claim = match found {
+            Found::Claim(view) => Some(view),
+            Found::Tenant(_) | Found::Pool(_) => None,
+        };
+        let without_event = match claim.map(|it| it.moved) {
+            Some(Some(true)) => "moved",
+            Some(_) => "released",
+            None => "edited",
+        };
+        Self {
+            until: change
+                .map(|it| it.at_ms)
+                .or_else(|| claim?.released_at_ms)
+                .map(Time),
+            ended_by: Some(change.map_or(without_event, change_type).to_owned()),
+            generation: claim.map(|it| it.generation),
+            ..Self::from(found)
+        }
+    }
 }
 
 impl From<&Found> for SearchHit {
@@ -69,6 +104,9 @@ impl From<&Found> for SearchHit {
                     space: None,
                     pool: None,
                     owner: None,
+                    until: None,
+                    ended_by: None,
+                    generation: None,
                     description: $spec.description.to_string(),
                     labels: Labels::from(&$spec.labels),
                     annotations: Labels::from(&$spec.annotations),

@@ -6,7 +6,7 @@ use allocator::watch::{WatchedEvent, WatchedObject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Claim, Class, Pool, Tenant};
+use super::{Claim, Class, HoldingChange, Pool, Tenant};
 use crate::problem::{Problem, Viewer};
 use crate::scalar::Time;
 
@@ -31,6 +31,9 @@ pub struct WatchEvent {
     /// The affected object. Absent in a bookmark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<WatchObject>,
+    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<HoldingChange>,
 }
 
 /// The type of an event.
@@ -153,6 +156,7 @@ impl WatchEvent {
                 Viewer::Tenant(_) => None,
             },
             object: Some(object),
+            part_of: event.part_of.map(Into::into),
         }
     }
 
@@ -164,6 +168,7 @@ impl WatchEvent {
             kind: WatchType::Bookmark,
             tenant: None,
             object: None,
+            part_of: None,
         }
     }
 

@@ -5,5 +5,6 @@ mod commands;
 mod exports;
 mod fuzz_corpus;
 mod kube_watch;
+mod past;
 mod power_loss;
 mod simulation;

@@ -1,7 +1,9 @@
 //! Client methods that create, read, renew and release claims, singly or in batches.
 
 use allocator::name::Name;
-use api::requests::{Batch, BatchOperation, ClaimConfirm, ClaimCreate, ClaimRenew, generated_name};
+use api::requests::{
+    Batch, BatchOperation, ClaimConfirm, ClaimCreate, ClaimRenew, ClaimRestore, generated_name,
+};
 use api::views::{self, Claim, List};
 use rand::Rng;
 use serde::Serialize;
@@ -60,6 +62,18 @@ impl Client {
             RetrySafety::Repeatable,
         );
         self.mutate(request.query("generation", Some(generation)))
+            .await
+    }
+
+    /// Brings back a released claim with its block.
+    pub async fn claim_restore(
+        &self,
+        tenant: &Name,
+        claim: &Name,
+        request: &ClaimRestore,
+    ) -> Result<Answer<Claim>, Error> {
+        let path = format!("/v1/tenants/{tenant}/claims/{claim}/restore");
+        self.mutate(Request::post(path, RetrySafety::Repeatable).json(request)?)
             .await
     }
 

@@ -2,7 +2,7 @@
 
 use allocator::name::Name;
 
-use api::views::{Change, EventPage, HistoryPage, Holding, List};
+use api::views::{Change, EventPage, HistoryPage, Holding, List, ObjectChange};
 
 use super::Filter;
 use crate::request::Request;
@@ -36,6 +36,28 @@ impl Client {
     ) -> Result<Answer<HistoryPage<List<Change>>>, Error> {
         self.read(filter.add_to_query(Request::get("/v1/audit".to_owned())))
             .await
+    }
+
+    /// Lists the changes of a claim, newest first.
+    pub async fn claim_changes(
+        &self,
+        tenant: &Name,
+        claim: &Name,
+        filter: &Filter,
+    ) -> Result<Answer<HistoryPage<List<ObjectChange>>>, Error> {
+        let path = format!("/v1/tenants/{tenant}/claims/{claim}/changes");
+        self.read(filter.add_to_query(Request::get(path))).await
+    }
+
+    /// Lists the changes of a pool, newest first.
+    pub async fn pool_changes(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        filter: &Filter,
+    ) -> Result<Answer<HistoryPage<List<ObjectChange>>>, Error> {
+        let path = format!("/v1/tenants/{tenant}/pools/{pool}/changes");
+        self.read(filter.add_to_query(Request::get(path))).await
     }
 
     /// Lists the events of all tenants for an archive.

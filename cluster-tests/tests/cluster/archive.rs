@@ -300,7 +300,7 @@ async fn dropped_events_are_reported_by_the_archive_the_history_and_a_metric() -
         || async {
             let metrics = cluster.connection(1).get("/metrics").await.ok()?;
             String::from_utf8_lossy(&metrics.body)
-                .contains("\nipam_history_shortfall_seconds 604")
+                .contains("\nipam_history_shortfall_seconds 3153")
                 .then_some(())
         },
     )

@@ -161,6 +161,59 @@ async fn at_full_size_history_stays_within_its_memory_limit() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+#[ignore = "takes half a minute"]
+async fn node_with_256_mib_survives_edits_of_large_labels() -> Result<()> {
+    check_edits_of_large_labels(20_000).await
+}
+
+#[tokio::test]
+#[ignore = "takes minutes"]
+async fn at_full_size_node_with_256_mib_survives_a_million_edits() -> Result<()> {
+    check_edits_of_large_labels(1_000_000).await
+}
+
+/// Each edit replaces 19 KB of labels. Claims go on meanwhile, and after a crash.
+async fn check_edits_of_large_labels(edits: u64) -> Result<()> {
+    const EDITORS: u64 = 20;
+    let mut cluster = TestCluster::unstarted(1, &[], None)?;
+    cluster.set_launcher(1, prlimit_wrapper("data", 256));
+    let mut node =
+        MemoryLimitedCluster::from_cluster(cluster.start_and_wait().await?, ClaimSize::Large)
+            .await?;
+    let mut editors = JoinSet::new();
+    for number in 0..EDITORS {
+        node.claim(1, &ClaimSize::Large.claim_body(number))
+            .await?
+            .expect(201)?;
+        let (mut connection, claims) = (node.connection(1), node.tenant.path("claims"));
+        editors.spawn(async move {
+            let path = format!("{claims}/{}", numbered_claim_name(number));
+            for edit in 1..=edits / EDITORS {
+                let body = json!({"labels": {"edit": format!("{edit:v<255}")}});
+                connection.call("PATCH", &path, &body).await?.expect(200)?;
+                if edit % 100 == 0 {
+                    connection
+                        .post(&claims, &ClaimSize::Small.claim_body(edit + number))
+                        .await?
+                        .expect(201)?;
+                }
+            }
+            anyhow::Ok(())
+        });
+    }
+    editors
+        .join_all()
+        .await
+        .into_iter()
+        .collect::<Result<()>>()?;
+    node.print_memory_usage();
+    node.cluster.kill(1)?;
+    node.cluster.start(1)?;
+    node.cluster.wait_ready_within(1, WAIT_TIMEOUT).await?;
+    node.wait_until_claim_accepted("afterwards").await
+}
+
 /// Fills three nodes, restarts them all at once, and empties them.
 async fn check_fill_restart_release(
     limit: Vec<String>,

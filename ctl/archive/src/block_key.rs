@@ -3,7 +3,7 @@
 //! Such changes create no events for claims. The key therefore has no pool name for a claim, and the first pool name for a
 //! child pool. Its space is the one that the block was in before all moves: a move swaps the two spaces for its addresses.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use allocator::name::Name;
@@ -13,17 +13,22 @@ use api::views::{LoggedAllocation, LoggedMove};
 use crate::line::{self, LineHeader};
 use crate::record::ArchiveRecord;
 
+/// The number of a record, and its revision if it frees its block. A move frees the block of a child pool in its old space.
+type RecordPlace = (u64, Option<u64>);
+
 /// The changes of the plan that a scan has seen for one block and its parts.
 #[derive(Debug, Default)]
 pub(crate) struct AllocationKeyResolver {
     moves: Vec<SpaceMove>,
-    /// The first name of the parent of each child pool that exists, by generation.
-    parents: HashMap<u64, Vec<u8>>,
+    /// The key of each child pool that exists, by generation, and the set of those keys.
+    children: HashMap<u64, Vec<u8>>,
+    child_keys: HashSet<Vec<u8>>,
 }
 
 #[derive(Debug)]
 struct SpaceMove {
     seq: u64,
+    revision: u64,
     is_after: bool,
     in_recovery: bool,
     moved: LoggedMove,
@@ -40,6 +45,7 @@ impl AllocationKeyResolver {
         {
             let new = SpaceMove {
                 seq,
+                revision: event.revision,
                 is_after,
                 in_recovery: event.recovery,
                 moved,
@@ -61,9 +67,12 @@ impl AllocationKeyResolver {
         key: &mut Vec<u8>,
     ) -> Option<()> {
         let (block, allocation) = head.block?;
-        let [cidr, space, pool_tenant, mut pool, tenant, purpose] =
+        let [cidr, space, pool_tenant, pool, tenant, purpose] =
             line::parse_allocation_identity(allocation)?;
-        let space = self.space_before_all_moves(head.seq, pool_tenant, block, space);
+        let frees =
+            purpose == b"Child" && memchr::memmem::find(allocation, b"\"frees\":true").is_some();
+        let freed_at = head.event.filter(|_| frees).map(|it| it.revision);
+        let space = self.space_before_all_moves((head.seq, freed_at), pool_tenant, block, space);
         key.clear();
         for part in [cidr, space, pool_tenant, tenant] {
             key.extend_from_slice(part);
@@ -71,22 +80,35 @@ impl AllocationKeyResolver {
         }
         if purpose == b"Child" {
             let generation = line::parse_generation(allocation)?;
-            pool = self
-                .parents
-                .entry(generation)
-                .or_insert_with(|| pool.to_vec());
-            key.extend_from_slice(pool);
-            if memchr::memmem::find(allocation, b"\"frees\":true").is_some() {
-                self.parents.remove(&generation);
+            let first = self.children.entry(generation).or_insert_with(|| {
+                let mut first = [key.as_slice(), pool].concat();
+                // A change of the plan can put a pool with the same block between a child and its parent.
+                let is_replanned = head
+                    .event
+                    .is_some_and(|it| it.starts_allocation && !it.is_of_pool);
+                if !self.child_keys.insert(first.clone()) && is_replanned {
+                    first.extend(generation.to_be_bytes());
+                }
+                first
+            });
+            key.clone_from(first);
+            if frees {
+                self.children.remove(&generation);
+                self.child_keys.remove(key);
             }
         }
         Some(())
     }
 
     /// The space that the allocation of a record was in at the moment of the lookup.
-    pub(crate) fn space_at_lookup_time(&self, seq: u64, held: &LoggedAllocation) -> Name {
+    pub(crate) fn space_at_lookup_time(
+        &self,
+        record: RecordPlace,
+        held: &LoggedAllocation,
+    ) -> Name {
         let (tenant, block) = (held.pool_tenant.as_str().as_bytes(), held.cidr.0);
-        let first = self.space_before_all_moves(seq, tenant, block, held.space.as_str().as_bytes());
+        let first =
+            self.space_before_all_moves(record, tenant, block, held.space.as_str().as_bytes());
         let earlier = self.moves.iter().filter(|one| !one.is_after);
         let space = earlier.fold(first, |space, one| {
             one.swap_space_if_moved(tenant, block, space)
@@ -99,12 +121,16 @@ impl AllocationKeyResolver {
 
     fn space_before_all_moves<'a>(
         &'a self,
-        seq: u64,
+        (seq, freed_at): RecordPlace,
         tenant: &[u8],
         block: Prefix,
         space: &'a [u8],
     ) -> &'a [u8] {
-        let earlier = self.moves.iter().rev().filter(|one| one.seq < seq);
+        let earlier = self
+            .moves
+            .iter()
+            .rev()
+            .filter(|one| one.seq < seq && Some(one.revision) != freed_at);
         earlier.fold(space, |space, one| {
             one.swap_space_if_moved(tenant, block, space)
         })

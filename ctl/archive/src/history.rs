@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use allocator::history::Moment;
+use allocator::history::{EARLIER_VALUES_MAX, Moment};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::{Phase, Purpose};
 use api::fields::PoolRef;
 use api::scalar::Time;
-use api::views::{Holding, HoldingChange, HoldingReason, LoggedAllocation, LoggedEvent, WatchType};
+use api::views::{
+    EarlierValues, Holding, HoldingChange, HoldingReason, LoggedAllocation, LoggedEvent, WatchType,
+};
 use ctl_core::failure::CliError;
 use ctl_core::output::{Column, Row};
 use memchr::memmem::Finder;
@@ -149,6 +151,9 @@ impl HistoryFilter {
             reason: None,
             replaced_by: None,
             gone_revision: None,
+            earlier: Vec::new(),
+            earlier_omitted: false,
+            values_unknown_before: None,
         };
         ArchivedAllocation {
             holding,
@@ -208,13 +213,27 @@ impl<'a> HistoryCollector<'a> {
         else {
             return;
         };
+        match &event.replaced {
+            Some(it) if (&it.labels, &it.description) != (&row.labels, &row.description) => {
+                row.earlier_omitted = row.earlier.len() == EARLIER_VALUES_MAX;
+                row.earlier
+                    .extend((!row.earlier_omitted).then(|| EarlierValues {
+                        to: at,
+                        ..it.clone()
+                    }));
+            }
+            None if event.kind == WatchType::ClaimChanged => row.values_unknown_before = Some(at),
+            _ => {}
+        }
         let reason = match event.kind {
             kind if kind.begins_allocation() => {
                 (row.from, row.from_revision) = (at, Some(event.revision));
                 row.from_by.clone_from(&event.actor);
                 None
             }
-            WatchType::Released => Some(HoldingReason::Released),
+            WatchType::Released if event.part_of != Some(HoldingChange::Rename) => {
+                Some(HoldingReason::Released)
+            }
             WatchType::Expired => Some(HoldingReason::Expired),
             WatchType::PoolDeleted => Some(HoldingReason::PoolDeleted),
             WatchType::Reclaimed => {
@@ -223,10 +242,11 @@ impl<'a> HistoryCollector<'a> {
             }
             _ => None,
         };
-        // The event of a superseded generation does not say whether a growth or a handover follows.
         let replaced_by = match event.kind {
             WatchType::PoolBlockRemoved => Some(HoldingChange::PlanChange),
-            WatchType::ClaimSuperseded => Some(HoldingChange::Other),
+            // An archive of 0.4.0 does not say whether a growth or a handover follows.
+            WatchType::ClaimSuperseded => event.part_of.or(Some(HoldingChange::Other)),
+            WatchType::Released => event.part_of,
             _ => None,
         };
         if reason.is_some() || replaced_by.is_some() {

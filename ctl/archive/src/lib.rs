@@ -11,11 +11,13 @@
 
 mod block_key;
 mod checkpoint;
+mod evidence;
 mod files;
 mod follow;
 mod history;
 mod line;
 mod lookup;
+mod pools;
 mod record;
 #[cfg(test)]
 mod tests;

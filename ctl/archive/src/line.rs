@@ -30,6 +30,9 @@ pub(crate) struct EventLineHeader {
     pub(crate) clock_ms: u64,
     /// Whether this record starts an allocation.
     pub(crate) starts_allocation: bool,
+    pub(crate) edits_claim: bool,
+    /// Whether it creates, changes or deletes a pool.
+    pub(crate) is_of_pool: bool,
 }
 
 /// Parses the leading fields of lines. It caches the last date, which most lines share.
@@ -57,6 +60,8 @@ impl LineHeaderParser {
                 revision,
                 clock_ms,
                 starts_allocation: ALLOCATION_START_EVENTS.contains(&kind),
+                edits_claim: kind == b"claimChanged",
+                is_of_pool: kind.starts_with(b"pool") && !kind.starts_with(b"poolBlock"),
             })
         };
         let block = match rest.strip_prefix(b",\"allocation\":{") {
@@ -64,7 +69,7 @@ impl LineHeaderParser {
                 let cidr = take_string_field(&mut { allocation }, b"\"cidr\":\"")?;
                 Some((std::str::from_utf8(cidr).ok()?.parse().ok()?, allocation))
             }
-            None if memchr::memmem::find(rest, b"\"allocation\":").is_some() => return None,
+            None if has_object_field(rest, b"\"allocation\":") => return None,
             None => None,
         };
         Some(LineHeader { seq, event, block })
@@ -120,6 +125,12 @@ pub(crate) fn parse_generation(allocation: &[u8]) -> Option<u64> {
     const GENERATION_JSON_KEY: &[u8] = b",\"generation\":";
     let start = memchr::memmem::find(allocation, GENERATION_JSON_KEY)?;
     take_number_field(&mut &allocation[start..], GENERATION_JSON_KEY)
+}
+
+/// Whether a key has an object as its value. A label of that name has a string.
+pub(crate) fn has_object_field(line: &[u8], key: &[u8]) -> bool {
+    memchr::memmem::find_iter(line, key)
+        .any(|at| line[at + key.len()..].trim_ascii_start().starts_with(b"{"))
 }
 
 fn take_number_field(rest: &mut &[u8], key: &[u8]) -> Option<u64> {

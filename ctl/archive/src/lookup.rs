@@ -1,9 +1,6 @@
 //! Finds who held an address at a given time or revision, from an event archive (`ipamctl lookup --archive`).
-//!
-//! A block has one holder at a time. So for each block key (see [`crate::block_key`]) only the last event up to the
-//! moment and the first one after it matter, and memory does not grow with the number of events.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use allocator::history::Moment;
@@ -12,20 +9,16 @@ use allocator::prefix::Prefix;
 use allocator::view::{Phase, Purpose};
 use api::fields::{Labels, PoolRef};
 use api::scalar::{Cidr, Time};
-use api::views::{Allocation, LoggedAllocation, Lookup, WatchType};
+use api::views::{Allocation, EarlierValues, LoggedAllocation, Lookup, WatchType};
 use ctl_core::failure::CliError;
-use memchr::memmem::Finder;
 use serde::Serialize;
 
-use crate::block_key::AllocationKeyResolver;
-use crate::line::{self, LineHeader};
+use crate::evidence::{CachedLine, EvidenceKind, LookupCollector};
+use crate::pools::PoolEvents;
 use crate::record::{ArchiveMarker, ArchiveRecord};
 use crate::timeline::{
     ArchiveScanCollector, ArchiveTimeline, GaplessSegment, TimelinePosition, scan_archive,
 };
-
-/// The memory limit for the lines that a lookup keeps.
-const CACHE_BYTES_MAX: usize = 48 << 20;
 
 /// The lookup request.
 #[derive(Debug, Clone)]
@@ -60,47 +53,6 @@ pub struct LookupResult {
     pub history_until: Option<Time>,
 }
 
-/// A line that is kept. Its buffer is used again when a later line replaces it.
-#[derive(Debug, Default)]
-struct CachedLine {
-    seq: u64,
-    at_ms: u64,
-    line: Vec<u8>,
-}
-
-/// Identifies one of the lines that are kept for a block in a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum EvidenceKind {
-    /// The last event up to the moment,
-    LastBefore,
-    /// and the last with which an allocation began.
-    AllocationStart,
-    /// The first event after the moment.
-    FirstAfter,
-    /// The first row of a snapshot.
-    Row,
-}
-
-const EVIDENCE_KINDS: [EvidenceKind; 4] = [
-    EvidenceKind::LastBefore,
-    EvidenceKind::AllocationStart,
-    EvidenceKind::FirstAfter,
-    EvidenceKind::Row,
-];
-
-struct LookupCollector<'a> {
-    request: &'a LookupRequest,
-    /// Matches the tenant as the owner of a pool, of a holder or of an event.
-    tenant: [Finder<'static>; 2],
-    is_tenant_known: bool,
-    keys: AllocationKeyResolver,
-    /// The key of the current line.
-    key: Vec<u8>,
-    run: HashMap<Vec<u8>, [CachedLine; 4]>,
-    lines_by_key: BTreeMap<Vec<u8>, Vec<(EvidenceKind, CachedLine)>>,
-    bytes: usize,
-}
-
 /// A kept line, parsed.
 #[derive(Debug, Clone)]
 struct AllocationEvidence {
@@ -113,6 +65,10 @@ struct AllocationEvidence {
     recovery: bool,
     actor: Option<String>,
     allocation: LoggedAllocation,
+    /// The values before this record, if it is an edit.
+    replaced: Option<EarlierValues>,
+    /// Why the values at the moment may have been others.
+    values_doubt: Option<&'static str>,
 }
 
 /// Who held one block at the queried moment, or why that is unknown.
@@ -127,8 +83,9 @@ enum BlockHolderVerdict {
 /// # Errors
 /// [`CliError::NotFound`] if the archive does not prove an answer.
 pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult, CliError> {
-    let (timeline, mut records) =
-        scan_archive(directory, request.at, || LookupCollector::new(request))?;
+    let (timeline, mut records) = scan_archive(directory, request.at, || {
+        LookupCollector::new(&request.tenant, request.cidr)
+    })?;
     records.end_record_run();
     if !records.is_tenant_known {
         return Err(CliError::NotFound(format!(
@@ -152,7 +109,10 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
             .map(AllocationEvidence::parse)
             .collect::<Result<Vec<_>, _>>()?;
         for one in &mut evidence {
-            one.allocation.space = records.keys.space_at_lookup_time(one.seq, &one.allocation);
+            one.allocation.space = records.keys.space_at_lookup_time(
+                (one.seq, one.frees_block.then_some(one.revision)),
+                &one.allocation,
+            );
         }
         let Some(first) = evidence.first().map(|first| &first.allocation) else {
             continue;
@@ -165,7 +125,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     }
     let asked = spaces.remove(&request.space).unwrap_or_default();
     let others = spaces.iter().filter_map(|(space, verdicts)| {
-        build_lookup_result(request, space, verdicts, &position).ok()
+        build_lookup_result(request, space, verdicts, &position, &records.pools).ok()
     });
     let mut descriptions = BTreeMap::new();
     let others = others.map(|found| {
@@ -179,8 +139,8 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     let elsewhere: Vec<Lookup> = others
         .filter(|other| other.allocation.is_some() || other.held_in_part)
         .collect();
-    let mut found =
-        build_lookup_result(request, &request.space, &asked, &position).map_err(|reason| {
+    let mut found = build_lookup_result(request, &request.space, &asked, &position, &records.pools)
+        .map_err(|reason| {
             let spaces: Vec<&str> = elsewhere.iter().map(|other| other.space.as_str()).collect();
             let hint = if spaces.is_empty() {
                 String::new()
@@ -199,7 +159,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     if let Moment::Time(at_ms) = request.at
         && let Some(correction) = timeline.clock_correction_affecting(at_ms)
     {
-        found.lookup.warning = Some(api::views::redated_warning(&correction));
+        found.lookup.warn(api::views::redated_warning(&correction));
     }
     Ok(found)
 }
@@ -210,6 +170,7 @@ fn build_lookup_result(
     space: &Name,
     verdicts: &[(Prefix, BlockHolderVerdict)],
     position: &TimelinePosition,
+    pool_events: &PoolEvents,
 ) -> Result<LookupResult, String> {
     let held = verdicts.iter().filter_map(|(_, verdict)| match verdict {
         BlockHolderVerdict::Held(evidence) => Some(&**evidence),
@@ -226,7 +187,11 @@ fn build_lookup_result(
         )
     });
     let holder = around.last().copied();
-    let holder = holder.filter(|held| !is_child(held) || held.allocation.cidr.0 == request.cidr);
+    // The contents of another tenant's child pool are not collected, so that pool is the holder.
+    let is_own_child =
+        |held: &AllocationEvidence| is_child(held) && held.allocation.tenant == request.tenant;
+    let holder =
+        holder.filter(|held| !is_own_child(held) || held.allocation.cidr.0 == request.cidr);
     // A child pool's block may have been held as a whole by a claim in it, which the records have to exclude as well.
     if holder.is_none_or(is_child) && inside.is_empty() {
         let doubt = verdicts.iter().find_map(|(_, verdict)| match verdict {
@@ -243,24 +208,15 @@ fn build_lookup_result(
             (TimelinePosition::Inside(..), None) => {}
         }
     }
-    let mut pools: Vec<PoolRef> = Vec::new();
-    for held in &around {
-        let LoggedAllocation {
-            pool_tenant,
-            pool,
-            tenant,
-            holder,
-            ..
-        } = &held.allocation;
-        pools.push(tenant_relative_pool_ref(request, pool_tenant, pool));
-        pools.extend(is_child(held).then(|| tenant_relative_pool_ref(request, tenant, holder)));
-    }
-    pools.dedup();
+    let (pools, holder, is_unrecorded) =
+        place_in_pools(request, space, (&around, holder), position, pool_events);
+    let holder = holder.as_ref();
     let is_unconfirmed =
         holder.is_some_and(|held| held.allocation.restored_at.is_some() && held.kind.is_none());
     let warning =
         "This allocation was restored from a backup, and no event has confirmed it since.";
-    let lookup = Lookup {
+    let mut lookup = Lookup {
+        values_unknown: false,
         cidr: Cidr(request.cidr),
         space: space.clone(),
         pools,
@@ -273,6 +229,12 @@ fn build_lookup_result(
         warning: is_unconfirmed.then(|| warning.to_owned()),
         revision: holder.map_or(0, |held| held.revision),
     };
+    if let Some(reason) = holder
+        .and_then(|held| held.values_doubt)
+        .or(is_unrecorded.then_some(UNRECORDED_EDIT))
+    {
+        lookup.warn_of_unknown_values(reason);
+    }
     Ok(LookupResult {
         lookup,
         labels: holder
@@ -284,6 +246,68 @@ fn build_lookup_result(
     })
 }
 
+/// The pools around the block at the moment, its holder with the pool and the values of that time, and whether one of the pools has
+/// a change that was not recorded.
+fn place_in_pools(
+    request: &LookupRequest,
+    space: &Name,
+    (around, holder): (&[&AllocationEvidence], Option<&AllocationEvidence>),
+    position: &TimelinePosition,
+    events: &PoolEvents,
+) -> (Vec<PoolRef>, Option<AllocationEvidence>, bool) {
+    let (seqs, moment) = match position {
+        TimelinePosition::Inside(segment, seq) => (segment.seqs.clone(), *seq),
+        TimelinePosition::Outside(..) | TimelinePosition::Misdated => (0..=0, 0),
+    };
+    let pools = events.at_moment(&seqs, moment);
+    let allocations: Vec<_> = around.iter().map(|it| &it.allocation).collect();
+    let chain = pools.chain(&request.tenant, space, &allocations);
+    // Nested pools can have the same block, and the outer one may be the newer. One that the chain lacks was renamed.
+    let depth = |it: &&AllocationEvidence| {
+        let index = chain
+            .iter()
+            .rev()
+            .position(|name| (&name.0, &name.1) == (&it.allocation.tenant, &it.allocation.holder));
+        (
+            it.allocation.purpose != Purpose::Child,
+            index == Some(0),
+            index.is_none(),
+        )
+    };
+    let holder = holder.and_then(|last| {
+        around
+            .iter()
+            .copied()
+            .filter(|it| it.allocation.cidr == last.allocation.cidr)
+            .max_by_key(depth)
+    });
+    let holder = holder.cloned().map(|mut held| {
+        let (allocation, mut names) = (&mut held.allocation, chain.iter().rev());
+        if allocation.purpose == Purpose::Child
+            && let Some(name) = names.next()
+            && let Some(child) = pools.get(name)
+        {
+            allocation.holder.clone_from(&name.1);
+            allocation.labels.clone_from(&child.labels);
+            allocation.description.clone_from(&child.description);
+        }
+        if let Some(pool) = names.next() {
+            (allocation.pool_tenant, allocation.pool) = pool.clone();
+        }
+        held
+    });
+    let names = chain
+        .iter()
+        .map(|(tenant, name)| tenant_relative_pool_ref(request, tenant, name));
+    let since = around.last().map_or(moment, |it| it.seq.min(moment));
+    let is_unrecorded = chain
+        .iter()
+        .any(|it| events.has_unrecorded_change_after(it, since));
+    (names.collect(), holder, is_unrecorded)
+}
+
+const UNRECORDED_EDIT: &str =
+    "a change of the holder or its pool was archived without the values that it replaced";
 const UNKNOWN_BY_CLOCK_SKEW: &str =
     "the clocks were wrong around that time, and the timestamps were not corrected";
 const UNKNOWN_AFTER_RESTORE: &str =
@@ -323,7 +347,10 @@ fn determine_block_holder(
                 .allocation
                 .released_at
                 .is_some_and(|released| released.0 <= at_ms);
-            BlockHolderVerdict::Held(Box::new(proof.state_before_record(is_released)))
+            BlockHolderVerdict::Held(Box::new(AllocationEvidence {
+                values_doubt: Some("events are missing from the archive"),
+                ..proof.state_before_record(is_released)
+            }))
         })
 }
 
@@ -392,6 +419,9 @@ fn determine_holder_in_segment(
         of(EvidenceKind::AllocationStart).find(is_same),
         of(EvidenceKind::Row).find(is_same),
     );
+    held.values_doubt = of(EvidenceKind::UnrecordedEdit)
+        .find(is_same)
+        .map(|_| UNRECORDED_EDIT);
     held.actor = begin.or(row).and_then(|one| one.actor.clone());
     held.allocation.since = begin.map_or(held.allocation.since, |begin| begin.at);
     BlockHolderVerdict::Held(Box::new(held))
@@ -425,6 +455,8 @@ impl AllocationEvidence {
             frees_block: event.is_some_and(|event| event.frees),
             recovery: event.is_some_and(|event| event.recovery),
             actor: actor.clone(),
+            replaced: event.and_then(|event| event.replaced.clone()),
+            values_doubt: None,
             allocation,
         })
     }
@@ -436,8 +468,15 @@ impl AllocationEvidence {
     /// The allocation at a moment before this record.
     fn state_before_record(&self, is_released: bool) -> Self {
         let mut earlier = self.clone();
-        if !is_released {
+        let was_in_use = self.allocation.phase == Phase::InUse
+            && self.kind != Some(WatchType::Confirmed)
+            && self.slot == EvidenceKind::FirstAfter;
+        if !is_released && !was_in_use {
             (earlier.allocation.phase, earlier.allocation.released_at) = (Phase::Allocated, None);
+        }
+        if let Some(replaced) = earlier.replaced.take() {
+            (earlier.allocation.labels, earlier.allocation.description) =
+                (replaced.labels, replaced.description);
         }
         earlier.actor = earlier.actor.filter(|_| self.kind.is_none());
         earlier.revision = 0;
@@ -466,96 +505,6 @@ impl AllocationEvidence {
             expires_at: None,
             reclaim_at: None,
             revision: self.revision,
-        }
-    }
-}
-
-impl<'a> LookupCollector<'a> {
-    fn new(request: &'a LookupRequest) -> Self {
-        let finder = |key| Finder::new(&format!("\"{key}\":\"{}\"", request.tenant)).into_owned();
-        Self {
-            request,
-            tenant: ["poolTenant", "tenant"].map(finder),
-            is_tenant_known: false,
-            keys: AllocationKeyResolver::default(),
-            key: Vec::new(),
-            run: HashMap::new(),
-            lines_by_key: BTreeMap::new(),
-            bytes: 0,
-        }
-    }
-
-    fn mentions_tenant(&self, text: &[u8]) -> bool {
-        self.tenant.iter().any(|finder| finder.find(text).is_some())
-    }
-}
-
-impl ArchiveScanCollector for LookupCollector<'_> {
-    fn collect_line(
-        &mut self,
-        head: &LineHeader<'_>,
-        line: &[u8],
-        is_after: bool,
-    ) -> Result<(), CliError> {
-        self.is_tenant_known = self.is_tenant_known || self.mentions_tenant(line);
-        let Some((block, allocation)) = head.block else {
-            self.keys
-                .record_space_move(line, is_after, self.request.cidr);
-            return Ok(());
-        };
-        if !block.overlaps(self.request.cidr) {
-            return Ok(());
-        }
-        let damaged = || CliError::File(format!("record {} of the archive is damaged", head.seq));
-        self.keys
-            .write_allocation_key(head, &mut self.key)
-            .ok_or_else(damaged)?;
-        let identity = self.key.as_slice();
-        if !self.run.contains_key(identity) {
-            let [_, _, pool_tenant, _, tenant, _] =
-                line::parse_allocation_identity(allocation).ok_or_else(damaged)?;
-            if ![pool_tenant, tenant].contains(&self.request.tenant.as_str().as_bytes()) {
-                return Ok(());
-            }
-            self.bytes += 2 * (identity.len() + size_of::<[CachedLine; 4]>());
-            self.run.insert(identity.to_vec(), Default::default());
-        }
-        let slots = self.run.get_mut(identity).expect("it was inserted");
-        for (slot, kept) in EVIDENCE_KINDS.into_iter().zip(slots) {
-            let takes = match (slot, head.event) {
-                (EvidenceKind::LastBefore, Some(_)) => !is_after,
-                (EvidenceKind::AllocationStart, Some(event)) => {
-                    !is_after && event.starts_allocation
-                }
-                (EvidenceKind::FirstAfter, Some(_)) => is_after && kept.line.is_empty(),
-                (EvidenceKind::Row, None) => kept.line.is_empty(),
-                _ => false,
-            };
-            if takes {
-                self.bytes -= kept.line.capacity();
-                line.clone_into(&mut kept.line);
-                self.bytes += kept.line.capacity();
-                (kept.seq, kept.at_ms) = (head.seq, head.event.map_or(0, |event| event.at_ms));
-            }
-        }
-        if self.bytes > CACHE_BYTES_MAX {
-            let text = format!(
-                "too many allocations overlap {}: ask for an address or a smaller block",
-                self.request.cidr
-            );
-            return Err(CliError::Usage(text));
-        }
-        Ok(())
-    }
-
-    fn end_record_run(&mut self) {
-        #[expect(clippy::iter_over_hash_type, reason = "they go into an ordered map")]
-        for (identity, slots) in self.run.drain() {
-            let kept = EVIDENCE_KINDS
-                .into_iter()
-                .zip(slots)
-                .filter(|(_, kept)| !kept.line.is_empty());
-            self.lines_by_key.entry(identity).or_default().extend(kept);
         }
     }
 }

@@ -110,9 +110,16 @@ fn print_archive_time_range(since: Option<Time>, until: Option<Time>) {
 
 fn format_archive_lookup(found: &LookupResult) -> String {
     let mut lines = titled_lookup_lines(&found.lookup);
-    if found.lookup.pools.is_empty() && !found.lookup.held_in_part {
-        // An archive does not know the blocks of root pools.
-        lines[2] = ("Held", "no: no claim or child pool held it".to_owned());
+    if found.lookup.allocation.is_none() && !found.lookup.held_in_part {
+        // An archive knows neither the reservations of pools, nor root pools without events.
+        lines.retain(|(title, _)| {
+            *title != "Held" && (*title != "Pools" || !found.lookup.pools.is_empty())
+        });
+        let index = 2 + usize::from(!found.lookup.pools.is_empty());
+        lines.insert(
+            index,
+            ("Held", "no: no claim or child pool held it".to_owned()),
+        );
     }
     let others = lines.iter().position(|(title, _)| *title == "Elsewhere");
     let mut others = lines.split_off(others.unwrap_or(lines.len()));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use allocator::answer::{Answer, Outcome, Swept};
 use allocator::command::{Command, Envelope};
 use allocator::rules;
+use allocator::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
 use allocator::view::EventId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -368,7 +369,20 @@ impl BatcherDriver {
         ) {
             let activated = rules::FIRST + 1..=version;
             let activated = activated.map(|version| Command::ActivateVersion { version });
-            let forming = iter::once(Command::Form { cluster_id }).chain(activated);
+            // A restored cluster keeps the settings of its backup.
+            let is_new = self
+                .dependencies
+                .applied
+                .read(|state| state.revision() == 0);
+            let settings = is_new.then(|| {
+                Command::SettingsEdit(SettingsEdit {
+                    events_max_age_seconds: SettingChange::To(EVENTS_AGE_SECONDS_DEFAULT),
+                    ..SettingsEdit::default()
+                })
+            });
+            let forming = iter::once(Command::Form { cluster_id })
+                .chain(settings)
+                .chain(activated);
             let forming = forming.filter_map(internal_queue_item).collect();
             self.intake
                 .lock_queue()

@@ -38,7 +38,7 @@ pub(super) fn describe_metrics() {
     );
     describe_gauge!(
         HISTORY_MEMORY_METRIC,
-        "Memory used by events and ended allocations."
+        "Memory used by events, ended allocations and replaced values."
     );
     describe_gauge!(
         MEMORY_ALARM_METRIC,

@@ -120,7 +120,7 @@ async fn openapi_examples_are_accepted() {
         // The test lacks their prerequisites: a released block, a fourth node, a test clock.
         let may_fail = matches!(id, "allocation_reclaim" | "member_add" | "clock_advance")
             // These need another generation, a second pool, or a name that the split before them has not taken.
-            || matches!(id, "claim_grow" | "claim_handover" | "claim_rename" | "claim_move" | "pool_merge" | "pool_insert" | "pool_rename");
+            || matches!(id, "claim_grow" | "claim_handover" | "claim_rename" | "claim_move" | "claim_restore" | "pool_merge" | "pool_insert" | "pool_rename");
         let status = answer.status.as_u16();
         assert!(
             status < 300

@@ -146,7 +146,7 @@ async fn settings_limit_history_retention() {
     let first = node.get(SETTINGS_PATH).await.body;
     assert_eq!(
         first,
-        json!({"eventsMaxAgeSeconds": 604_800, "eventsMaxCount": 1_000_000, "eventsMaxBytes": 134_217_728})
+        json!({"eventsMaxAgeSeconds": 31_536_000, "eventsMaxCount": 1_000_000, "eventsMaxBytes": 134_217_728})
     );
     let edit = async |path: &str, body: Value| {
         node.send("PATCH", path, JSON_HEADERS, body.to_string())

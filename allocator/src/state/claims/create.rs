@@ -372,7 +372,10 @@ pub(crate) fn validate_claim_fields(spec: &ClaimSpec) -> Result<(), Rejection> {
         );
         check_manager_agrees(spec.manager, declared)?;
     }
-    if spec.exported.is_none() && spec.exported_marks != ExportedMarks::default() {
+    let ExportedMarks {
+        moved, taken_in, ..
+    } = spec.exported_marks;
+    if spec.exported.is_none() && moved.or(taken_in).is_some() {
         return Err(invalid_field_rejection(
             "exported",
             "is missing",

@@ -1,20 +1,22 @@
 //! Lists past and current allocations, from the records of ended allocations and the events that mark their start.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Event, Extras, Holder, PoolId,
-    TenantId, low_32_bits,
+    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Event, Holder, PoolId, TenantId,
+    low_32_bits,
 };
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
-    HoldingEnd, HoldingView, Labels, Moment, Name, Page, PastError, Phase, Prefix, Purpose,
+    HoldingEnd, HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
 };
+
+use super::edits::{claim_values, pool_values};
+use super::past_allocations::{AllocationRecord, PastAllocation};
 
 type HistoryPageBuilder = ListPageBuilder<HoldingView, HistoryKey>;
 
@@ -66,7 +68,10 @@ impl State {
         builder: &mut HistoryPageBuilder,
     ) -> ControlFlow<()> {
         let ring = &self.tables.ended;
-        for number in first.max(ring.first_sequence_number())..ring.next_sequence_number() {
+        let after = self.revision_before(filter.since);
+        for number in
+            first.max(ring.partition_point(|it| it.gone <= after))..ring.next_sequence_number()
+        {
             let Some(ended) = ring.get(number) else {
                 break;
             };
@@ -75,7 +80,8 @@ impl State {
             }
             let item = self
                 .ended_allocation_matches(ended, filter)
-                .then(|| self.ended_history_view(ended));
+                .then(|| self.history_item(AllocationRecord::Ended(ended), filter))
+                .flatten();
             builder.add_examined_row(HistoryKey::Ended(number), item);
         }
         ControlFlow::Continue(())
@@ -197,7 +203,9 @@ impl State {
             let passes =
                 passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
                     && self.live_allocation_matches(allocation, filter);
-            let item = passes.then(|| self.live_history_view(allocation)).flatten();
+            let item = passes
+                .then(|| self.history_item(AllocationRecord::Live(allocation), filter))
+                .flatten();
             let key = HistoryKey::Held {
                 tenant: pool.spec.tenant.clone(),
                 pool: pool.spec.name.clone(),
@@ -243,7 +251,9 @@ impl State {
                     return ControlFlow::Break(());
                 }
                 let passes = self.live_allocation_matches(allocation, filter);
-                let item = passes.then(|| self.live_history_view(allocation)).flatten();
+                let item = passes
+                    .then(|| self.history_item(AllocationRecord::Live(allocation), filter))
+                    .flatten();
                 builder.add_examined_row(key(allocation.block), item);
                 ControlFlow::Continue(())
             };
@@ -303,92 +313,91 @@ impl State {
             && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
     }
 
-    /// The view of an allocation that is active or in its grace period; `None` for a reservation.
-    pub(super) fn live_history_view(&self, allocation: &Allocation) -> Option<HoldingView> {
-        let pool = self.tables.pool(allocation.pool);
-        let (holder, owner, labels, description) = match &allocation.holder {
-            Holder::Claim(claim) => (
-                (self.tenant_name(claim.tenant).clone(), claim.name.clone()),
-                claim.owner().cloned(),
-                labels_of(claim.extras.as_deref()),
-                description_of(claim.extras.as_deref()),
-            ),
-            Holder::Child { pool } => {
-                let spec = &self.tables.pool(*pool).spec;
-                (
-                    self.tenant_and_pool_name(*pool),
-                    spec.owner.clone(),
-                    spec.labels.clone(),
-                    spec.description.clone(),
-                )
-            }
-            Holder::Reservation { .. } => return None,
+    /// An allocation with its last and earlier values, if it has the phase and the period that the filter asks for.
+    fn history_item(
+        &self,
+        record: AllocationRecord<'_>,
+        filter: &HistoryFilter,
+    ) -> Option<HoldingView> {
+        let is_older = record
+            .end()
+            .zip(filter.since)
+            .is_some_and(|((revision, at_ms), since)| match since {
+                Moment::Revision(since) => revision < since,
+                Moment::Time(since) => at_ms < since,
+            });
+        let phase = match record {
+            AllocationRecord::Live(it) => it.phase,
+            AllocationRecord::Ended(_) => Phase::Released,
         };
-        Some(HoldingView {
-            cidr: allocation.block,
-            space: pool.space.clone(),
-            tenant: pool.spec.tenant.clone(),
-            pool: pool.spec.name.clone(),
-            purpose: allocation.purpose(),
-            holder,
-            owner,
-            labels,
-            description,
-            generation: allocation.generation,
-            phase: allocation.phase,
-            from_ms: allocation.allocated_at_ms,
-            from_revision: self.allocation_start_revision(allocation.generation),
-            from_by: self.allocation_start_requester(allocation.generation),
-            end: allocation.grace_period().map(|kept| HoldingEnd {
-                at_ms: kept.released_at_ms,
-                revision: allocation.revision,
-                reason: if kept.expired {
-                    EndReason::Expired
-                } else {
-                    EndReason::Released
-                },
-                gone_revision: None,
-                freed: None,
-                by: self.allocation_end_requester(allocation.revision, allocation.generation),
-            }),
-        })
+        if is_older || !passes_optional_filter(filter.phase, |it| it == phase) {
+            return None;
+        }
+        let view = self.holding_view(&self.allocation_at(record, self.meta.revision)?)?;
+        let is_seen = passes_optional_filter(filter.tenant.as_ref(), |it| *it == view.holder.0);
+        let matches = filter.labels.requirements.is_empty()
+            || (is_seen && filter.labels.matches_labels(&view.labels));
+        matches.then(|| self.with_earlier_values(view, self.revision_before(filter.since)))
     }
 
-    pub(crate) fn ended_history_view(&self, ended: &EndedAllocation) -> HoldingView {
-        let purpose = match &ended.holder {
-            EndedHolder::Claim { asked, .. } if asked.reservation => Purpose::Reservation,
-            EndedHolder::Claim { .. } => Purpose::Claim,
-            EndedHolder::Child { .. } => Purpose::Child,
-        };
-        HoldingView {
-            cidr: ended.block,
-            space: self.interned_name(ended.space),
-            tenant: self.interned_name(ended.pool_tenant),
-            pool: self.interned_name(ended.pool),
-            purpose,
-            holder: (
-                self.interned_name(ended.tenant),
-                ended.holder_name().clone(),
-            ),
-            owner: ended
-                .optional_fields()
-                .and_then(|extras| extras.owner.clone()),
-            labels: labels_of(ended.optional_fields()),
-            description: description_of(ended.optional_fields()),
-            generation: ended.generation,
-            phase: Phase::Released,
-            from_ms: ended.allocated_at_ms,
-            from_revision: self.allocation_start_revision(ended.generation),
-            from_by: self.allocation_start_requester(ended.generation),
-            end: Some(HoldingEnd {
-                at_ms: ended.until_ms,
-                revision: ended.revision,
-                reason: ended.reason,
-                gone_revision: Some(ended.gone),
-                freed: ended.freed,
-                by: self.allocation_end_requester(ended.revision, ended.generation),
-            }),
+    /// The last revision before a point.
+    fn revision_before(&self, moment: Option<Moment>) -> u64 {
+        let ring = &self.tables.events;
+        match moment {
+            None => 0,
+            Some(Moment::Revision(revision)) => revision.saturating_sub(1),
+            Some(Moment::Time(at_ms)) => {
+                let last = ring.partition_point(|it| it.at_ms < at_ms).checked_sub(1);
+                last.and_then(|number| ring.get(number))
+                    .map_or(0, |it| it.revision)
+            }
         }
+    }
+
+    /// An allocation with the values of one time, and with its end even if that came later; `None` for a pool's reservation.
+    pub(super) fn holding_view(&self, past: &PastAllocation<'_>) -> Option<HoldingView> {
+        let (record, then) = (past.record, &past.then);
+        let (labels, description) = match (past.child, then.claim()) {
+            (Some((_, child)), _) => pool_values(child),
+            (None, Some(claim)) => claim_values(claim.extras.as_deref()),
+            (None, None) => claim_values(record.optional_fields()),
+        };
+        let (reason, gone_revision, freed) = match record {
+            AllocationRecord::Ended(it) => (it.reason, Some(it.gone), it.freed),
+            AllocationRecord::Live(it) if it.grace_period().is_some_and(|it| it.expired) => {
+                (EndReason::Expired, None, None)
+            }
+            AllocationRecord::Live(_) => (EndReason::Released, None, None),
+        };
+        let start = self.allocation_start_event(then.generation);
+        Some(HoldingView {
+            cidr: then.block,
+            space: past.space.clone(),
+            tenant: past.pool_name.0.clone(),
+            pool: past.pool_name.1.clone(),
+            purpose: then.purpose(),
+            holder: past.holder.clone()?,
+            owner: past.owner(),
+            labels,
+            description,
+            generation: then.generation,
+            phase: then.phase,
+            from_ms: then.allocated_at_ms,
+            from_revision: start.map(|it| it.revision),
+            from_by: start.map(|it| self.requester_of_event(it)),
+            end: record.end().map(|(revision, at_ms)| HoldingEnd {
+                at_ms,
+                revision,
+                reason,
+                gone_revision,
+                freed,
+                by: self.allocation_end_requester(revision, then.generation),
+                moved: self.succession_of_record(record) == Some(Succession::Move),
+            }),
+            earlier: Vec::new(),
+            earlier_omitted: false,
+            values_unknown_before_ms: None,
+        })
     }
 
     /// The revision at which an allocation began; `None` if that event is no longer retained.
@@ -404,14 +413,10 @@ impl State {
 
     /// Who requested the end of an allocation at that revision.
     fn allocation_end_requester(&self, revision: u64, generation: u64) -> Option<Asker> {
-        let ring = &self.tables.events;
-        let first = ring.partition_point(|event| event.revision < revision);
-        let of_revision = (first..ring.next_sequence_number())
-            .take(LIST_ROWS_EXAMINED_MAX)
-            .filter_map(|number| ring.get(number))
-            .take_while(|event| event.revision == revision);
-        let mut ends = of_revision.filter(|event| event.generation == generation);
-        let event = ends.next()?;
+        let mut events = self
+            .events_of_revision(revision)
+            .take(LIST_ROWS_EXAMINED_MAX);
+        let event = events.find(|event| event.generation == generation)?;
         (event.kind != EventKind::Expired).then(|| self.requester_of_event(event))
     }
 
@@ -457,8 +462,8 @@ impl State {
         now.saturating_sub(u64::from(low_32_bits(now).wrapping_sub(event.given)))
     }
 
-    /// Resolves a point in the history to a revision and a wall time.
-    pub(crate) fn resolve_history_point(&self, moment: Moment) -> Result<(u64, u64), PastError> {
+    /// Resolves a point in the history to a revision.
+    pub(crate) fn resolve_history_point(&self, moment: Moment) -> Result<u64, PastError> {
         let gone = |dropped: EventId| {
             let oldest = dropped.revision.saturating_add(1);
             PastError::Compacted(Compacted { oldest })
@@ -479,13 +484,7 @@ impl State {
             Moment::Revision(revision) => {
                 let end = EventId::end_of(revision);
                 self.events_reach(end).map_err(PastError::Compacted)?;
-                let last = last_before(
-                    self.tables
-                        .events
-                        .partition_point(|event| event.id() <= end),
-                );
-                let at_ms = last.map_or(self.meta.dropped_at_ms, |event| event.at_ms);
-                Ok((revision, at_ms))
+                Ok(revision)
             }
             Moment::Time(at_ms) => {
                 let next = self
@@ -501,7 +500,7 @@ impl State {
                     (None, Some(dropped)) => dropped.revision,
                     (None, None) => 0,
                 };
-                Ok((revision, at_ms))
+                Ok(revision)
             }
         }
     }
@@ -533,12 +532,4 @@ impl State {
             .filter(|ended| ended.space == space)
             .collect()
     }
-}
-
-fn description_of(extras: Option<&Extras>) -> Box<str> {
-    extras.map_or_else(Box::default, |extras| extras.description.clone())
-}
-
-fn labels_of(extras: Option<&Extras>) -> Labels {
-    extras.map_or_else(Labels::new, |extras| extras.labels.to_labels())
 }

@@ -6,7 +6,7 @@ use crate::record::Event;
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
-use crate::types::{Asker, ChangeFilter, ChangeView, EventId, Name, Page};
+use crate::types::{Asker, ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
 use super::events::EventAllocation;
 
@@ -61,6 +61,24 @@ impl State {
             name: name(event.pool),
             claim,
             generation: (event.generation != 0).then_some(event.generation),
+            part_of: self.succession_of_event(event),
+        }
+    }
+
+    /// The growth, handover, rename or move that an event is a part of. The last two begin their revision with a release.
+    pub(super) fn succession_of_event(&self, event: &Event) -> Option<Succession> {
+        match (event.kind, event.ordinal) {
+            (EventKind::ClaimGrown, _) => Some(Succession::Growth),
+            (EventKind::ClaimHandedOver, _) => Some(Succession::Handover),
+            (EventKind::ClaimSuperseded, _) | (EventKind::Released, 0) => {
+                self.succession_of_record(self.event_record(event)?)
+            }
+            (EventKind::Allocated | EventKind::Returned | EventKind::Confirmed, 1..) => {
+                self.event_record(event)?.lifecycle()?.returned?;
+                let first = self.events_of_revision(event.revision).next();
+                self.succession_of_event(first.filter(|it| it.kind == EventKind::Released)?)
+            }
+            _ => None,
         }
     }
 

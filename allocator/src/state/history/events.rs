@@ -6,6 +6,8 @@ use crate::record::{Allocation, Claim, EndedAllocation, Event, Extras};
 use crate::state::State;
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 
+use super::past_allocations::AllocationRecord;
+
 /// The allocation that an event affects.
 pub(crate) enum EventAllocation<'a> {
     Live(&'a Allocation, &'a Claim),
@@ -91,22 +93,10 @@ impl State {
     /// The allocation that an event affects, in its current or final state; `None` for the allocation of an existing
     /// child pool.
     pub(crate) fn event_allocation_record(&self, event: &Event) -> Option<EventAllocation<'_>> {
-        if event.generation == 0 {
-            return None;
-        }
-        let held = self
-            .tables
-            .allocations
-            .get(event.allocation)
-            .filter(|allocation| allocation.generation == event.generation);
-        if let Some(allocation) = held {
-            return allocation
-                .claim()
-                .map(|claim| EventAllocation::Live(allocation, claim));
-        }
-        let ended = &self.index.ended;
-        let ended = ended.find_by_generation(&self.tables, event.generation);
-        ended.map(EventAllocation::Ended)
+        Some(match self.event_record(event)? {
+            AllocationRecord::Live(it) => EventAllocation::Live(it, it.claim()?),
+            AllocationRecord::Ended(it) => EventAllocation::Ended(it),
+        })
     }
 }
 

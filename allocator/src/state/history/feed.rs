@@ -1,10 +1,13 @@
 //! The event feed for external archives: every event of every tenant, each with the allocation that it refers to.
 
+use alloc::boxed::Box;
+
 use crate::record::{Closure, Event, Extras};
 use crate::state::State;
-use crate::types::{EventId, EventKind, FeedEvent, HoldingView, Page, Phase};
-
-use super::events::EventAllocation;
+use crate::state::reads::list::ListPageBuilder;
+use crate::types::{
+    EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
+};
 
 impl State {
     /// Up to `limit` retained events after the given one.
@@ -12,14 +15,42 @@ impl State {
         let ring = &self.tables.events;
         let mut numbers =
             ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
-        let events = numbers.by_ref().take(limit);
-        let events = events.filter_map(|number| ring.get(number));
-        let items: alloc::vec::Vec<_> = events.map(|event| self.to_feed_event(event)).collect();
-        let last = items.last().map(|event| event.change.id);
-        Page {
-            next: last.filter(|_| !numbers.is_empty()),
-            items,
+        let mut builder = ListPageBuilder::new(limit);
+        while !builder.is_full()
+            && let Some(event) = numbers.next().and_then(|it| ring.get(it))
+        {
+            builder.add_examined_row(event.id(), Some(self.to_feed_event(event)));
         }
+        builder.into_page(!numbers.is_empty())
+    }
+
+    /// The revision before an event's, if its values are known.
+    pub(super) fn known_revision_before(&self, event: &Event) -> Option<u64> {
+        let oldest = self.meta.dropped.map_or(0, |it| it.revision);
+        event
+            .revision
+            .checked_sub(1)
+            .filter(|it| *it >= oldest.max(self.values_known_from()))
+    }
+
+    fn pool_around_event(&self, event: &Event) -> Option<[Option<Box<PoolView>>; 2]> {
+        let is_of_block = matches!(
+            event.kind,
+            EventKind::PoolBlockAdded | EventKind::PoolBlockRemoved
+        );
+        if is_of_block || event.kind.concerns() != Some(WatchedKind::Pool) {
+            return None;
+        }
+        let (tenant, name) = (
+            self.interned_name(event.tenant),
+            self.interned_name(event.pool),
+        );
+        Some(
+            [self.known_revision_before(event)?, event.revision].map(|revision| {
+                let (_, pool) = self.pool_named_at(&tenant, &name, revision)?;
+                Some(Box::new(self.pool_view_without_usage(pool)))
+            }),
+        )
     }
 
     fn to_feed_event(&self, event: &Event) -> FeedEvent {
@@ -51,6 +82,7 @@ impl State {
         });
         FeedEvent {
             moved: moved.cloned(),
+            pool: self.pool_around_event(event),
             change: self.audit_change_view(event),
             clock_ms: event.now_ms,
             frees: allocation.is_some() && event.ends && event.kind != EventKind::Returned,
@@ -60,34 +92,24 @@ impl State {
     }
 
     fn allocation_view_at_event(&self, event: &Event) -> Option<HoldingView> {
+        let record = self.event_record(event)?;
         // The events of its carved pool report the block of a range claim.
-        let holding = self.event_allocation_record(event);
-        let extras = holding.as_ref().and_then(EventAllocation::optional_fields);
-        if event.generation == 0 || extras.is_some_and(Extras::is_range_claim) {
+        if record.optional_fields().is_some_and(Extras::is_range_claim) {
             return None;
         }
-        let live = self.tables.allocations.get(event.allocation);
-        let mut view = if let Some(allocation) =
-            live.filter(|allocation| allocation.generation == event.generation)
+        let view_at = |revision| self.holding_view(&self.allocation_at(record, revision)?);
+        let mut view = view_at(event.revision)?;
+        if event.kind == EventKind::ClaimChanged
+            && let Some(earlier) = self.known_revision_before(event)
         {
-            HoldingView {
-                space: self.block_space_at_revision(
-                    allocation.pool,
-                    allocation.block,
-                    event.revision,
-                ),
-                ..self.live_history_view(allocation)?
-            }
-        } else {
-            let ended = self
-                .index
-                .ended
-                .find_by_generation(&self.tables, event.generation)?;
-            HoldingView {
-                space: self.ended_allocation_space_at(ended, event.revision),
-                ..self.ended_history_view(ended)
-            }
-        };
+            let before = view_at(earlier).unwrap_or_else(|| view.clone());
+            view.earlier.push(EarlierValues {
+                to_ms: event.at_ms,
+                to_revision: event.revision,
+                labels: before.labels,
+                description: before.description,
+            });
+        }
         let has_begun_to_end = matches!(
             event.kind,
             EventKind::Released
@@ -98,8 +120,9 @@ impl State {
                 | EventKind::ClaimSuperseded
         );
         view.end = view.end.filter(|_| has_begun_to_end);
-        let is_in_use =
-            holding.is_some_and(|record| record.was_confirmed_by_revision(event.revision));
+        let is_in_use = record
+            .lifecycle()
+            .is_some_and(|it| it.was_confirmed_by_revision(event.revision));
         view.phase = match (has_begun_to_end, is_in_use) {
             (true, _) => Phase::Released,
             (false, true) => Phase::InUse,

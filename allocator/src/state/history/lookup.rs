@@ -2,31 +2,39 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::ControlFlow;
 
-use crate::record::{AllocationId, Closure, EndedAllocation, EndedHolder, Holder};
+use crate::record::{Allocation, Closure, Holder, PoolId, Replaced};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
-    AllocationView, ClaimView, LookupView, Moment, Name, PastError, PastView, Phase, Prefix,
-    Purpose, Rejection, Restore, len_to_u64,
+    LookupView, Moment, Name, PastError, PastView, Prefix, Rejection, Restore, len_to_u64,
 };
 
-/// An allocation that contained the block at the requested time.
-enum PastAllocation<'a> {
-    Live(AllocationId),
-    Ended(&'a EndedAllocation),
+use super::past_allocations::{AllocationRecord, PastAllocation};
+use super::past_pools::{PoolAt, blocks_around};
+
+/// A lookup at a revision.
+#[derive(Clone, Copy)]
+struct PastQuery<'q> {
+    tenant: &'q Name,
+    space: &'q Name,
+    block: Prefix,
+    revision: u64,
 }
 
-/// A point in the history, as a revision and a wall time.
-#[derive(Clone, Copy)]
-struct HistoryPoint {
-    revision: u64,
-    ms: u64,
+/// The pools and the allocations that contained a block, outermost first.
+#[derive(Default)]
+struct PastChain<'s> {
+    pools: Vec<(Name, Name)>,
+    allocations: Vec<PastAllocation<'s>>,
+    /// Whether the last allocation is a child pool's, and that pool had no allocation around the block.
+    ends_in_child: bool,
 }
 
 impl State {
-    /// Like [`State::lookup`], at a point in the history. Labels and owners have their latest values, and reservations
-    /// appear only if they still exist.
+    /// Like [`State::lookup`], at a point in the history. The deadline of a lease is omitted if it was replaced since.
     ///
     /// # Errors
     /// [`PastError::Compacted`] if that point is older than the retained history; [`PastError::NotReached`];
@@ -44,35 +52,48 @@ impl State {
             let refused = Rejection::TenantNotFound { tenant };
             return Err(PastError::Refused(Box::new(refused)));
         }
-        let (revision, ms) = self.resolve_history_point(moment)?;
-        let at = HistoryPoint { revision, ms };
-        let chain = self.containment_chain_at(tenant, space, query, at);
-        let innermost = chain.last().filter(|then| {
-            !self.is_child_pool_allocation(then) || self.past_allocation_block(then) == query
-        });
+        let revision = self.resolve_history_point(moment)?;
+        let asked = PastQuery {
+            tenant,
+            space,
+            block: query,
+            revision,
+        };
+        let chain = if revision < self.values_known_from() {
+            self.chain_from_allocations(asked)
+        } else {
+            self.chain_from_pools(asked)
+        };
+        let innermost = chain
+            .allocations
+            .last()
+            .filter(|it| !chain.ends_in_child || it.then.block == query);
         if let Moment::Time(_) = moment
-            && let Some(restore) =
-                self.restore_making_holder_unknown(tenant, space, query, innermost, at)
+            && let Some(restore) = self.restore_making_holder_unknown(asked, innermost)
         {
             return Err(PastError::Compacted(self.lost_history_error(restore)));
         }
         let held_in_part = innermost.is_none()
             && !query.is_single()
-            && self.had_allocation_inside_at(tenant, space, query, at)?;
-        let allocation = innermost.map(|then| AllocationView {
-            space: space.clone(),
-            ..self.past_allocation_view(then, at)
-        });
-        let generation = allocation.as_ref().map(|allocation| allocation.generation);
-        let lookup = LookupView {
-            query,
-            pools: self.enclosing_pools_at(&chain, tenant, space, query, at),
-            by: generation.and_then(|generation| self.allocation_start_requester(generation)),
-            allocation,
-            held_in_part,
-            claim: innermost.and_then(|then| self.past_claim_view(then, at)),
-        };
-        Ok(PastView { revision, lookup })
+            && self.had_allocation_inside(asked, chain.pools.last())?;
+        let generation = innermost.map(|it| it.then.generation);
+        let active = innermost.filter(|it| it.then.grace_period().is_none());
+        Ok(PastView {
+            revision,
+            values_unknown_before_ms: self.last_unrecorded_edit_ms(
+                generation,
+                &chain.pools,
+                revision,
+            ),
+            lookup: LookupView {
+                query,
+                by: generation.and_then(|it| self.allocation_start_requester(it)),
+                allocation: innermost.map(|it| self.past_allocation_view(it)),
+                held_in_part,
+                claim: active.and_then(|it| self.past_claim_view(it)).map(Box::new),
+                pools: chain.pools,
+            },
+        })
     }
 
     /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
@@ -86,9 +107,7 @@ impl State {
             self.interner.find(&self.tables, tenant.as_str()),
         );
         let has_ended = |space: &_| {
-            let mut blocks =
-                (0..=query.length()).filter_map(|length| Prefix::around(query.first(), length));
-            blocks.any(|block| {
+            blocks_around(query).any(|block| {
                 index
                     .sequence_numbers_of_block((tenant, *space), block, 0)
                     .next()
@@ -107,387 +126,277 @@ impl State {
     /// state then showed the backup's holder, who may have lost the block before.
     fn restore_making_holder_unknown(
         &self,
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
+        asked: PastQuery<'_>,
         holder: Option<&PastAllocation<'_>>,
-        at: HistoryPoint,
     ) -> Option<&Restore> {
         let restore = self.meta.restores.last()?;
-        let tenant = self.tenant_find_or_reject(tenant).ok()?;
-        let mut spaces = self
-            .spaces_block_moved_through(space, query, at.revision)
-            .into_iter();
-        let pool = spaces.find_map(|space| self.containment_chain(tenant, space, query).0.pop())?;
-        let was_closed = at.revision >= restore.revision
+        let tenant = self.tenant_find_or_reject(asked.tenant).ok()?;
+        let pool = self
+            .later_spaces(asked)
+            .find_map(|space| self.containment_chain(tenant, space, asked.block).0.pop())?;
+        let was_closed = asked.revision >= restore.revision
             && match self.tables.pool(pool).closure {
                 Closure::Never => false,
                 Closure::Closed { .. } => true,
-                Closure::Reopened { revision, .. } => at.revision < revision,
+                Closure::Reopened { revision, .. } => asked.revision < revision,
             };
-        let is_confirmed = holder.is_some_and(|then| {
-            self.past_allocation_generation(then) > restore.backup_generation
-                || matches!(then, PastAllocation::Live(id) if self.is_confirmed_since_restore(self.tables.allocation(*id)))
+        let is_confirmed = holder.is_some_and(|past| {
+            past.then.generation > restore.backup_generation
+                || matches!(past.record, AllocationRecord::Live(it) if self.is_confirmed_since_restore(it))
         });
         (was_closed && !is_confirmed).then_some(restore)
     }
 
-    /// The allocations that contained a block at that time, outermost first.
-    fn containment_chain_at(
-        &self,
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
-        at: HistoryPoint,
-    ) -> Vec<PastAllocation<'_>> {
-        let mut chain: Vec<PastAllocation<'_>> = Vec::new();
-        for later in self.spaces_block_moved_through(space, query, at.revision) {
+    fn later_spaces<'q>(&'q self, asked: PastQuery<'q>) -> impl Iterator<Item = &'q Name> {
+        self.spaces_block_moved_through(asked.space, asked.block, asked.revision)
+            .into_iter()
+    }
+
+    /// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
+    fn allocations_around(&self, asked: PastQuery<'_>) -> Vec<PastAllocation<'_>> {
+        let (tenant, revision) = (asked.tenant, asked.revision);
+        let mut records = Vec::new();
+        for space in self.later_spaces(asked) {
             if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
-                let (_, allocations) = self.containment_chain(tenant, later, query);
-                let held = allocations.into_iter();
-                chain.extend(
-                    held.filter(|id| self.live_allocation_existed_at(*id, space, at))
-                        .map(PastAllocation::Live),
+                let ids = self
+                    .containment_chains(tenant, space, asked.block)
+                    .flat_map(|(_, ids)| ids);
+                records.extend(ids.map(|id| AllocationRecord::Live(self.tables.allocation(id))));
+            }
+            for block in blocks_around(asked.block) {
+                let ended = self.allocations_ended_after(tenant, space, block, revision);
+                records.extend(ended.into_iter().map(AllocationRecord::Ended));
+                let key = ReplacedKey::Reservation(tenant.clone(), space.clone(), block);
+                let removed = self
+                    .replaced_after(key, revision)
+                    .take(LIST_ROWS_EXAMINED_MAX);
+                records.extend(
+                    removed
+                        .filter_map(Replaced::allocation)
+                        .map(AllocationRecord::Live),
                 );
             }
-            let blocks = (0..=query.length()).filter_map(|it| Prefix::around(query.first(), it));
-            let ended = blocks
-                .flat_map(|block| self.allocations_ended_after(tenant, later, block, at.revision));
-            chain.extend(
-                ended
-                    .filter(|it| self.ended_allocation_existed_at(it, space, at))
-                    .map(PastAllocation::Ended),
-            );
         }
+        let existing = records
+            .into_iter()
+            .filter_map(|it| self.allocation_at(it, revision));
+        let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
         // If both have the same block, the child pool encloses the claim.
-        chain.sort_by_key(|then| {
-            let depth = u8::from(!self.is_child_pool_allocation(then));
+        found.sort_by_key(|it| {
             (
-                self.past_allocation_block(then).length(),
-                depth,
-                self.past_allocation_generation(then),
+                it.then.block.length(),
+                !it.is_of_child(),
+                it.then.generation,
             )
         });
+        found.dedup_by_key(|it| it.then.generation);
+        found
+    }
+
+    /// Like [`State::containment_chain`], with the pools of that time and their sharing.
+    fn chain_from_pools(&self, asked: PastQuery<'_>) -> PastChain<'_> {
+        let own = self.allocations_around(asked);
+        let root = self.root_at(asked.tenant, asked.space, asked.block, asked.revision);
+        let mut deepest = self.descend(asked, &own, PastChain::default(), root);
+        let depth =
+            |chain: &PastChain<'_>| chain.allocations.last().map(|it| it.then.block.length());
+        for first in own.iter().filter(|it| it.is_of_guest(asked.tenant)) {
+            let begun = PastChain {
+                pools: Vec::from([first.pool_name.clone()]),
+                allocations: Vec::from([first.clone()]),
+                ends_in_child: false,
+            };
+            let chain = self.descend(asked, &own, begun, first.child);
+            if depth(&chain) > depth(&deepest) {
+                deepest = chain;
+            }
+        }
+        deepest
+    }
+
+    fn descend<'s>(
+        &'s self,
+        asked: PastQuery<'_>,
+        own: &[PastAllocation<'s>],
+        mut chain: PastChain<'s>,
+        mut next: Option<PoolAt<'s>>,
+    ) -> PastChain<'s> {
+        while let Some((_, pool)) = next {
+            let (tenant, name) = (
+                &pool.spec.tenant,
+                (pool.spec.tenant.clone(), pool.spec.name.clone()),
+            );
+            let shared = (tenant != asked.tenant)
+                .then(|| self.allocations_around(PastQuery { tenant, ..asked }));
+            let held = shared
+                .as_deref()
+                .unwrap_or(own)
+                .iter()
+                .find(|it| it.pool_name == name);
+            // The contents of another tenant's child pool are private.
+            next = held.and_then(|it| it.child).filter(|(_, it)| {
+                it.spec.tenant == *asked.tenant || it.spec.shared_with.allows(asked.tenant)
+            });
+            chain.ends_in_child = held.is_none();
+            chain.allocations.extend(held.cloned());
+            chain.pools.push(name);
+        }
         chain
     }
 
-    fn had_allocation_started(&self, generation: u64, at: HistoryPoint) -> bool {
-        self.allocation_start_revision(generation)
-            .is_none_or(|revision| revision <= at.revision)
-    }
-
-    /// Whether an allocation existed at that time, and in that space.
-    fn live_allocation_existed_at(&self, id: AllocationId, space: &Name, at: HistoryPoint) -> bool {
-        let allocation = self.tables.allocation(id);
-        let existed = match allocation.holder {
-            Holder::Reservation { .. } => allocation.revision <= at.revision,
-            Holder::Claim(_) | Holder::Child { .. } => {
-                self.had_allocation_started(allocation.generation, at)
-            }
-        };
-        existed
-            && self.block_space_at_revision(allocation.pool, allocation.block, at.revision)
-                == *space
-    }
-
-    /// The same for an allocation that has ended since.
-    fn ended_allocation_existed_at(
-        &self,
-        ended: &EndedAllocation,
-        space: &Name,
-        at: HistoryPoint,
-    ) -> bool {
-        self.had_allocation_started(ended.generation, at)
-            && self.ended_allocation_space_at(ended, at.revision) == *space
-    }
-
-    fn is_child_pool_allocation(&self, then: &PastAllocation<'_>) -> bool {
-        match then {
-            PastAllocation::Live(id) => {
-                matches!(self.tables.allocation(*id).holder, Holder::Child { .. })
-            }
-            PastAllocation::Ended(ended) => matches!(ended.holder, EndedHolder::Child { .. }),
-        }
-    }
-
-    fn past_allocation_block(&self, then: &PastAllocation<'_>) -> Prefix {
-        match then {
-            PastAllocation::Live(id) => self.tables.allocation(*id).block,
-            PastAllocation::Ended(ended) => ended.block,
-        }
-    }
-
-    fn past_allocation_generation(&self, then: &PastAllocation<'_>) -> u64 {
-        match then {
-            PastAllocation::Live(id) => self.tables.allocation(*id).generation,
-            PastAllocation::Ended(ended) => ended.generation,
-        }
-    }
-
-    /// The pools around a block at that time: the pools of its allocations, plus the innermost allocation's child pool.
-    /// If it was not allocated, the root pool that has existed since then.
-    fn enclosing_pools_at(
-        &self,
-        chain: &[PastAllocation<'_>],
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
-        at: HistoryPoint,
-    ) -> Vec<(Name, Name)> {
-        let mut pools: Vec<(Name, Name)> = Vec::new();
-        for then in chain {
-            let (pool, child) = match then {
-                PastAllocation::Live(id) => {
-                    let allocation = self.tables.allocation(*id);
-                    let child = match allocation.holder {
-                        Holder::Child { pool } => Some(self.tenant_and_pool_name(pool)),
-                        Holder::Claim(_) | Holder::Reservation { .. } => None,
-                    };
-                    (self.tenant_and_pool_name(allocation.pool), child)
-                }
-                PastAllocation::Ended(ended) => {
-                    let child = match &ended.holder {
-                        EndedHolder::Child { name, .. } => {
-                            Some((self.interned_name(ended.tenant), name.clone()))
-                        }
-                        EndedHolder::Claim { .. } => None,
-                    };
-                    let pool = (
-                        self.interned_name(ended.pool_tenant),
-                        self.interned_name(ended.pool),
-                    );
-                    (pool, child)
-                }
-            };
+    /// The chain at a time whose pools are not known. It has those that the allocations name, or else the root that has existed
+    /// since then.
+    fn chain_from_allocations(&self, asked: PastQuery<'_>) -> PastChain<'_> {
+        let allocations = self.allocations_around(asked);
+        let mut pools = Vec::new();
+        for past in &allocations {
+            pools.push(past.pool_name.clone());
             // Another tenant's child pool is known only through the visible allocations in it.
-            let child = child.filter(|(owner, _)| owner == tenant);
-            for name in [Some(pool), child].into_iter().flatten() {
-                if pools.last() != Some(&name) {
-                    pools.push(name);
-                }
-            }
+            pools.extend(
+                past.holder
+                    .clone()
+                    .filter(|it| past.is_of_child() && it.0 == *asked.tenant),
+            );
         }
-        if let (true, Ok(tenant)) = (pools.is_empty(), self.tenant_find_or_reject(tenant)) {
-            let spaces = self
-                .spaces_block_moved_through(space, query, at.revision)
-                .into_iter();
-            let mut roots = spaces.filter_map(|it| self.index.root_overlapping(tenant, it, query));
-            let root = roots.find(|(cidr, pool)| {
-                cidr.contains(query)
-                    && self.tables.pool(*pool).created_revision <= at.revision
-                    && self.block_space_at_revision(*pool, query, at.revision) == *space
+        pools.dedup();
+        if pools.is_empty() {
+            let known = self.values_known_from();
+            let mut roots = self
+                .later_spaces(asked)
+                .filter_map(|it| self.root_at(asked.tenant, it, asked.block, known));
+            let root = roots.find(|(_, it)| {
+                let moves = asked.revision.saturating_add(1)..known.saturating_add(1);
+                it.created_revision <= asked.revision
+                    && self.space_before_moves(moves, asked.tenant, asked.block, it.space.clone())
+                        == *asked.space
             });
-            pools.extend(root.map(|(_, pool)| self.tenant_and_pool_name(pool)));
+            pools.extend(root.map(|(_, it)| (it.spec.tenant.clone(), it.spec.name.clone())));
         }
-        pools
-    }
-
-    fn past_allocation_view(&self, then: &PastAllocation<'_>, at: HistoryPoint) -> AllocationView {
-        let mut view = match then {
-            PastAllocation::Live(id) => self.allocation_view(*id),
-            PastAllocation::Ended(ended) => self.ended_allocation_view(ended),
-        };
-        view.phase = match (
-            self.was_in_grace_period_at(then, at),
-            self.was_confirmed_at(then, at),
-        ) {
-            (true, _) => Phase::Released,
-            (false, true) => Phase::InUse,
-            (false, false) => Phase::Allocated,
-        };
-        if view.phase != Phase::Released {
-            (view.released_at_ms, view.reclaim_at_ms) = (None, None);
-        }
-        view.revision = view.revision.min(at.revision);
-        view
-    }
-
-    fn ended_allocation_view(&self, ended: &EndedAllocation) -> AllocationView {
-        let holding = self.ended_history_view(ended);
-        let (claim, child) = match holding.purpose {
-            Purpose::Claim | Purpose::Reservation => (Some(holding.holder), None),
-            Purpose::Child => (None, Some(holding.holder)),
-        };
-        AllocationView {
-            cidr: holding.cidr,
-            space: holding.space,
-            tenant: holding.tenant,
-            pool: holding.pool,
-            purpose: holding.purpose,
-            claim,
-            child,
-            reason: None,
-            owner: holding.owner,
-            phase: Phase::Released,
-            generation: holding.generation,
-            allocated_at_ms: holding.from_ms,
-            expires_at_ms: None,
-            released_at_ms: Some(ended.until_ms),
-            reclaim_at_ms: None,
-            revision: ended.revision,
-            reserved_as: None,
+        let last = allocations.last().filter(|it| it.is_of_child());
+        PastChain {
+            ends_in_child: last.is_some_and(|it| it.holder.as_ref() == pools.last()),
+            pools,
+            allocations,
         }
     }
 
-    /// Whether its use was confirmed by then. Revisions order changes that have the same wall time.
-    fn was_confirmed_at(&self, then: &PastAllocation<'_>, at: HistoryPoint) -> bool {
-        let lifecycle = match then {
-            PastAllocation::Live(id) => self.tables.allocation(*id).lifecycle(),
-            PastAllocation::Ended(ended) => ended.lifecycle(),
-        };
-        lifecycle.is_some_and(|lifecycle| lifecycle.was_confirmed_by_revision(at.revision))
-    }
-
-    /// Whether it had ended by then, and was in its grace period.
-    fn was_in_grace_period_at(&self, then: &PastAllocation<'_>, at: HistoryPoint) -> bool {
-        match then {
-            PastAllocation::Live(id) => {
-                let allocation = self.tables.allocation(*id);
-                allocation.grace_period().is_some() && allocation.revision <= at.revision
-            }
-            PastAllocation::Ended(ended) => ended.revision <= at.revision,
-        }
-    }
-
-    /// The claim that held the block then; `None` during a grace period.
-    fn past_claim_view(
+    /// Whether anything inside the block was allocated: in its innermost pool, or to the tenant in another tenant's pool.
+    fn had_allocation_inside(
         &self,
-        then: &PastAllocation<'_>,
-        at: HistoryPoint,
-    ) -> Option<Box<ClaimView>> {
-        if self.was_in_grace_period_at(then, at) {
-            return None;
-        }
-        let mut view = match then {
-            PastAllocation::Live(id) => {
-                let allocation = self.tables.allocation(*id);
-                self.claim_view(allocation, allocation.claim()?)
-            }
-            PastAllocation::Ended(ended) => self.ended_allocation_claim_view(ended)?,
-        };
-        view.in_use_at_ms = view
-            .in_use_at_ms
-            .filter(|_| self.was_confirmed_at(then, at));
-        view.phase = match view.in_use_at_ms {
-            Some(_) => Phase::InUse,
-            None => Phase::Allocated,
-        };
-        view.expiring_since_ms = view.expiring_since_ms.filter(|since| *since <= at.ms);
-        (view.released_at_ms, view.reclaim_at_ms) = (None, None);
-        view.revision = view.revision.min(at.revision);
-        Some(Box::new(view))
-    }
-
-    /// Whether anything inside the block was allocated at that time.
-    fn had_allocation_inside_at(
-        &self,
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
-        at: HistoryPoint,
+        asked: PastQuery<'_>,
+        innermost: Option<&(Name, Name)>,
     ) -> Result<bool, PastError> {
-        let first = self
-            .tables
-            .ended
-            .partition_point(|ended| ended.gone <= at.revision);
-        let mut rows = 0_usize;
-        let is = |id, name: &Name| self.tables.text(id) == name.as_str();
-        let mut too_many = false;
-        for number in first..self.tables.ended.next_sequence_number() {
-            let Some(ended) = self.tables.ended.get(number) else {
-                break;
-            };
-            rows = rows.saturating_add(1);
-            if rows > LIST_ROWS_EXAMINED_MAX {
-                too_many = true;
-                break;
-            }
-            if query.contains(ended.block)
-                && (is(ended.pool_tenant, tenant) || is(ended.tenant, tenant))
-                && self.ended_allocation_existed_at(ended, space, at)
-            {
-                return Ok(true);
-            }
+        let (block, revision) = (asked.block, asked.revision);
+        let owner = innermost.map_or(asked.tenant, |it| &it.0);
+        let innermost = innermost.filter(|_| revision >= self.values_known_from());
+        let (mut live, mut removed) = (Vec::new(), Vec::new());
+        for space in self.later_spaces(asked) {
+            self.collect_allocations_inside(PastQuery { space, ..asked }, owner, &mut live);
+            let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
+            let found = self
+                .index
+                .edits
+                .replaced
+                .range((key(block), 0)..=(key(Prefix::single(block.last())), u64::MAX));
+            removed.extend(
+                found
+                    .take(LIST_ROWS_EXAMINED_MAX)
+                    .filter_map(|(_, it)| self.tables.replaced.get(*it)),
+            );
         }
-        let spaces = self
-            .spaces_block_moved_through(space, query, at.revision)
-            .into_iter();
-        let mut held =
-            spaces.map(|now| self.has_allocation_inside_since(tenant, (space, now), query, at));
-        let held = held
-            .find(|held| *held != Some(false))
-            .unwrap_or(Some(false));
-        match held {
-            Some(true) => Ok(true),
-            Some(false) if !too_many => Ok(false),
-            Some(false) | None => {
-                let refused = Rejection::TooMany {
-                    what: "cidr".into(),
-                    count: self
-                        .tables
-                        .ended
-                        .next_sequence_number()
-                        .saturating_sub(first),
-                    limit: len_to_u64(LIST_ROWS_EXAMINED_MAX),
-                };
-                Err(PastError::Refused(Box::new(refused)))
-            }
+        let ring = &self.tables.ended;
+        let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
+        let count = numbers
+            .end
+            .saturating_sub(numbers.start)
+            .max(len_to_u64(live.len().max(removed.len())));
+        let ended = numbers
+            .take(LIST_ROWS_EXAMINED_MAX)
+            .filter_map(|number| ring.get(number));
+        let ended = ended
+            .filter(|it| block.contains(it.block) && !it.is_range_claim())
+            .map(AllocationRecord::Ended);
+        let removed = removed
+            .into_iter()
+            .filter(|it| it.revision > revision)
+            .filter_map(Replaced::allocation);
+        let records = live
+            .into_iter()
+            .chain(removed)
+            .map(AllocationRecord::Live)
+            .chain(ended);
+        let was_held = records
+            .filter_map(|it| self.allocation_at(it, revision))
+            .any(|it| {
+                let is_in_pool =
+                    innermost.map_or(it.pool_name.0 == *owner, |pool| it.pool_name == *pool);
+                it.space == *asked.space && (is_in_pool || it.is_of_guest(asked.tenant))
+            });
+        let limit = len_to_u64(LIST_ROWS_EXAMINED_MAX);
+        if was_held || count < limit {
+            return Ok(was_held);
         }
+        let what = "cidr".into();
+        Err(PastError::Refused(Box::new(Rejection::TooMany {
+            what,
+            count,
+            limit,
+        })))
     }
 
-    /// Whether anything inside the block has been allocated since that time, was in the space `then` and is in `space` now;
-    /// `None` if there are too many records to decide.
-    fn has_allocation_inside_since(
-        &self,
-        tenant: &Name,
-        (then, space): (&Name, &Name),
-        query: Prefix,
-        at: HistoryPoint,
-    ) -> Option<bool> {
-        use core::ops::ControlFlow;
-        let Ok(tenant) = self.tenant_find_or_reject(tenant) else {
-            return Some(false);
-        };
-        let elsewhere = self.cross_tenant_allocations_in(tenant, space, query);
-        if elsewhere
-            .into_iter()
-            .any(|id| self.live_allocation_existed_at(id, then, at))
-        {
-            return Some(true);
+    /// Adds a limited number of the current allocations inside the block: the tenant's own, and those in the pools of `owner`.
+    fn collect_allocations_inside<'s>(
+        &'s self,
+        PastQuery {
+            tenant,
+            space,
+            block,
+            ..
+        }: PastQuery<'_>,
+        owner: &Name,
+        found: &mut Vec<&'s Allocation>,
+    ) {
+        let mut pending: Vec<(Prefix, PoolId)> = Vec::new();
+        if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
+            found.extend(
+                self.cross_tenant_allocations_in(tenant, space, block)
+                    .map(|id| self.tables.allocation(id)),
+            );
+            pending.extend(found.iter().filter_map(|it| child_block(it)));
         }
-        let (pools, _) = self.containment_chain(tenant, space, query);
-        let inside = self
-            .index
-            .roots_inside(tenant, space, query)
-            .take(LIST_ROWS_EXAMINED_MAX);
-        let (mut rows, mut found) = (0_usize, false);
-        let around = pools.last().map(|pool| (query, *pool));
-        for (cidr, pool) in around.into_iter().chain(inside) {
-            if let Some(trie) = self.pool_index(pool).trie_containing(cidr) {
-                let flow = trie.visit_allocations_from(
-                    &self.index.nodes,
-                    Some(query.first()),
-                    &mut |id| {
-                        let block = self.tables.allocation(id).block;
-                        rows = rows.saturating_add(1);
-                        if !query.contains(block) || rows > LIST_ROWS_EXAMINED_MAX {
-                            return ControlFlow::Break(());
-                        }
-                        found = self.live_allocation_existed_at(id, then, at);
-                        if found {
-                            return ControlFlow::Break(());
-                        }
-                        ControlFlow::Continue(())
-                    },
-                );
-                if found {
-                    return Some(true);
-                }
-                if flow.is_break() && rows > LIST_ROWS_EXAMINED_MAX {
-                    return None;
-                }
-            }
+        if let Ok(owner) = self.tenant_find_or_reject(owner) {
+            pending.extend(
+                self.containment_chains(owner, space, block)
+                    .filter_map(|mut it| Some((block, it.0.pop()?))),
+            );
+            pending.extend(
+                self.index
+                    .roots_inside(owner, space, block)
+                    .take(LIST_ROWS_EXAMINED_MAX),
+            );
         }
-        Some(false)
+        while let Some((cidr, pool)) = pending.pop() {
+            let Some(trie) = self.pool_index(pool).trie_containing(cidr) else {
+                continue;
+            };
+            let _end =
+                trie.visit_allocations_from(&self.index.nodes, Some(cidr.first()), &mut |id| {
+                    let allocation = self.tables.allocation(id);
+                    if !cidr.contains(allocation.block) || found.len() >= LIST_ROWS_EXAMINED_MAX {
+                        return ControlFlow::Break(());
+                    }
+                    // A pool may have been inserted around older allocations.
+                    pending.extend(child_block(allocation));
+                    found.push(allocation);
+                    ControlFlow::Continue(())
+                });
+        }
+    }
+}
+
+fn child_block(allocation: &Allocation) -> Option<(Prefix, PoolId)> {
+    match allocation.holder {
+        Holder::Child { pool } => Some((allocation.block, pool)),
+        Holder::Claim(_) | Holder::Reservation { .. } => None,
     }
 }

@@ -1,11 +1,17 @@
 //! Read-only queries over the retained events: watches, the audit log, allocation history and point-in-time lookups.
 
 pub(super) mod allocations;
+mod change_log;
 pub(super) mod changes;
+mod edits;
 pub(super) mod effects;
 pub(super) mod events;
 pub(super) mod feed;
 pub(super) mod lookup;
+mod past_allocations;
+mod past_pools;
+pub(super) mod past_search;
+mod released;
 pub(super) mod retention;
 mod spaces;
 pub(super) mod watch;

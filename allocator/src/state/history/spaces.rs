@@ -6,7 +6,6 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::record::{EndedAllocation, PoolId};
 use crate::state::State;
 use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 
@@ -50,29 +49,8 @@ impl State {
         spaces
     }
 
-    /// The space in which a block of a pool was at a revision.
-    pub(super) fn block_space_at_revision(
-        &self,
-        pool: PoolId,
-        block: Prefix,
-        revision: u64,
-    ) -> Name {
-        let pool = self.tables.pool(pool);
-        let since = revision.saturating_add(1)..u64::MAX;
-        self.space_before_moves(since, &pool.spec.tenant, block, pool.space.clone())
-    }
-
-    /// The space in which an ended allocation was at a revision.
-    pub(super) fn ended_allocation_space_at(&self, ended: &EndedAllocation, revision: u64) -> Name {
-        let (tenant, space) = (
-            self.interned_name(ended.pool_tenant),
-            self.interned_name(ended.space),
-        );
-        let since = revision.saturating_add(1)..ended.gone;
-        self.space_before_moves(since, &tenant, ended.block, space)
-    }
-
-    fn space_before_moves(
+    /// The space in which a block was before the moves in a range of revisions.
+    pub(super) fn space_before_moves(
         &self,
         revisions: Range<u64>,
         tenant: &Name,

@@ -154,6 +154,7 @@ impl State {
         };
         WatchedEvent {
             aliases: self.watched_object_aliases(&object),
+            part_of: self.succession_of_event(event),
             id: view.id,
             kind: view.kind,
             at_ms: view.at_ms,

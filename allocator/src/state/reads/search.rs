@@ -4,16 +4,51 @@
 //! writes.
 
 use alloc::boxed::Box;
+use core::hash::Hash;
 
 use crate::cow_pages::CowPages;
-use crate::record::{Allocation, Claim, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
+use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
 use crate::state::State;
 use crate::types::{
     ClaimView, Labels, Name, Owner, PoolView, Prefix, Rejection, TenantView, ViewBytes,
 };
 
-impl Seen<'_> {
+impl<'a> Seen<'a> {
+    pub(crate) fn of_pool(pool: &'a Pool) -> Self {
+        let spec = &pool.spec;
+        Self {
+            tenant_serial: 0,
+            name: &spec.name,
+            owner: spec.owner.as_ref().map(Owner::as_str),
+            description: &spec.description,
+            labels: SearchableLabels::Plain([&spec.labels, &spec.annotations]),
+            parameters: spec.network_config.parameters.as_deref(),
+            first_block: None,
+            other_blocks: &pool.blocks,
+        }
+    }
+
+    pub(crate) fn of_claim(name: &'a Name, extras: Option<&'a Extras>, block: Prefix) -> Self {
+        Self {
+            tenant_serial: 0,
+            name,
+            owner: extras.and_then(|extras| Some(extras.owner.as_ref()?.as_str())),
+            description: extras.map_or("", |extras| &extras.description),
+            labels: SearchableLabels::Packed(
+                extras.map(|extras| [&extras.labels, &extras.annotations]),
+            ),
+            parameters: None,
+            first_block: Some(block),
+            other_blocks: &[],
+        }
+    }
+
+    /// A value that is equal for all states of a pool, and of a claim with one block.
+    pub fn identity(&self) -> impl Hash {
+        (self.tenant_serial, self.name, self.first_block)
+    }
+
     /// Its name.
     pub fn name(&self) -> &Name {
         self.name
@@ -79,10 +114,10 @@ const SEARCH_STAGE_CLAIMS: u8 = 2;
 /// its pages before changing it.
 #[derive(Debug, Clone)]
 pub struct Searched {
-    tenant: Option<TenantId>,
+    pub(crate) tenant: Option<TenantId>,
     tenants: CowPages<Tenant, { size::TENANTS_PER_PAGE }>,
     pools: CowPages<Pool, { size::POOLS_PER_PAGE }>,
-    allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
+    pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
 }
 
 impl State {
@@ -135,6 +170,10 @@ impl State {
 }
 
 impl Searched {
+    pub(crate) fn tenant_serial(&self, id: TenantId) -> Option<u64> {
+        Some(self.tenants.get(id.into())?.serial)
+    }
+
     /// Visits the next `examined` records from a cursor, and returns the cursor to continue from, if any.
     pub fn look(
         &self,
@@ -142,6 +181,12 @@ impl Searched {
         examined: u32,
         see: &mut dyn FnMut(SearchCursor, &Seen<'_>),
     ) -> Option<SearchCursor> {
+        let in_tenant = |id, seen| {
+            Some(Seen {
+                tenant_serial: self.tenant_serial(id)?,
+                ..seen
+            })
+        };
         let mut at = from;
         for _ in 0..examined {
             let end = match at.table {
@@ -162,12 +207,18 @@ impl Searched {
                 SEARCH_STAGE_TENANTS => {
                     searchable_tenant_fields(self.tenants.get(index), self.tenant)
                 }
-                SEARCH_STAGE_POOLS => searchable_pool_fields(self.pools.get(index), self.tenant),
+                SEARCH_STAGE_POOLS => self.pools.get(index).and_then(|pool| {
+                    in_tenant(
+                        pool.tenant,
+                        searchable_pool_fields(Some(pool), self.tenant)?,
+                    )
+                }),
                 _ => self.allocations.get(index).and_then(|allocation| {
-                    Some(searchable_claim_fields(
-                        active_claim_of_allocation(allocation, self.tenant)?,
-                        allocation.block,
-                    ))
+                    let claim = active_claim_of_allocation(allocation, self.tenant)?;
+                    in_tenant(
+                        claim.tenant,
+                        searchable_claim_fields(claim, allocation.block),
+                    )
                 }),
             };
             if let Some(seen) = seen {
@@ -182,6 +233,7 @@ impl Searched {
 fn searchable_tenant_fields(tenant: Option<&Tenant>, of: Option<TenantId>) -> Option<Seen<'_>> {
     let spec = &tenant.filter(|_| of.is_none())?.spec;
     Some(Seen {
+        tenant_serial: 0,
         name: &spec.name,
         owner: None,
         description: &spec.description,
@@ -194,16 +246,7 @@ fn searchable_tenant_fields(tenant: Option<&Tenant>, of: Option<TenantId>) -> Op
 
 fn searchable_pool_fields(pool: Option<&Pool>, of: Option<TenantId>) -> Option<Seen<'_>> {
     let pool = pool.filter(|pool| of.is_none_or(|tenant| tenant == pool.tenant))?;
-    let spec = &pool.spec;
-    Some(Seen {
-        name: &spec.name,
-        owner: spec.owner.as_ref().map(Owner::as_str),
-        description: &spec.description,
-        labels: SearchableLabels::Plain([&spec.labels, &spec.annotations]),
-        parameters: spec.network_config.parameters.as_deref(),
-        first_block: None,
-        other_blocks: &pool.blocks,
-    })
+    Some(Seen::of_pool(pool))
 }
 
 /// The allocation's active claim; `None` for a block in its grace period.
@@ -216,18 +259,7 @@ fn active_claim_of_allocation(allocation: &Allocation, of: Option<TenantId>) -> 
 }
 
 fn searchable_claim_fields(claim: &Claim, block: Prefix) -> Seen<'_> {
-    let extras = claim.extras.as_deref();
-    Seen {
-        name: &claim.name,
-        owner: extras.and_then(|extras| Some(extras.owner.as_ref()?.as_str())),
-        description: extras.map_or("", |extras| &extras.description),
-        labels: SearchableLabels::Packed(
-            extras.map(|extras| [&extras.labels, &extras.annotations]),
-        ),
-        parameters: None,
-        first_block: Some(block),
-        other_blocks: &[],
-    }
+    Seen::of_claim(&claim.name, claim.extras.as_deref(), block)
 }
 
 /// The position of a search. Records are scanned in order of their ids, which do not change.
@@ -237,6 +269,11 @@ pub struct SearchCursor {
     pub table: u8,
     /// The record in it.
     pub index: u32,
+}
+
+impl SearchCursor {
+    /// The tables from this one on are those of the history.
+    pub const FIRST_PAST_TABLE: u8 = SEARCH_STAGE_CLAIMS + 1;
 }
 
 /// A search result.
@@ -268,6 +305,8 @@ pub(crate) enum SearchableLabels<'a> {
 
 /// An object that a search examines.
 pub struct Seen<'a> {
+    /// Set by a scan, for a pool or claim.
+    pub(crate) tenant_serial: u64,
     pub(crate) name: &'a Name,
     pub(crate) owner: Option<&'a str>,
     pub(crate) description: &'a str,

@@ -27,6 +27,10 @@ impl State {
                 self.tables.ended.first_sequence_number(),
                 self.tables.ended.next_sequence_number(),
             ),
+            replaced: (
+                self.tables.replaced.first_sequence_number(),
+                self.tables.replaced.next_sequence_number(),
+            ),
             ..self.meta.clone()
         }
     }

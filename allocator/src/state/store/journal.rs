@@ -73,6 +73,7 @@ pub(crate) enum UndoEntry {
     ClassRemoved(ClassId, Class),
     EventPushed,
     EndedPushed,
+    ReplacedPushed,
     RecordsSwapped(RecordSwap),
 }
 
@@ -131,6 +132,7 @@ impl State {
     /// Rolls back the writes since the savepoint, in reverse order.
     pub(crate) fn savepoint_rollback(&mut self, savepoint: &Savepoint) {
         self.is_journaling = false;
+        self.is_rolling_back = true;
         let mut journal = take(&mut self.journal);
         let keep = savepoint.outer_journal_len.unwrap_or(0);
         while journal.len() > keep
@@ -138,6 +140,7 @@ impl State {
         {
             self.undo_write(undo);
         }
+        self.is_rolling_back = false;
         self.meta.clone_from(&savepoint.meta);
         self.has_new_revision = savepoint.has_new_revision;
         self.ordinal = savepoint.ordinal;
@@ -203,6 +206,11 @@ impl State {
                     .pop_newest(self.epoch)
                     .expect("the pushed event exists");
                 self.clean_up_dropped_event(self.tables.events.next_sequence_number(), &event);
+            }
+            UndoEntry::ReplacedPushed => {
+                let replaced = self.tables.replaced.pop_newest(self.epoch);
+                let number = self.tables.replaced.next_sequence_number();
+                self.clean_up_replaced_record(number, &replaced.expect("the pushed record exists"));
             }
             UndoEntry::EndedPushed => {
                 let ended = self

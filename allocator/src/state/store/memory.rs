@@ -32,6 +32,7 @@ impl MemoryCounts {
         counts.add_records(table::SUSPECTS_TABLE_ID, tables.suspects.iter());
         counts.add_records(table::CREDENTIALS_TABLE_ID, tables.credentials.iter());
         counts.add_records(table::CLASSES_TABLE_ID, tables.classes.iter());
+        counts.add_records(table::REPLACED_TABLE_ID, tables.replaced.iter());
         counts
     }
 
@@ -44,7 +45,9 @@ impl MemoryCounts {
     ) {
         let sum = match table {
             table::STRINGS_TABLE_ID => &mut self.texts_bytes,
-            table::EVENTS_TABLE_ID | table::ENDED_ALLOCATIONS_TABLE_ID => &mut self.history_bytes,
+            table::EVENTS_TABLE_ID
+            | table::ENDED_ALLOCATIONS_TABLE_ID
+            | table::REPLACED_TABLE_ID => &mut self.history_bytes,
             _ => &mut self.objects_bytes,
         };
         step.apply_to_counter(sum, record.footprint());

@@ -12,6 +12,7 @@ pub(super) mod keys;
 pub(super) mod memory;
 pub(super) mod persistence;
 mod redate;
+mod replaced;
 pub(super) mod suspects;
 mod swap;
 pub(super) mod tables;
@@ -27,6 +28,7 @@ use crate::types::{Answer, EventKind, Outcome, Prefix, Rejection, Strategy, Swep
 
 use super::State;
 use index::pool::PoolIndex;
+use index::usage::AddOrRemove;
 use interner::slot_to_string_id;
 
 pub(super) use journal::{NewEvent, RequestActor, UndoEntry};
@@ -104,6 +106,7 @@ impl State {
         self.index.pool_remove(&self.tables, id, &pool);
         self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
         let text = pool.text;
+        self.keep_replaced_pool(id, &pool);
         self.record_undo(UndoEntry::PoolRemoved(id, pool));
         self.release_text_reference(text);
     }
@@ -121,6 +124,7 @@ impl State {
         self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
         let before = self.tables.pools.replace(id, pool, self.epoch);
         self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &before);
+        self.keep_replaced_pool(id, &before);
         self.record_undo(UndoEntry::PoolReplaced(id, before));
     }
 
@@ -248,6 +252,9 @@ impl State {
             u64::from(id),
             &allocation,
         );
+        if allocation.is_pool_reservation() {
+            self.keep_removed_reservation(&allocation);
+        }
         if self.is_journaling {
             self.record_undo(UndoEntry::AllocationRemoved(id, allocation));
         }
@@ -263,6 +270,7 @@ impl State {
         let before = self.tables.allocations.replace(id, allocation, self.epoch);
         self.subtract_from_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &before);
         self.index.allocation_change_end(&self.tables, id, &before);
+        self.keep_edited_claim(&before, id);
         self.record_undo(UndoEntry::AllocationReplaced(id, before));
     }
 
@@ -321,11 +329,11 @@ impl State {
         }
         self.interner.add_history_tenant_use(event.tenant);
         self.ordinal = self.ordinal.saturating_add(1);
-        self.add_to_digest_and_memory(
-            table::EVENTS_TABLE_ID,
-            self.tables.events.next_sequence_number(),
-            &event,
-        );
+        let number = self.tables.events.next_sequence_number();
+        self.index
+            .edits
+            .update_event(number, &event, AddOrRemove::Add);
+        self.add_to_digest_and_memory(table::EVENTS_TABLE_ID, number, &event);
         self.tables.events.push(event, self.epoch);
         self.record_undo(UndoEntry::EventPushed);
     }
@@ -385,6 +393,9 @@ impl State {
 
     fn clean_up_dropped_event(&mut self, number: u64, event: &Event) {
         self.subtract_from_digest_and_memory(table::EVENTS_TABLE_ID, number, event);
+        self.index
+            .edits
+            .update_event(number, event, AddOrRemove::Remove);
         self.interner.remove_history_tenant_use(event.tenant);
         for text in event.interned_string_ids() {
             self.release_text_reference(text);
@@ -445,7 +456,7 @@ impl State {
     }
 
     /// Drops up to `most` events that exceed a retention limit, oldest first, with the history records of the
-    /// allocations that they ended.
+    /// allocations that they ended and of the values that they replaced.
     pub(crate) fn drop_expired_events(&mut self, most: u64) {
         for _ in 0..most {
             let Some(event) = self.drop_oldest_expired_event() else {
@@ -453,6 +464,7 @@ impl State {
             };
             self.meta.dropped = Some(event.id());
             self.meta.dropped_at_ms = event.at_ms;
+            self.drop_replaced_records(event.revision);
             if event.ends {
                 self.drop_oldest_ended_allocation();
             }

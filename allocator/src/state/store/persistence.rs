@@ -13,6 +13,7 @@ use crate::state::State;
 use crate::state::store::index::ended::EndedAllocationIndex;
 
 use super::index::StateIndexes;
+use super::index::edits::EditIndex;
 use super::interner::{StringInterner, slot_to_string_id};
 use super::memory::MemoryCounts;
 use super::tables::{InconsistencyReason, Tables};
@@ -42,6 +43,7 @@ impl State {
             suspects: self.tables.suspects.snapshot_pages(),
             credentials: self.tables.credentials.snapshot_pages(),
             classes: self.tables.classes.snapshot_pages(),
+            replaced: self.tables.replaced.snapshot_pages(),
         }
     }
 
@@ -135,6 +137,9 @@ impl State {
             (table::CLASSES_TABLE_ID, Body::Classes(leaf)) => tables
                 .classes
                 .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
+            (table::REPLACED_TABLE_ID, Body::Replaced(leaf)) => tables
+                .replaced
+                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
             _ => None,
         }
     }
@@ -146,6 +151,10 @@ impl State {
             .set_bounds(meta.events.0, meta.events.1)
             .ok_or_else(|| broken("events"))?;
         self.tables
+            .replaced
+            .set_bounds(meta.replaced.0, meta.replaced.1)
+            .ok_or_else(|| broken("replaced records"))?;
+        self.tables
             .ended
             .set_bounds(meta.ended.0, meta.ended.1)
             .ok_or_else(|| broken("ended holdings"))
@@ -155,6 +164,7 @@ impl State {
     fn rebuild_all_indexes(&mut self) -> Result<(), InconsistencyReason> {
         build_object_indexes(&self.tables, &mut self.index)?;
         self.index.gateways.dirty_addresses.clear();
+        self.index.edits = EditIndex::from_tables(&self.tables);
         build_history_indexes(&self.tables, &mut self.interner, &mut self.index.ended)
     }
 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::clock::Correction;
 use crate::record::{
     Allocation, Class, Closure, Content, Credential, EndedAllocation, EndedHolder, Event, Holder,
-    Lifecycle, Pool, Tenant, table,
+    Lifecycle, Pool, Replaced, ReplacedRecord, Tenant, table,
 };
 use crate::state::State;
 
@@ -89,6 +89,13 @@ impl State {
             correct_credential
         );
         rewrite!(self, correction, classes, CLASSES_TABLE_ID, correct_class);
+        rewrite!(
+            self,
+            correction,
+            replaced,
+            REPLACED_TABLE_ID,
+            correct_replaced
+        );
 
         let dates = TimestampCorrector {
             state: self,
@@ -182,6 +189,16 @@ impl TimestampCorrector<'_> {
             self.correct_lifecycle(lifecycle, ended.revision);
         }
         ended
+    }
+
+    /// No view shows the times of a replaced pool.
+    fn correct_replaced(&self, mut replaced: Replaced) -> Replaced {
+        if let ReplacedRecord::Claim(it) | ReplacedRecord::Reservation(.., it) =
+            &mut replaced.record
+        {
+            *it = self.correct_allocation(it.clone());
+        }
+        replaced
     }
 
     /// `released`: the revision of the release, if there was one.

@@ -28,6 +28,7 @@ impl State {
                 .set_or_vacate(*id, pool.take(), self.epoch);
             if let Some(before) = pool {
                 self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), before);
+                self.keep_replaced_pool(*id, before);
                 unused.push(before.text);
             }
         }

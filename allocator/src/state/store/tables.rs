@@ -7,7 +7,7 @@ use crate::cow_pages::{PagedQueue, Slab};
 use crate::ordered_index::IndexKey;
 use crate::record::{
     Allocation, AllocationId, Class, ClassId, Content, Credential, EndedAllocation, Event,
-    InternedStringId, Pool, PoolId, ReconcileScopeId, ReconcileScopeRecord, SuspectId,
+    InternedStringId, Pool, PoolId, ReconcileScopeId, ReconcileScopeRecord, Replaced, SuspectId,
     SuspectedOrphan, Tenant, TenantId,
 };
 use crate::snapshot::size;
@@ -32,6 +32,7 @@ pub(crate) struct Tables {
     pub(crate) suspects: Slab<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>,
     pub(crate) credentials: Slab<Credential, { size::CREDENTIALS_PER_PAGE }>,
     pub(crate) classes: Slab<Class, { size::CLASSES_PER_PAGE }>,
+    pub(crate) replaced: PagedQueue<Replaced, { size::REPLACED_PER_PAGE }>,
 }
 
 /// The new content of some ids; `None` vacates one. Each id appears once.

@@ -19,6 +19,7 @@ use crate::ordered_index::{IndexKey, OrderedIndex};
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::snapshot::{LoadError, Snapshot};
 use crate::state::store::index::credentials::CredentialIndex;
+use crate::state::store::index::edits::EditIndex;
 use crate::state::store::index::ended::EndedAllocationIndex;
 use crate::state::store::index::update_tenant_usage;
 use crate::state::store::index::usage::{AddOrRemove, PoolUsage};
@@ -397,6 +398,23 @@ impl State {
                 })?;
             }
         }
+        let mut revisions = self
+            .tables
+            .events
+            .iter()
+            .map(|(_, it)| it.revision)
+            .peekable();
+        for (number, replaced) in self.tables.replaced.iter() {
+            while revisions.next_if(|it| *it < replaced.revision).is_some() {}
+            check_invariant(revisions.peek() == Some(&replaced.revision), 9, || {
+                format!("replaced record {number} has no event")
+            })?;
+        }
+        check_invariant(
+            self.index.edits == EditIndex::from_tables(&self.tables),
+            7,
+            || String::from("the edits"),
+        )?;
         check_invariant(ended.next().is_none(), 9, || {
             String::from("an ended allocation has no event")
         })

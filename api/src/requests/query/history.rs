@@ -1,6 +1,6 @@
-//! Query parameters of the history list, the event list and the address lookup.
+//! Query parameters of the history list, the change logs, the event list and the address lookup.
 
-use allocator::history::{HistoryFilter, HistoryKey, Moment};
+use allocator::history::{ChangeLogKey, HistoryFilter, HistoryKey, Moment};
 use allocator::name::Name;
 use allocator::view::EventId;
 
@@ -25,6 +25,9 @@ impl HistoryList {
             claim: parameters.parse_value("claim", parse::name)?,
             pool: parameters.parse_value("pool", parse::name)?,
             owner: parameters.parse_value("owner", parse::owner)?,
+            phase: parameters.enum_value("phase"),
+            since: parameters.parse_value("since", parse_moment)?,
+            labels: parameters.label_selector()?,
         };
         let scope = tenant.map_or("", Name::as_str);
         Self::new("history_list", scope, &parameters, filter)
@@ -51,6 +54,31 @@ impl PageKey for HistoryKey {
             _ => return None,
         };
         words.next().is_none().then_some(key)
+    }
+}
+
+/// Parameters of `claim_changes` and `pool_changes`.
+pub type ChangeLog = List<(), ChangeLogKey>;
+
+impl ChangeLog {
+    /// Parses the query string. A page token is valid only for the same `object`.
+    pub fn parse(query: Option<&str>, object: &str) -> Result<Self, Problem> {
+        let parameters = QueryParameters::for_operation("claim_changes", query)?;
+        Self::new("claim_changes", object, &parameters, ())
+    }
+}
+
+impl PageKey for ChangeLogKey {
+    fn to_text(&self) -> String {
+        format!("{} {}", self.revision, self.name)
+    }
+
+    fn from_text(text: &str) -> Option<Self> {
+        let (revision, name) = text.split_once(' ')?;
+        Some(Self {
+            revision: revision.parse().ok()?,
+            name: Name::new(name).ok()?,
+        })
     }
 }
 
@@ -95,18 +123,19 @@ impl Lookup {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         let parameters = QueryParameters::for_operation("lookup_show", query)?;
-        let moment = |text: &str| {
-            if text.bytes().all(|byte| byte.is_ascii_digit()) {
-                parse::whole_number(text, 0, JSON_SAFE_INTEGER_MAX).map(Moment::Revision)
-            } else {
-                parse::time(text).map(Moment::Time)
-            }
-        };
         Ok(Self {
             reading: parameters.read_consistency(),
             space: parse_space_parameter(&parameters)?,
-            at: parameters.parse_value("at", moment)?,
+            at: parameters.parse_value("at", parse_moment)?,
         })
+    }
+}
+
+fn parse_moment(text: &str) -> Result<Moment, parse::ParseError> {
+    if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        parse::whole_number(text, 0, JSON_SAFE_INTEGER_MAX).map(Moment::Revision)
+    } else {
+        parse::time(text).map(Moment::Time)
     }
 }
 

@@ -24,7 +24,7 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::routes::{DRY_RUN, READING, RECOVERY};
 pub use access::{ChangeList, PassList};
-pub use history::{EventList, HistoryList, Lookup};
+pub use history::{ChangeLog, EventList, HistoryList, Lookup};
 pub use lists::{
     AllocationList, AllocationListAll, ClaimList, ClaimListAll, ClassList, PoolList, PoolListAll,
     TenantList,

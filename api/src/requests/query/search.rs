@@ -43,6 +43,11 @@ impl Search {
         }
         Self::new("object_search", tenant, &parameters, words)
     }
+
+    /// Whether the query string asks for the history too.
+    pub fn includes_history(query: Option<&str>) -> Result<bool, Problem> {
+        Ok(QueryParameters::for_operation("object_search", query)?.flag("history"))
+    }
 }
 
 /// A key without a rank counts as inexact, for compatibility with page tokens of the previous release.

@@ -11,6 +11,7 @@ use super::samples::{parse_name, sample_claim, sample_root_pool, sample_tenant};
 
 fn sample_watch_event(kind: EventKind, object: WatchedObject) -> WatchedEvent {
     WatchedEvent {
+        part_of: None,
         aliases: Vec::new(),
         id: EventId {
             revision: 9,

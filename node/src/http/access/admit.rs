@@ -121,8 +121,9 @@ impl AccessControl {
                     let node = grant.node.as_ref().or(identity.node.as_ref());
                     tenant == Some(&grant.tenant)
                         && node.is_some_and(|node| {
-                            // For a write, the state machine decides.
-                            permission != Permission::Read
+                            // For a write, the state machine decides. A restore reads the history first.
+                            (permission != Permission::Read
+                                && access_request.operation != "claim_restore")
                                 || access_request.is_within_node_scope(
                                     grant,
                                     node,

@@ -75,7 +75,7 @@ impl RequestAuthorization {
         }
     }
 
-    fn redact_holder(&self, refusal: &mut Rejection) {
+    pub(in crate::http) fn redact_holder(&self, refusal: &mut Rejection) {
         let Some(identity) = self.identity.as_ref().filter(|_| self.credential.is_some()) else {
             return;
         };

@@ -1,13 +1,14 @@
-//! HTTP handlers that create, read, edit, renew and release claims.
+//! HTTP handlers that create, read, edit, renew, release and restore claims.
 
 use std::cell::Cell;
 
-use allocator::command::{ClaimRelease, Command};
+use allocator::answer::Outcome;
+use allocator::command::{self, ClaimRelease, Command};
 use allocator::name::Name;
 use api::headers::{IDEMPOTENCY_KEY, IF_REVISION};
 use api::problem::{Code, Problem, Viewer};
-use api::requests::query::{ClaimList, Mutation, Reading, Release};
-use api::requests::{ClaimConfirm, ClaimCreate, ClaimPatch, ClaimRenew, Naming};
+use api::requests::query::{ClaimList, Consistency, Mutation, Reading, Release};
+use api::requests::{ClaimConfirm, ClaimCreate, ClaimPatch, ClaimRenew, ClaimRestore, Naming};
 use api::views::Claim;
 use hyper::StatusCode;
 
@@ -153,6 +154,50 @@ pub(super) async fn claim_renew(server: &Server, mut call: ApiRequest) -> Handle
     let command = ClaimRenew::parse(&body, &tenant, &name)?;
     let written = propose_command(server, &call, command, dry_run).await?;
     written.to_response(Viewer::Tenant(&tenant))
+}
+
+/// Reads the released claim, and claims its exact block. A claim that was in use is then confirmed.
+pub(super) async fn claim_restore(server: &Server, mut call: ApiRequest) -> HandlerResult {
+    let (tenant, name) = (
+        call.parse_path_name("tenant")?,
+        call.parse_path_name("claim")?,
+    );
+    let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let asked = ClaimRestore::parse(&call.read_json_body(server.limits()).await?)?;
+    let viewer = Viewer::Tenant(&tenant);
+    let reading = Reading {
+        consistency: Consistency::Linearizable,
+        max_staleness_ms: None,
+    };
+    let (released, _) = read_state(server, &call, reading, viewer, |state| {
+        let mut found =
+            state.claim_to_restore((&tenant, &name), asked.generation, asked.in_dhcp_range);
+        if let Err(refusal) = &mut found {
+            call.authorization.redact_holder(refusal);
+        }
+        found
+    })
+    .await?;
+    let claim = Command::ClaimCreate(Box::new(released.spec));
+    let mut written = propose_command(server, &call, claim, dry_run).await?;
+    if let (Ok(outcome), false) = (&mut written.answer.result, dry_run) {
+        count_and_log_claim_outcome(server, &call, outcome, written.answer.revision);
+        if let (Outcome::ClaimCreated(claim), Some(_)) = (outcome, released.in_use_at_ms) {
+            let confirm = Command::ClaimConfirm(command::ClaimConfirm {
+                tenant: tenant.clone(),
+                name,
+                owner: claim.spec.owner.clone(),
+                generation: Some(claim.generation),
+            });
+            // The claim is restored even if this fails, and the response then shows the phase `Allocated`.
+            if let Ok(next) = propose_command(server, &call, confirm, false).await
+                && let Ok(Outcome::ClaimConfirmed(confirmed)) = next.answer.result
+            {
+                (*claim, written.answer.revision) = (confirmed, next.answer.revision);
+            }
+        }
+    }
+    written.to_response(viewer)
 }
 
 /// The command, and its name if the server generated it, since the client does not know that name.

@@ -1,19 +1,21 @@
-//! HTTP handlers for the allocation history and the audit log.
+//! HTTP handlers for the allocation history, the change logs and the audit log.
 
 use allocator::State;
 use allocator::answer::Rejection;
+use allocator::history::{self, ChangeLogKey};
 use allocator::name::Name;
+use allocator::view::Page;
 use api::problem::Viewer;
-use api::requests::query::{ChangeList, HistoryList};
+use api::requests::query::{ChangeList, ChangeLog, HistoryList};
 use api::scalar::Time;
-use api::views::{Change, HistoryPage, Holding, ListOf, Shown};
+use api::views::{Change, HistoryPage, Holding, ListOf, ObjectChange, Shown};
 use axum::response::Response;
 use hyper::StatusCode;
 use serde::Serialize;
 
 use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
-use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page};
+use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK, PageRequest, read_page};
 use crate::http::server::Server;
 
 pub(super) async fn history_list(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -74,6 +76,44 @@ pub(super) async fn change_list(server: &Server, call: ApiRequest) -> HandlerRes
     .await?;
     let next = page.next.map(|key| list.next_page_token(&key));
     let shown = |view: &_| Change::from(view);
+    Ok(history_page_response(
+        server,
+        &page.items,
+        shown,
+        next,
+        stamp,
+    ))
+}
+
+pub(super) async fn claim_changes(server: &Server, call: ApiRequest) -> HandlerResult {
+    list_object_changes(server, &call, "claim", State::claim_changes).await
+}
+
+pub(super) async fn pool_changes(server: &Server, call: ApiRequest) -> HandlerResult {
+    list_object_changes(server, &call, "pool", State::pool_changes).await
+}
+
+type ChangeLogPage = Result<Page<history::ObjectChange, ChangeLogKey>, Rejection>;
+
+async fn list_object_changes(
+    server: &Server,
+    call: &ApiRequest,
+    kind: &'static str,
+    read: fn(&State, &Name, &Name, Option<&ChangeLogKey>, usize) -> ChangeLogPage,
+) -> HandlerResult {
+    let (tenant, name) = (call.parse_path_name("tenant")?, call.parse_path_name(kind)?);
+    let list = ChangeLog::parse(call.query(), &format!("{tenant} {kind} {name}"))?;
+    let request = PageRequest {
+        after: list.after.clone(),
+        limit: list.limit,
+        items_per_lock: POOLS_PER_LOCK,
+    };
+    let read_fn =
+        |state: &State, after: Option<&_>, limit| read(state, &tenant, &name, after, limit);
+    let viewer = Viewer::Tenant(&tenant);
+    let (page, stamp) = read_page(server, call, list.reading, viewer, request, read_fn).await?;
+    let next = page.next.map(|key| list.next_page_token(&key));
+    let shown = |view: &_| ObjectChange::from(view);
     Ok(history_page_response(
         server,
         &page.items,

@@ -158,7 +158,7 @@ async fn lookup_in_history(
         HandlerError::with_revision_headers(problem, stamp)
     })?;
     let shown = |view, space| Lookup::of(view, space, viewer, past.revision);
-    let document = Lookup {
+    let mut document = Lookup {
         elsewhere: others
             .iter()
             .map(|(space, view)| shown(view, space))
@@ -167,6 +167,17 @@ async fn lookup_in_history(
         warning,
         ..shown(&past.lookup, &lookup.space)
     };
+    if matches!(at, Moment::Time(ms) if ms < since.0) {
+        document.values_unknown = true;
+        document.warn(format!(
+            "The history begins at {since}. Who used the address before that is unknown."
+        ));
+    }
+    if let Some(at) = past.values_unknown_before_ms.map(Time) {
+        document.warn_of_unknown_values(&format!(
+            "the holder or its pool was changed at {at}, before state version 6"
+        ));
+    }
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }
 
@@ -184,17 +195,24 @@ fn historical_lookup_views(
     if past.revision < from {
         // A role sees nothing from before its tenant was created.
         at = Moment::Revision(from);
-        past.lookup = state.lookup_at(tenant, asked, cidr, at)?.lookup;
+        past = PastView {
+            revision: past.revision,
+            ..state.lookup_at(tenant, asked, cidr, at)?
+        };
     }
     // The pools may be gone, and the tenant as well.
     let mut spaces = spaces_containing_address(state, tenant, cidr).unwrap_or_default();
     spaces.extend(state.former_spaces(tenant, cidr, OTHER_SPACES_SEARCH_LIMITS.0));
     let others = spaces.into_iter().filter(|space| space != asked);
     let found = others.filter_map(|space| {
-        let view = state.lookup_at(tenant, &space, cidr, at).ok()?.lookup;
-        (!view.pools.is_empty()).then_some((space, view))
+        let view = state.lookup_at(tenant, &space, cidr, at).ok()?;
+        past.values_unknown_before_ms = past
+            .values_unknown_before_ms
+            .max(view.values_unknown_before_ms);
+        (!view.lookup.pools.is_empty()).then_some((space, view.lookup))
     });
-    Ok((past, found.take(OTHER_SPACES_SEARCH_LIMITS.1).collect()))
+    let found = found.take(OTHER_SPACES_SEARCH_LIMITS.1).collect();
+    Ok((past, found))
 }
 
 /// Why the events around a time may carry the wrong date.

@@ -72,6 +72,7 @@ handlers! {
     "claim_handover" Mutation plans::claim_handover;
     "claim_rename" Mutation plans::claim_rename;
     "claim_move" Mutation plans::claim_move;
+    "claim_restore" Mutation claims::claim_restore;
     "class_create" Mutation classes::class_create;
     "class_list" Read classes::class_list;
     "class_show" Read classes::class_show;
@@ -94,6 +95,8 @@ handlers! {
     "lookup_show" Read lookup::lookup_show;
     "history_list" Read history::history_list;
     "history_list_all" Read history::history_list_all;
+    "claim_changes" Read history::claim_changes;
+    "pool_changes" Read history::pool_changes;
     "event_list" Read event_list::event_list;
     "event_watch" Read events::event_watch;
     "event_watch_all" Read events::event_watch_all;

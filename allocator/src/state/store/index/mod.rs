@@ -7,6 +7,7 @@ pub(crate) mod aliases;
 pub(crate) mod classes;
 pub(crate) mod credentials;
 pub(crate) mod cross_tenant;
+pub(crate) mod edits;
 pub(crate) mod ended;
 pub(crate) mod gateways;
 pub(crate) mod lifecycle;
@@ -63,6 +64,7 @@ pub(crate) struct StateIndexes {
     /// Active claims by tenant and name. Those in a grace period are in `lifecycle`.
     pub(crate) claim_names: OrderedIndex,
     pub(crate) ended: EndedAllocationIndex,
+    pub(crate) edits: edits::EditIndex,
     pub(crate) lifecycle: LifecycleIndex,
     pub(crate) owners: OwnerIndex,
     pub(crate) suspects: SuspectIndex,

@@ -172,6 +172,7 @@ fn request_body_for_operation(id: &str, info: &SeededNodeState) -> Result<Value>
         "claim_handover" => json!({"owner": "other", "generation": status["generation"]}),
         "claim_rename" => json!({"name": "renamed", "generation": status["generation"]}),
         "claim_move" => json!({"pool": status["pool"], "generation": status["generation"]}),
+        "claim_restore" => json!({}),
         "batch_apply" => {
             json!({"atomic": true, "operations": (0..info.large_claims).map(release).collect::<Value>()})
         }

@@ -3,13 +3,15 @@
 
 mod matcher;
 
-use std::collections::BinaryHeap;
+use std::collections::{BinaryHeap, HashSet};
+use std::hash::{BuildHasher, RandomState};
 use std::thread;
 use std::time::Duration;
 
 use allocator::State;
 use allocator::name::Name;
-use allocator::search::{Found, SearchCursor, Searched};
+use allocator::search::{SearchCursor, Searched, Seen};
+use allocator::state::SearchedHistory;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Search, SearchKey};
 use api::views::SearchHit;
@@ -47,6 +49,7 @@ async fn handle_search(
     asked: Search,
 ) -> HandlerResult {
     let mut words = SearchMatcher::new(&asked.filter);
+    let has_history = Search::includes_history(call.query())?;
     let limit = page_limit_to_usize(asked.limit);
     let viewer = tenant.map_or(Viewer::Admin, Viewer::Tenant);
     let exists = |state: &State| state.searched(tenant).map(drop);
@@ -56,17 +59,25 @@ async fn handle_search(
         .await
         .ok_or_else(Problem::too_busy)?;
     // The snapshot is taken with the turn, so that waiting searches keep none.
-    let searched = server
-        .replica()
-        .applied()
-        .read(|state| state.searched(tenant));
+    let (searched, history) = server.replica().applied().read(|state| {
+        (
+            state.searched(tenant),
+            has_history.then(|| state.searched_history()),
+        )
+    });
     let searched =
         searched.map_err(|gone| Problem::from_rejection(&gone, stamp.revision, viewer))?;
     let (sought, from) = (words.clone(), asked.after.unwrap_or_default());
     let (done, found) = oneshot::channel();
     spawn_blocking(move || {
         // One extra result shows where the next page begins.
-        let hits = scan_for_matches(&searched, sought, from, limit + 1, || !done.is_closed());
+        let hits = scan_for_matches(
+            (&searched, history.as_ref()),
+            sought,
+            from,
+            limit + 1,
+            || !done.is_closed(),
+        );
         drop(turn);
         done.send(hits).ok();
     });
@@ -82,58 +93,80 @@ async fn handle_search(
         }
         // Skip objects that were deleted or replaced meanwhile.
         let applied = server.replica().applied();
-        let found =
-            applied.read(|state| state.found(tenant, hit.place, |seen| words.matches_all(seen)));
-        bytes += page_memory_bytes(found.as_slice());
-        items.extend(found);
+        let matches = |seen: &Seen<'_>| words.matches_all(seen);
+        let is_past = hit.place.table >= SearchCursor::FIRST_PAST_TABLE;
+        let found = applied.read(|state| {
+            if is_past {
+                state.found_in_history(tenant, hit.place, matches)
+            } else {
+                Some((state.found(tenant, hit.place, matches)?, None))
+            }
+        });
+        if let Some((found, change)) = found {
+            bytes += page_memory_bytes(std::slice::from_ref(&found));
+            items.push((found, is_past.then_some(change)));
+        }
     }
-    Ok(answer::list_response(
-        &items,
-        |found: &Found| SearchHit::from(found),
-        token,
-        stamp,
-    ))
+    let shown = |(found, past): &(_, Option<Option<_>>)| match past {
+        Some(change) => SearchHit::past(found, change.as_ref()),
+        None => SearchHit::from(found),
+    };
+    Ok(answer::list_response(&items, shown, token, stamp))
 }
 
 /// The first `count` results from a position on, in order; `None` if the caller has gone.
 fn scan_for_matches(
-    searched: &Searched,
+    (searched, history): (&Searched, Option<&SearchedHistory>),
     mut words: SearchMatcher,
     from: SearchKey,
     count: usize,
     is_awaited: impl Fn() -> bool,
 ) -> Option<Vec<SearchKey>> {
     // An exact match may be anywhere. Other results are found in order, so the scan can stop at a full page.
-    let in_order = from.rank == SearchKey::INEXACT || !words.can_match_exactly();
+    let in_order =
+        history.is_none() && (from.rank == SearchKey::INEXACT || !words.can_match_exactly());
     let mut next = Some(if in_order {
         from.place
     } else {
         SearchCursor::default()
     });
     let mut hits = BinaryHeap::new();
-    while let Some(cursor) = next {
-        next = searched.look(cursor, SEARCH_RECORDS_PER_SLICE, &mut |cursor, seen| {
-            let exact = words.exact_rank(seen);
-            let rank = exact.unwrap_or(SearchKey::INEXACT);
-            let key = SearchKey {
-                rank,
-                place: cursor,
-            };
-            let has_room = hits.len() < count || hits.peek().is_some_and(|last| key < *last);
-            if key >= from && has_room && (exact.is_some() || words.matches_all(seen)) {
-                hits.push(key);
-                if hits.len() > count {
-                    hits.pop();
-                }
+    // Each object is found once, in its newest state that matches. Every page therefore scans the earlier ones too.
+    let (mut found, hasher) = (HashSet::new(), RandomState::new());
+    let mut examine = |hits: &mut BinaryHeap<SearchKey>, place, seen: &Seen<'_>| {
+        let exact = words.exact_rank(seen);
+        let rank = exact.unwrap_or(SearchKey::INEXACT);
+        let key = SearchKey { rank, place };
+        let has_room = hits.len() < count || hits.peek().is_some_and(|last| key < *last);
+        let is_needed = has_room && (key >= from || history.is_some());
+        let is_new_match = is_needed
+            && (exact.is_some() || words.matches_all(seen))
+            && (history.is_none() || found.insert(hasher.hash_one((rank, seen.identity()))));
+        if is_new_match && key >= from {
+            hits.push(key);
+            if hits.len() > count {
+                hits.pop();
             }
+        }
+    };
+    let pause = || is_awaited().then(|| thread::sleep(SEARCH_SLICE_PAUSE));
+    while let Some(cursor) = next {
+        next = searched.look(cursor, SEARCH_RECORDS_PER_SLICE, &mut |place, seen| {
+            examine(&mut hits, place, seen);
         });
         if in_order && hits.len() == count {
             break;
         }
-        if !is_awaited() {
-            return None;
+        pause()?;
+    }
+    for (examined, record) in (1_u32..).zip(history.into_iter().flat_map(|it| it.records(searched)))
+    {
+        if let Some((place, seen)) = record {
+            examine(&mut hits, place, &seen);
         }
-        thread::sleep(SEARCH_SLICE_PAUSE);
+        if examined % SEARCH_RECORDS_PER_SLICE == 0 {
+            pause()?;
+        }
     }
     Some(hits.into_sorted_vec())
 }

@@ -1,0 +1,118 @@
+//! Finds pools as they were at a past revision.
+//!
+//! A pool's record at a revision is the first one that was replaced afterwards, or else the current one.
+
+use crate::record::{Pool, PoolId, Replaced};
+use crate::state::State;
+use crate::state::store::index::edits::ReplacedKey;
+use crate::types::{Name, NetworkConfig, Prefix};
+
+/// A pool's id and record at some revision.
+pub(super) type PoolAt<'s> = (PoolId, &'s Pool);
+
+impl State {
+    /// The first revision whose values no change has discarded.
+    pub(super) fn values_known_from(&self) -> u64 {
+        self.meta.keeps_replaced_after.unwrap_or(self.meta.revision)
+    }
+
+    pub(super) fn replaced_after(
+        &self,
+        key: ReplacedKey,
+        revision: u64,
+    ) -> impl DoubleEndedIterator<Item = &Replaced> {
+        self.index.edits.replaced_after(&self.tables, key, revision)
+    }
+
+    pub(super) fn pool_at(&self, id: PoolId, revision: u64) -> Option<PoolAt<'_>> {
+        let replaced = self
+            .replaced_after(ReplacedKey::Pool(id), revision)
+            .find_map(Replaced::pool);
+        let found = replaced.or_else(|| Some((id, self.tables.pools.get(id)?)));
+        // Ids are reused.
+        found.filter(|(_, pool)| pool.created_revision <= revision)
+    }
+
+    pub(super) fn pool_named_at(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        revision: u64,
+    ) -> Option<PoolAt<'_>> {
+        let key = ReplacedKey::PoolName(tenant.clone(), name.clone());
+        let id = match self.replaced_after(key, revision).find_map(Replaced::pool) {
+            Some((id, _)) => id,
+            None => self.pool_find(self.tenant_find_or_reject(tenant).ok()?, name)?,
+        };
+        self.pool_at(id, revision)
+            .filter(|(_, it)| (&it.spec.tenant, &it.spec.name) == (tenant, name))
+    }
+
+    /// The tenant's root pool that contained a block.
+    pub(super) fn root_at(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        block: Prefix,
+        revision: u64,
+    ) -> Option<PoolAt<'_>> {
+        let own = self.tenant_find_or_reject(tenant).ok();
+        let current = own.and_then(|own| self.index.root_overlapping(own, space, block));
+        let replaced = blocks_around(block).filter_map(|cidr| {
+            let key = ReplacedKey::Root(tenant.clone(), space.clone(), cidr);
+            self.replaced_after(key, revision).find_map(Replaced::pool)
+        });
+        let ids = current
+            .map(|(_, id)| id)
+            .into_iter()
+            .chain(replaced.map(|(id, _)| id));
+        ids.filter_map(|id| self.pool_at(id, revision))
+            .find(|(_, it)| {
+                (&it.spec.tenant, &it.space, it.parent) == (tenant, space, None)
+                    && it.block_containing(block).is_some()
+            })
+    }
+
+    /// The pool in which a claim was at a revision, from the one in which it was later. Only a change of the plan transfers a
+    /// claim: from a pool that it replaces, or from the parent of an inserted pool.
+    pub(super) fn pool_of_claim_at<'s>(
+        &'s self,
+        (mut id, mut pool): PoolAt<'s>,
+        block: Prefix,
+        revision: u64,
+    ) -> Option<PoolAt<'s>> {
+        let ring = &self.tables.replaced;
+        while pool.replanned_revision > revision {
+            let (change, earlier) = (
+                pool.replanned_revision,
+                pool.replanned_revision.saturating_sub(1),
+            );
+            let has_block = |(_, it): &PoolAt<'_>| it.block_containing(block).is_some();
+            let own = self.pool_at(id, earlier).filter(has_block);
+            let numbers = ring.partition_point(|it| it.revision < change)
+                ..ring.partition_point(|it| it.revision <= change);
+            let replaced = numbers.filter_map(|number| ring.get(number)?.pool());
+            let parent = pool.parent_id().and_then(|it| self.pool_at(it, earlier));
+            let others = replaced.chain(parent).filter(has_block);
+            let others = others.filter(|(_, it)| own.is_none() || it.parent_id() == Some(id));
+            (id, pool) = others.chain(own).max_by_key(|(_, it)| it.depth)?;
+        }
+        self.pool_at(id, revision)
+    }
+
+    /// Like [`State::effective_network_config`], with the ancestors of that time.
+    pub(super) fn network_config_at(&self, pool: &Pool, revision: u64) -> NetworkConfig {
+        let mut config = pool.spec.network_config.clone();
+        let mut above = pool.parent_id();
+        while let Some((_, pool)) = above.and_then(|id| self.pool_at(id, revision)) {
+            config.inherit_unset_fields(&pool.spec.network_config);
+            above = pool.parent_id();
+        }
+        config
+    }
+}
+
+/// A block and all that contain it, the widest first.
+pub(super) fn blocks_around(block: Prefix) -> impl Iterator<Item = Prefix> {
+    (0..=block.length()).filter_map(move |length| Prefix::around(block.first(), length))
+}

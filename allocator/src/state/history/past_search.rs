@@ -1,0 +1,161 @@
+//! The part of a search that examines the history: released claims, and the values that changes have replaced.
+
+use alloc::boxed::Box;
+use core::ops::Range;
+
+use crate::cow_pages::CowPages;
+use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits};
+use crate::snapshot::size;
+use crate::state::State;
+use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
+use crate::types::{ChangeView, Name};
+
+use super::past_allocations::AllocationRecord;
+
+/// The tables of a [`SearchCursor`] that follow those of the current objects.
+const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST_TABLE;
+const STAGE_ENDED: u8 = STAGE_KEPT + 1;
+const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
+
+/// A copy-on-write snapshot of the history records, with their sequence numbers.
+#[derive(Debug)]
+pub struct SearchedHistory {
+    ended: (
+        CowPages<EndedAllocation, { size::ENDED_ALLOCATIONS_PER_PAGE }>,
+        Range<u64>,
+    ),
+    replaced: (CowPages<Replaced, { size::REPLACED_PER_PAGE }>, Range<u64>),
+}
+
+impl SearchedHistory {
+    /// One item for each record, newest first in each table. It is `None` if the record is not part of the search.
+    pub fn records<'s>(
+        &'s self,
+        current: &'s Searched,
+    ) -> impl Iterator<Item = Option<(SearchCursor, Seen<'s>)>> {
+        let kept = current.allocations.iter().map(|(id, allocation)| {
+            let claim = allocation.grace_period().and(allocation.claim())?;
+            let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), allocation.block);
+            Some((
+                STAGE_KEPT,
+                low_32_bits(id),
+                current.tenant_serial(claim.tenant)?,
+                seen,
+            ))
+        });
+        let ended = self.ended.1.clone().rev().map(|number| {
+            let ended = self
+                .ended
+                .0
+                .get(number)
+                .filter(|it| matches!(it.holder, EndedHolder::Claim { .. }))?;
+            let seen = Seen::of_claim(ended.holder_name(), ended.optional_fields(), ended.block);
+            Some((STAGE_ENDED, !low_32_bits(number), ended.tenant_serial, seen))
+        });
+        let replaced = self.replaced.1.clone().rev().map(|number| {
+            let replaced = self.replaced.0.get(number)?;
+            let seen = match replaced.allocation() {
+                Some(it) => {
+                    Seen::of_claim(&it.claim()?.name, it.claim()?.extras.as_deref(), it.block)
+                }
+                None => Seen::of_pool(replaced.pool()?.1),
+            };
+            Some((
+                STAGE_REPLACED,
+                !low_32_bits(number),
+                replaced.tenant_serial,
+                seen,
+            ))
+        });
+        let wanted = current.tenant.and_then(|id| current.tenant_serial(id));
+        kept.chain(ended).chain(replaced).map(move |found| {
+            let (table, index, tenant_serial, seen) =
+                found.filter(|it| wanted.is_none_or(|serial| serial == it.2))?;
+            Some((
+                SearchCursor { table, index },
+                Seen {
+                    tenant_serial,
+                    ..seen
+                },
+            ))
+        })
+    }
+}
+
+impl State {
+    /// Takes a snapshot of the history for a search.
+    pub fn searched_history(&self) -> SearchedHistory {
+        let (ended, replaced) = (&self.tables.ended, &self.tables.replaced);
+        SearchedHistory {
+            ended: (
+                ended.snapshot_pages(),
+                ended.first_sequence_number()..ended.next_sequence_number(),
+            ),
+            replaced: (
+                replaced.snapshot_pages(),
+                replaced.first_sequence_number()..replaced.next_sequence_number(),
+            ),
+        }
+    }
+
+    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. It also returns the change that ended those values, if
+    /// the history still has it.
+    pub fn found_in_history(
+        &self,
+        tenant: Option<&Name>,
+        place: SearchCursor,
+        matches: impl FnOnce(&Seen<'_>) -> bool,
+    ) -> Option<(Found, Option<ChangeView>)> {
+        let tables = &self.tables;
+        let number_before =
+            |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
+        let event_of = |generation, revision| {
+            self.events_of_revision(revision)
+                .rfind(|it| it.generation == generation)
+        };
+        let released = |record: AllocationRecord<'_>| {
+            let (revision, _) = record.end()?;
+            let view = self.past_claim_view(&self.allocation_at(record, self.meta.revision)?)?;
+            Some((
+                Found::Claim(Box::new(view)),
+                event_of(record.generation(), revision),
+            ))
+        };
+        let (found, event) = match place.table {
+            STAGE_KEPT => {
+                // The id may have been reused since the snapshot.
+                let kept = tables.allocations.get(place.index)?;
+                let claim = kept
+                    .claim()
+                    .filter(|it| tenant.is_none_or(|name| name == self.tenant_name(it.tenant)))?;
+                let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
+                released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
+            }
+            STAGE_ENDED => released(AllocationRecord::Ended(
+                tables
+                    .ended
+                    .get(number_before(tables.ended.next_sequence_number()))?,
+            ))?,
+            _ => {
+                let replaced = tables
+                    .replaced
+                    .get(number_before(tables.replaced.next_sequence_number()))?;
+                let revision = replaced.revision;
+                if let Some((_, pool)) = replaced.pool() {
+                    let event = self
+                        .pool_events(&pool.spec.tenant, &pool.spec.name, revision..u64::MAX)
+                        .next();
+                    (
+                        Found::Pool(Box::new(self.pool_view_without_usage(pool))),
+                        event,
+                    )
+                } else {
+                    let event = event_of(replaced.allocation()?.generation, revision)?;
+                    let view = self.claim_of_event_at(event, revision.saturating_sub(1))?;
+                    (Found::Claim(Box::new(view)), Some(event))
+                }
+            }
+        };
+        Some((found, event.map(|it| self.audit_change_view(it))))
+    }
+}

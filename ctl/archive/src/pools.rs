@@ -1,0 +1,156 @@
+//! Finds the pools around a block at the moment of a lookup.
+//!
+//! A change of the plan gives no event to the allocations in a pool, so their records may name the pools of another time. The events
+//! of the pools correct that. A pool without events is as the allocations name it.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use allocator::view::Purpose;
+use api::views::{LoggedAllocation, LoggedPool, WatchType};
+
+use crate::record::ArchiveRecord;
+
+/// A pool's tenant and name.
+pub(crate) type PoolName = (Name, Name);
+
+/// Pools nest no deeper. The limit ends a cycle in a damaged archive.
+const DEPTH_MAX: usize = 16;
+
+/// The events of the pools around one block.
+#[derive(Debug, Default)]
+pub(crate) struct PoolEvents {
+    run: usize,
+    /// For each name and run of records, the last event up to the moment (`false`) and the first after it (`true`). Each has its
+    /// number, and the pool on the side of the moment if that contains the block.
+    nearest: BTreeMap<(PoolName, bool, usize), (u64, Option<LoggedPool>)>,
+    /// The pools with a change whose values were not recorded, and the number of the last such event.
+    unrecorded: BTreeMap<PoolName, u64>,
+}
+
+/// The pools that have events. Those that did not contain the block at the moment are `None`.
+pub(crate) struct PoolsAtMoment<'e>(BTreeMap<&'e PoolName, Option<&'e LoggedPool>>);
+
+impl PoolEvents {
+    pub(crate) fn collect(&mut self, line: &[u8], is_after: bool, block: Prefix) -> Option<()> {
+        let (seq, ArchiveRecord::Event(event)) = ArchiveRecord::parse(line)? else {
+            return None;
+        };
+        let name = event
+            .allocation
+            .map(|it| (it.tenant, it.holder))
+            .or(event.tenant.zip(event.pool))?;
+        let Some(change) = event.pool_change else {
+            let ends_name = matches!(
+                event.kind,
+                WatchType::PoolRenamed | WatchType::PoolSplit | WatchType::PoolMerged
+            );
+            if ends_name || (is_after && event.kind != WatchType::PoolDeleted) {
+                let last = self.unrecorded.entry(name).or_default();
+                *last = seq.max(*last);
+            }
+            return Some(());
+        };
+        let [before, after] = [change.before, change.after]
+            .map(|pool| pool.filter(|it| it.cidrs.iter().any(|cidr| cidr.0.contains(block))));
+        let key = (name, is_after, self.run);
+        match (&before, &after, is_after) {
+            (None, None, _) => {}
+            (.., true) => drop(self.nearest.entry(key).or_insert((seq, before))),
+            (.., false) => drop(self.nearest.insert(key, (seq, after))),
+        }
+        Some(())
+    }
+
+    pub(crate) fn end_run(&mut self) {
+        self.run += 1;
+    }
+
+    pub(crate) fn has_unrecorded_change_after(&self, name: &PoolName, seq: u64) -> bool {
+        self.unrecorded.get(name).is_some_and(|last| *last > seq)
+    }
+
+    /// The pools according to the records of the moment's segment.
+    pub(crate) fn at_moment(
+        &self,
+        segment: &RangeInclusive<u64>,
+        moment: u64,
+    ) -> PoolsAtMoment<'_> {
+        let mut events: Vec<_> = self
+            .nearest
+            .iter()
+            .filter(|(_, (seq, _))| segment.contains(seq))
+            .collect();
+        events.sort_by_key(|(_, (seq, _))| std::cmp::Reverse(seq.abs_diff(moment)));
+        PoolsAtMoment(
+            events
+                .into_iter()
+                .map(|((name, ..), (_, pool))| (name, pool.as_ref()))
+                .collect(),
+        )
+    }
+}
+
+impl PoolsAtMoment<'_> {
+    pub(crate) fn get(&self, name: &PoolName) -> Option<&LoggedPool> {
+        *self.0.get(name)?
+    }
+
+    /// The pools around the block in a space, root first, down to the last of the allocations that contain the block.
+    pub(crate) fn chain(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        around: &[&LoggedAllocation],
+    ) -> Vec<PoolName> {
+        let mut parents: BTreeMap<PoolName, Option<PoolName>> = BTreeMap::new();
+        let mut last = None;
+        for held in around {
+            let pool = (held.pool_tenant.clone(), held.pool.clone());
+            let child = (held.purpose == Purpose::Child)
+                .then(|| (held.tenant.clone(), held.holder.clone()));
+            parents.entry(pool.clone()).or_default();
+            parents.extend(child.clone().map(|it| (it, Some(pool.clone()))));
+            last = child.or(Some(pool));
+        }
+        for (name, pool) in &self.0 {
+            parents.remove(*name);
+            if let Some(pool) = pool.filter(|it| it.space == *space) {
+                parents.insert((*name).clone(), parent_name(&name.0, pool));
+            }
+        }
+        let owner = last.as_ref().map_or(tenant, |it| &it.0);
+        let start = last.as_ref().filter(|it| parents.contains_key(it));
+        let start = start.or_else(|| parents.keys().find(|it| it.0 == *owner));
+        // An inserted pool may have taken the allocation in from its parent.
+        let child_of = |pool: &&PoolName| {
+            parents
+                .keys()
+                .find(|it| parents[it].as_ref() == Some(*pool))
+        };
+        let descendants = std::iter::successors(start, child_of).take(DEPTH_MAX);
+        let innermost = descendants
+            .filter(|it| it.0 == *owner)
+            .last()
+            .or(last.as_ref());
+        let ancestors = std::iter::successors(innermost, |it| parents.get(it)?.as_ref());
+        let mut chain: Vec<PoolName> = ancestors.take(DEPTH_MAX).cloned().collect();
+        // A guest knows only the pool in which it has a block.
+        chain.truncate(
+            chain
+                .iter()
+                .rposition(|it| it.0 == *tenant)
+                .map_or(1, |own| own + 2),
+        );
+        chain.reverse();
+        chain
+    }
+}
+
+fn parent_name(tenant: &Name, pool: &LoggedPool) -> Option<PoolName> {
+    let parent = pool.parent.as_ref()?;
+    let tenant = parent.tenant.as_deref().unwrap_or(tenant.as_str());
+    Name::new(tenant).ok().zip(Name::new(&parent.name).ok())
+}

@@ -164,7 +164,14 @@ groups:
           description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`. Runbook: `ipamctl runbook IPAMTimeAhead`"
 
       - alert: IPAMHistoryCutShort
-        expr: max by (job) (ipam_history_shortfall_seconds) > 60
+        # A busy cluster never reaches the default age of a year. With that setting, a week of history is enough.
+        expr: |
+          max by (job) (
+            ipam_history_shortfall_seconds unless (
+              time() - ipam_history_oldest_event_timestamp_seconds > 7 * 86400
+              and abs(time() - ipam_history_oldest_event_timestamp_seconds + ipam_history_shortfall_seconds - 365 * 86400) < 43200
+            )
+          ) > 60
         for: 5m
         labels:
           severity: warning

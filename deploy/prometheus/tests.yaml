@@ -526,6 +526,11 @@ tests:
     input_series:
       - series: 'ipam_time_ahead_seconds{job="ipamd",instance="ipamd-1:7400"}'
         values: '60x10 86400x10 0x10'
+      # Another cluster has 30 of the default 365 days.
+      - series: 'ipam_history_shortfall_seconds{job="busy",instance="ipamd-1:7400"}'
+        values: '28944000x30'
+      - series: 'ipam_history_oldest_event_timestamp_seconds{job="busy",instance="ipamd-1:7400"}'
+        values: '-2592000+60x30'
     alert_rule_test:
       - eval_time: 15m
         alertname: IPAMTimeAhead

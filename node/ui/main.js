@@ -6,6 +6,7 @@ import { byId, h, patch } from "./lib/dom.js";
 import { sequence, sleep, throttle } from "./lib/tasks.js";
 import { accessPage } from "./pages/access.js";
 import { activityPage } from "./pages/activity.js";
+import { changesPage } from "./pages/changes.js";
 import { clusterPage } from "./pages/cluster.js";
 import { overviewPage } from "./pages/overview.js";
 import { poolPage } from "./pages/pool.js";
@@ -36,6 +37,8 @@ const PAGES = new Map(
   Object.entries({
     "": overviewPage,
     pools: poolPage,
+    "claim-log": changesPage,
+    "pool-log": changesPage,
     search: searchPage,
     activity: activityPage,
     cluster: clusterPage,
@@ -81,7 +84,7 @@ async function navigate() {
   const [firstTenant] = session.tenants;
   const create = PAGES.get(route.page);
   if (!route.tenant && firstTenant) return replace(href({ ...route, tenant: firstTenant }));
-  const isIncomplete = route.page === "pools" ? !route.name : route.page === "search" && !route.params.q;
+  const isIncomplete = create === poolPage || create === changesPage ? !route.name : route.page === "search" && !route.params.q;
   if (!create || isIncomplete || (!route.tenant && route.page && !CLUSTER_PAGES.includes(route.page))) return replace(href({}));
   if (current?.tenant !== route.tenant) {
     clearPools();

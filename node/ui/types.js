@@ -5,7 +5,7 @@
 
 /**
  * @template T
- * @typedef {{items: T[], nextPageToken?: string, revision: number}} Page
+ * @typedef {{items: T[], nextPageToken?: string, revision: number, historySince?: string}} Page
  */
 
 /**
@@ -139,6 +139,21 @@
  * @property {string} [to]
  * @property {string} [toBy]
  * @property {number} [toRevision]
+ * @property {{to: string, labels?: Labels, description?: string}[]} [earlier] The values until each edit, oldest first.
+ * @property {boolean} [earlierOmitted] Later edits are missing from `earlier`.
+ * @property {string} [valuesUnknownBefore]
+ */
+
+/**
+ * @typedef {object} LoggedChange A row of a change log.
+ * @property {string} at
+ * @property {string} type
+ * @property {string} name
+ * @property {string} [cidr]
+ * @property {string} [actor]
+ * @property {string} [source]
+ * @property {{field: string, key?: string, before?: unknown, after?: unknown}[]} [fields]
+ * @property {true} [valuesUnknown]
  */
 
 /**

@@ -62,6 +62,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "map/preview.js"
     "pages/access.js"
     "pages/activity.js"
+    "pages/changes.js"
     "pages/claim-columns.js"
     "pages/claim-rows.js"
     "pages/claim-selection.js"
@@ -97,6 +98,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "widgets/parts.js"
     "widgets/past-holders.js"
     "widgets/tree.js"
+    "widgets/values.js"
 };
 
 struct ConsoleFile {

@@ -11,6 +11,7 @@ import { snapshotOf } from "../pages/claim-rows.js";
 import { ApiError, get, problemOf, tenantPath } from "../state/api.js";
 import { pools } from "../state/pools.js";
 import { checkbox } from "../widgets/parts.js";
+import { change } from "../widgets/values.js";
 import { openBulkDialog } from "./bulk.js";
 import { ipamctl } from "./command.js";
 import { parseLabels } from "./fields.js";
@@ -152,18 +153,6 @@ export function releaseClaims(tenant, pool, claims, onSettled) {
   const introduction = `Make sure that nothing uses these blocks any more.${grace ? ` The pool has a grace period of ${duration(grace)}.` : ""}`;
   const title = `Release ${plural(claims.length, "claim")}?`;
   openBulkDialog(claims, { title, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan }, onSettled);
-}
-
-/**
- * A field's value before and after, unless they are the same.
- * @param {string} label
- * @param {string | undefined} before
- * @param {string | undefined} after
- */
-function change(label, before, after) {
-  /** @type {(tag: "del" | "ins", value?: string) => HTMLElement} */
-  const show = (tag, value) => (value === undefined ? h("i", {}, "none") : h(tag, {}, value || '""'));
-  return before === after ? [] : [h("div", { class: "change" }, `${label}: `, show("del", before), " → ", show("ins", after))];
 }
 
 /**

@@ -7,7 +7,7 @@ import { h, patch } from "../lib/dom.js";
 import { exactTime } from "../lib/format.js";
 import { sequence } from "../lib/tasks.js";
 import { findActors } from "../state/actors.js";
-import { editedFields } from "../state/edits.js";
+import { editKey, findEdits } from "../state/edits.js";
 import { joinRelocations, replay } from "../state/events.js";
 import { live, RECENT_MAX } from "../state/live.js";
 import { hrefWith } from "../state/route.js";
@@ -24,6 +24,8 @@ export function activityPage({ tenant }, signal) {
   const begin = sequence();
   /** @type {Map<number, string | undefined>} The actors of the rows on screen, by revision. */
   let actors = new Map();
+  /** @type {Awaited<ReturnType<typeof findEdits>>} */
+  let edits = new Map();
   /** @type {{before?: string, changes?: Change[]}} An older page, which never changes. */
   let older = {};
 
@@ -44,6 +46,8 @@ export function activityPage({ tenant }, signal) {
     if (!isLatest()) return;
     actors = new Map(changes.map(({ revision }) => [revision, actors.get(revision) ?? found.get(revision)]));
     render(changes, Boolean(before));
+    edits = await findEdits(tenant, changes, edits);
+    if (isLatest()) render(changes, Boolean(before));
   }
 
   /**
@@ -52,7 +56,7 @@ export function activityPage({ tenant }, signal) {
    */
   function render(changes, isOlder) {
     const rows = joinRelocations(changes).map((change) => [
-      describeChange(change),
+      describeChange(change, edits.get(editKey(change))),
       change.pool && poolLink(change.pool),
       actors.get(change.revision),
       h("time", { datetime: change.at, title: change.at }, exactTime(change.at)),
@@ -70,8 +74,6 @@ export function activityPage({ tenant }, signal) {
         h(
           "span",
           { class: "muted" },
-          changes.some((change) => change.type.endsWith("Changed") && editedFields(change).length === 0) &&
-            "The history does not keep what an edit changed. Fields are named if this tab saw the claim or pool before the edit. ",
           !hasRole("viewer") && "Your role shows who claimed and released. The rest is in the cluster's audit log.",
         ),
         isOlder && h("a", { class: "button", href: hrefWith({ before: undefined }) }, "Newest"),

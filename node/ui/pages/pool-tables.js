@@ -12,8 +12,10 @@ import * as ip from "../lib/ip.js";
 import { get, list, tenantPath } from "../state/api.js";
 import { blockHref } from "../state/route.js";
 import { actorName, hasRole } from "../state/session.js";
+import { endingOf, holderName } from "../widgets/block.js";
 import { fixedColumns, pagedTable } from "../widgets/paged-table.js";
 import { badge, blockLink, stateOf, table, time } from "../widgets/parts.js";
+import { historyReach, inWords, valuesDuring } from "../widgets/values.js";
 import { claimColumns } from "./claim-columns.js";
 import { claimRows } from "./claim-rows.js";
 import { claimSelection } from "./claim-selection.js";
@@ -156,15 +158,15 @@ export function historyTable(tenant, { name: pool, status }) {
     ],
     load: async (filters, pageToken, limit) => {
       const page = await list(tenantPath(tenant, "history"), { ...filters, pool, space: status.space, pageToken }, limit);
-      return { ...page, note: "Ended allocations come first, oldest first." };
+      return { ...page, note: `Ended allocations come first, oldest first. ${historyReach(page.historySince)}` };
     },
     draw: fixedColumns("History", {
       Block: (row) => blockLink(pool, row.cidr),
-      Holder: (row) => h("strong", {}, row.claim ?? (row.child ? `Pool ${row.child}` : "Another tenant")),
+      Holder: (row) => [holderName(row), valuesDuring(row)],
       Owner: (row) => row.owner,
       From: (row) => stamp(row.from, row.fromBy),
       Until: (row) => row.to && stamp(row.to, row.toBy),
-      State: (row) => (row.to ? badge(row.reason === "expired" ? "Expired" : "Released", "neutral") : badge("Current", "info")),
+      State: (row) => (row.to ? badge(inWords(endingOf(row)), "neutral") : badge("Current", "info")),
     }),
     csv: () => ({
       cidr: (row) => row.cidr,
@@ -175,7 +177,7 @@ export function historyTable(tenant, { name: pool, status }) {
       fromBy: (row) => row.fromBy,
       to: (row) => row.to,
       toBy: (row) => row.toBy,
-      reason: (row) => row.reason,
+      reason: (row) => row.replacedBy ?? row.reason,
       generation: (row) => row.generation,
     }),
   };

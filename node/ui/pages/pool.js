@@ -20,6 +20,7 @@ import { hasRole } from "../state/session.js";
 import { clearInspector } from "../widgets/inspector.js";
 import { createMenu } from "../widgets/menu.js";
 import { badge, button, cidrSummary, freeSubnets, poolLink, stats } from "../widgets/parts.js";
+import { changesTable } from "./changes.js";
 import { createSettings } from "./pool-settings.js";
 import { claimsTable, freeTable, historyTable } from "./pool-tables.js";
 
@@ -31,6 +32,7 @@ const TABS = [
   { id: "claims", label: "Claims", create: claimsTable },
   { id: "free", label: "Free blocks", create: freeTable },
   { id: "history", label: "History", create: historyTable },
+  { id: "changes", label: "Changes", create: (tenant, { name }) => changesTable(tenant, "pool", name) },
   { id: "settings", label: "Settings", create: createSettings },
 ];
 

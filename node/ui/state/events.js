@@ -1,6 +1,6 @@
 // Reads a tenant's events from the watch endpoint. It uses `fetch`, because `EventSource` cannot send a token.
 
-/** @import {Claim, Pool, PoolRef} from "../types.js" */
+/** @import {PoolRef} from "../types.js" */
 
 import { ApiError, decode, open, tenantPath } from "./api.js";
 
@@ -16,7 +16,7 @@ import { ApiError, decode, open, tenantPath } from "./api.js";
  * @property {string} name The name of the claim, pool or tenant.
  * @property {string} [cidr] A claim's block.
  * @property {PoolRef} [pool] A claim's pool.
- * @property {Claim | Pool} [object] As it was when the event was read, which may be after later edits.
+ * @property {string} [partOf] The rename, move, handover or growth that the event belongs to.
  * @property {Change} [from] For a rename or move: the release of the old name or block.
  */
 
@@ -116,7 +116,7 @@ export function order(one, other) {
  * @returns {Change}
  */
 export function parseEvent({ revision, ordinal, data }) {
-  const { at, type, object } = JSON.parse(data);
+  const { at, type, object, partOf } = JSON.parse(data);
   return {
     revision,
     ordinal,
@@ -125,25 +125,21 @@ export function parseEvent({ revision, ordinal, data }) {
     name: object?.name ?? "",
     cidr: object?.status?.allocatedCIDR,
     pool: object?.status?.pool,
-    object: object?.status?.generation || object?.status?.allocatedCIDRs ? object : undefined,
+    partOf,
   };
 }
 
 /**
- * Joins the events of each rename or move into one change. They are a release and an allocation in one revision. Unlike
- * in a batch that releases one claim and creates another, the new generation keeps the time of the first allocation.
+ * Joins the events of each rename or move into one change. They are a release and an allocation in one revision.
  * @param {Change[]} changes Newest first.
  * @returns {Change[]}
  */
 export function joinRelocations(changes) {
-  /** @param {Change} change */
-  const statusOf = ({ object }) => (object && "generation" in object.status ? object.status : undefined);
   return [...Map.groupBy(changes, ({ revision }) => revision).values()].flatMap((events) => {
+    const parts = events.filter(({ partOf }) => partOf === "rename" || partOf === "move");
+    const [from, to] = ["released", "allocated"].map((wanted) => parts.find(({ type }) => type === wanted));
+    if (!from || !to) return events;
     // Renaming a claim that is in use also confirms it.
-    const [to, from, extra] = events.slice(events[0]?.type === "confirmed" ? 1 : 0);
-    if (extra || to?.type !== "allocated" || from?.type !== "released") return events;
-    const first = statusOf(to)?.firstAllocatedAt;
-    const isSameClaim = first && first !== to.at && first === statusOf(from)?.firstAllocatedAt;
-    return isSameClaim ? [{ ...to, from }] : events;
+    return [{ ...to, from }, ...events.filter((event) => !parts.includes(event) && event.type !== "confirmed")];
   });
 }

@@ -11,14 +11,14 @@ import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { reservedFor } from "../lib/reserved.js";
 import { list, tenantPath } from "../state/api.js";
-import { remember } from "../state/edits.js";
 import { actorName, hasRole } from "../state/session.js";
-import { badge, button, chips, facts, poolLink, stateOf, time } from "./parts.js";
+import { badge, button, chips, facts, logLink, poolLink, stateOf, time } from "./parts.js";
+import { valuesDuring } from "./values.js";
 
 const HISTORY_ROWS_MAX = 1000;
 const HOLDERS_SHOWN = 10;
 /** @type {Record<string, string>} The changes that end an allocation without a release. */
-const REPLACEMENTS = { rename: "renamed", growth: "grown", handover: "handed over" };
+const REPLACEMENTS = { rename: "renamed", move: "moved", growth: "grown", handover: "handed over" };
 
 /**
  * Whether the whole block can be claimed.
@@ -44,7 +44,6 @@ export function blockHeading(lookup) {
 export function blockFacts({ allocation, claim, by, pools }) {
   const pool = allocation?.pool ?? pools.at(-1);
   if (!allocation) return pool && facts([["Pool", poolLink(pool)]]);
-  if (claim) remember(claim);
   const isReleased = allocation.phase === "Released";
   const isExcluded = allocation.purpose === "Reservation" && allocation.reason !== undefined;
   const { dnsName, mac, others } = splitLabels(claim?.labels);
@@ -65,6 +64,7 @@ export function blockFacts({ allocation, claim, by, pools }) {
     ["Released", time(allocation.releasedAt)],
     ["Free from", isReleased && (time(allocation.reclaimAt) ?? "When an operator frees it")],
     ["Generation", claim && allocation.generation],
+    ["Changes", allocation.claim && logLink("claim", allocation.claim, "Change log")],
   ]);
 }
 
@@ -113,11 +113,11 @@ export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
     .slice(-HOLDERS_SHOWN)
     .reverse()
     .map((holding) => {
-      const { claim, owner, to = "" } = holding;
+      const { owner, to = "" } = holding;
       const ending = `${describeEnd(holding)} on ${dateTime(to)}`;
       const details = [holding.cidr !== cidr && ip.short(holding.cidr), owner, ending].filter(Boolean).join(" · ");
       const when = h("time", { datetime: to, title: `${holding.from} to ${to}` }, age(to));
-      return h("li", {}, when, h("span", {}, h("strong", {}, claim ?? "Another tenant"), h("small", {}, details)));
+      return h("li", {}, when, h("span", {}, holderName(holding), h("small", {}, details), valuesDuring(holding)));
     });
   const isCut = page.nextPageToken || ended.length > HOLDERS_SHOWN;
   return (
@@ -129,11 +129,23 @@ export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
   );
 }
 
+/** @param {Holding} holding */
+export function holderName({ claim, child }) {
+  return h("strong", {}, claim ? logLink("claim", claim) : child ? `Pool ${child}` : "Another tenant");
+}
+
 /**
  * How an allocation ended, and who ended it.
  * @param {Holding} holding
  */
-export function describeEnd({ reason, replacedBy, toBy }) {
-  if (reason === "expired") return "lease expired";
-  return `${replacedBy ? (REPLACEMENTS[replacedBy] ?? "replaced") : "released"}${toBy ? ` by ${actorName(toBy)}` : ""}`;
+export function describeEnd(holding) {
+  const ending = endingOf(holding);
+  return ending === "expired" ? "lease expired" : `${ending}${holding.toBy ? ` by ${actorName(holding.toBy)}` : ""}`;
+}
+
+/** @param {Holding} holding */
+export function endingOf({ reason, replacedBy }) {
+  // A move has a reason too.
+  if (replacedBy) return REPLACEMENTS[replacedBy] ?? "replaced";
+  return reason === "expired" ? reason : "released";
 }

@@ -1,15 +1,16 @@
 // Changes as sentences, and the list of the latest ones next to the map.
 
+/** @import {LoggedChange} from "../types.js" */
 /** @import {Change} from "../state/events.js" */
 
 import { byId, h, patch } from "../lib/dom.js";
 import { age } from "../lib/format.js";
-import { editedFields, remember, trackEdits } from "../state/edits.js";
 import { joinRelocations } from "../state/events.js";
 import { live } from "../state/live.js";
 import { pools } from "../state/pools.js";
 import { href } from "../state/route.js";
-import { blockLink, poolLink } from "./parts.js";
+import { blockLink, logLink, poolLink } from "./parts.js";
+import { changedFields } from "./values.js";
 
 const SHOWN = 6;
 
@@ -31,9 +32,11 @@ const CLAIM_EVENTS = {
 /** @type {Record<string, string>} */
 const VERBS = { Changed: "edited", BlockAdded: "got a block", BlockRemoved: "gave up a block" };
 
-/** @param {Change} change */
-export function describeChange(change) {
-  const { type, name, cidr, pool, from } = change;
+/**
+ * @param {Change} change
+ * @param {LoggedChange} [edit] Its row in the change log. Without it, an edit links there.
+ */
+export function describeChange({ type, name, cidr, pool, from, partOf }, edit) {
   if (from?.cidr && cidr) {
     const what =
       from.name === name
@@ -41,8 +44,8 @@ export function describeChange(change) {
         : [h("strong", {}, from.name), " renamed to ", h("strong", {}, name), " at ", blockLink(pool, cidr)];
     return h("span", {}, what);
   }
-  const fields = editedFields(change);
-  const edited = fields.length > 0 && h("small", {}, `Changed: ${fields.join(", ")}`);
+  const log = type === "claimChanged" ? "claim" : type === "poolChanged" && "pool";
+  const edited = edit ? changedFields(edit) : log && name && h("small", {}, logLink(log, name, "What changed?"));
   const [, kind, verb = ""] = /^(pool|tenant)(\w+)$/.exec(type) ?? [];
   if (kind) {
     const subject = kind === "pool" && pools.byName.has(name) ? poolLink(name) : name;
@@ -55,12 +58,12 @@ export function describeChange(change) {
       edited,
     );
   }
-  return h("span", {}, cidr ? blockLink(pool, cidr) : "Block", ` ${CLAIM_EVENTS[type] ?? type} `, h("strong", {}, name), edited);
+  // The other half of a rename or move may be on another page.
+  const words = partOf && type === "released" ? `was part of a ${partOf} of` : (CLAIM_EVENTS[type] ?? type);
+  return h("span", {}, cidr ? blockLink(pool, cidr) : "Block", ` ${words} `, h("strong", {}, name), edited);
 }
 
 export function renderFeed() {
-  if (live.recent) trackEdits(live.recent);
-  pools.byName.forEach(remember);
   const changes = live.recent && joinRelocations(live.recent);
   const rows = changes?.slice(0, SHOWN).map((change) => {
     const when = h("time", { datetime: change.at, title: change.at }, age(change.at));

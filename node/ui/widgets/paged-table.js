@@ -140,7 +140,7 @@ export function pagedTable(spec) {
       h(
         "div",
         { class: "pager" },
-        h("span", { class: "muted" }, (items.length > 0 || nextPageToken) && total),
+        h("span", { class: "muted" }, items.length > 0 || nextPageToken ? total : note),
         token && h("a", { class: "button", href: hrefWith({ page: previous.get(token) }) }, back),
         nextPageToken && h("a", { class: "button", href: hrefWith({ page: nextPageToken }) }, "Next"),
       ),

@@ -7,7 +7,7 @@ import { byId, h, patch } from "../lib/dom.js";
 import { count, dateTime, pairs, percent, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { utilization } from "../state/pools.js";
-import { blockHref, poolHref } from "../state/route.js";
+import { blockHref, href, poolHref } from "../state/route.js";
 
 /**
  * @param {string} label
@@ -149,6 +149,15 @@ export function poolLink(pool) {
  */
 export function blockLink(pool, cidr) {
   return h("a", { class: "address", href: blockHref(pool, cidr) }, ip.short(cidr));
+}
+
+/**
+ * A link to a change log.
+ * @param {"claim" | "pool"} kind
+ * @param {string} name
+ */
+export function logLink(kind, name, label = name) {
+  return h("a", { href: href({ page: `${kind}-log`, name }), title: `Change log of ${name}` }, label);
 }
 
 /**

@@ -7,12 +7,12 @@
 
 import { h, patch } from "../lib/dom.js";
 import { count, exactTime, localDay } from "../lib/format.js";
-import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { get, isTemporary, list, problemOf, tenantPath } from "../state/api.js";
 import { go, hrefWith } from "../state/route.js";
-import { describeEnd } from "./block.js";
+import { describeEnd, holderName } from "./block.js";
 import { blockLink, table } from "./parts.js";
+import { historyReach, valuesDuring } from "./values.js";
 
 const ROWS_READ_MAX = 10_000;
 const ROWS_SHOWN = 200;
@@ -72,8 +72,9 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
   if (first.getTime() > Date.now()) return callout("bad", "That day is in the future.");
   const [start, end] = [first.getTime(), new Date(last.getFullYear(), last.getMonth(), last.getDate() + 1).getTime()];
   const cidr = ip.cidr(block);
-  /** @type {Page<Holding> & {historySince?: string}} */
-  const { items, nextPageToken, historySince } = await list(tenantPath(tenant, "history"), { cidr }, ROWS_READ_MAX);
+  const query = { cidr, since: new Date(Math.max(0, start)).toISOString() };
+  /** @type {Page<Holding>} */
+  const { items, nextPageToken, historySince } = await list(tenantPath(tenant, "history"), query, ROWS_READ_MAX);
   const since = historySince ? Date.parse(historySince) : Date.now();
   const held = items
     .filter(({ purpose, from, to }) => purpose !== "Child" && Date.parse(from) < end && (!to || Date.parse(to) >= start))
@@ -91,11 +92,13 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
   }
   const rest = start < since ? `from ${exactTime(since)} on` : "for that time";
   const headings = ["Holder", "Block", "Owner", "From", "Until"];
+  const rows = held.slice(0, ROWS_SHOWN).map((holding) => holderRow(holding, start, end));
+  const reach = start >= since && historyReach(historySince);
   return [
     h("h2", {}, `Holders ${on === until ? "on" : "during"} ${DAY.formatRange(first, last)}`),
-    h("p", { class: "muted" }, `Everybody who held it at any time from midnight to midnight. Times are in ${ZONE}.`),
+    h("p", { class: "muted" }, `Everybody who held it at any time from midnight to midnight. Times are in ${ZONE}. `, reach),
     ...[...doubts].map((doubt) => doubt && callout("warning", doubt)),
-    held.length > 0 && table("Holders", headings, held.slice(0, ROWS_SHOWN).map(holderRow)),
+    held.length > 0 && table("Holders", headings, rows),
     held.length === 0 && end > since && !nextPageToken && callout("neutral", `No holder is recorded ${rest}.`),
   ];
 }
@@ -129,14 +132,17 @@ async function doubtAt(tenant, cidr, moment) {
   }
 }
 
-/** @param {Holding} holding */
-function holderRow(holding) {
-  const { claim, labels, pool, cidr, space, owner, from, to } = holding;
-  const { dnsName, mac } = splitLabels(labels);
+/**
+ * @param {Holding} holding
+ * @param {number} startMs
+ * @param {number} endMs
+ */
+function holderRow(holding, startMs, endMs) {
+  const { pool, cidr, space, owner, from, to } = holding;
   /** @param {string} [text] */
   const detail = (text) => text && h("small", {}, text);
   return [
-    [h("strong", {}, claim ?? "Another tenant"), detail(dnsName), detail(mac)],
+    [holderName(holding), valuesDuring(holding, startMs, endMs)],
     [blockLink(pool, cidr), space !== "default" && detail(`in space ${space}`)],
     owner,
     h("time", { datetime: from, title: from }, exactTime(from)),

@@ -1,0 +1,81 @@
+// The values that a claim or pool had in the past, and how they changed.
+
+/** @import {Holding, Labels, LoggedChange} from "../types.js" */
+
+import { h } from "../lib/dom.js";
+import { exactTime, pairs } from "../lib/format.js";
+import { splitLabels } from "../lib/host.js";
+
+/** @type {Record<string, string>} The console's words for fields. Others are named as in the API. */
+const FIELDS = {
+  description: "Note",
+  labels: "Label",
+  "labels dns-name": "DNS name",
+  "labels mac": "MAC address",
+  cidr: "Block",
+  cidrs: "CIDRs",
+  dns: "DNS",
+  mtu: "MTU",
+  dhcpRanges: "DHCP ranges",
+  exclude: "Excluded addresses",
+};
+
+/**
+ * An API name such as `handedOver` as "Handed over".
+ * @param {string} name
+ */
+export function inWords(name) {
+  return name.charAt(0).toUpperCase() + name.slice(1).replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+}
+
+/** @param {string} [since] */
+export function historyReach(since) {
+  return since ? `The history goes back to ${exactTime(since)}.` : "";
+}
+
+/**
+ * A field's value before and after, unless they are the same.
+ * @param {string} label
+ * @param {string | undefined} before
+ * @param {string | undefined} after
+ */
+export function change(label, before, after) {
+  /** @type {(tag: "del" | "ins", value?: string) => HTMLElement} */
+  const show = (tag, value) => (value === undefined ? h("i", {}, "none") : h(tag, {}, value || '""'));
+  return before === after ? [] : [h("div", { class: "change" }, `${label}: `, show("del", before), " → ", show("ins", after))];
+}
+
+/** @param {LoggedChange} logged */
+export function changedFields({ fields = [], valuesUnknown }) {
+  /** @param {unknown} value */
+  const text = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+  const lines = fields.flatMap(({ field, key = "", before, after }) =>
+    change(FIELDS[`${field} ${key}`] ?? `${FIELDS[field] ?? inWords(field)} ${key}`.trim(), text(before), text(after)),
+  );
+  return [...lines, valuesUnknown && h("small", {}, "Values unknown: they were not recorded before version 0.5.0.")];
+}
+
+/** @param {{labels?: Labels, description?: string}} values */
+export function valuesText({ labels, description }) {
+  const { dnsName, mac, others } = splitLabels(labels);
+  return [dnsName, mac, ...pairs(others), description].filter(Boolean).join(" · ");
+}
+
+/**
+ * The labels and notes that an allocation had from `startMs` until before `endMs`, oldest first.
+ * @param {Holding} holding
+ */
+export function valuesDuring(holding, startMs = 0, endMs = Infinity) {
+  const { earlier = [], earlierOmitted, valuesUnknownBefore, to } = holding;
+  const periods = earlier.map((values) => ({ to: values.to, text: valuesText(values) || "no labels or note" }));
+  if (valuesUnknownBefore) periods.unshift({ to: valuesUnknownBefore, text: "labels and note unknown" });
+  const relevant = periods.filter((period) => Date.parse(period.to) >= startMs);
+  const last = relevant.findIndex((period) => Date.parse(period.to) >= endMs);
+  const lines = relevant.slice(0, last + 1 || undefined).map((period) => `Until ${exactTime(period.to)}: ${period.text}`);
+  if (last < 0 && earlierOmitted) lines.push("The change log has the later edits.");
+  // After omitted edits, the last values are only known to apply at the allocation's end.
+  if (last < 0 && (!earlierOmitted || (to ? Date.parse(to) : Date.now()) < endMs)) {
+    lines.push(lines.length > 0 ? `Then: ${valuesText(holding) || "no labels or note"}` : valuesText(holding));
+  }
+  return lines.map((line) => line && h("small", {}, line));
+}

@@ -14,11 +14,12 @@ import { decode, isTemporary, open, problemOf } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { badge, button, table, toast } from "../widgets/parts.js";
 
+/** @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target A released claim has no revision. */
 /** @typedef {"unknown" | "refused" | "unsent" | "ready" | "done" | "same" | "unchecked"} State */
 
 /**
  * @typedef {object} Job The change of one claim.
- * @property {Snapshot} claim
+ * @property {Target} claim
  * @property {State} state
  * @property {string} [detail] The reason for the state.
  * @property {boolean} [isInDoubt] An earlier write may have been applied.
@@ -27,9 +28,10 @@ import { badge, button, table, toast } from "../widgets/parts.js";
 
 /**
  * @typedef {object} Plan
- * @property {(claim: Snapshot) => HTMLElement[]} changes Empty if the claim is already as requested.
+ * @property {(claim: Target) => HTMLElement[]} changes Empty if the claim is already as requested.
  * @property {(job: Job, send: (request: Request) => Promise<unknown>) => Promise<void>} run Throws to refuse the row.
- * @property {(claim: Snapshot) => string[]} commands
+ * @property {(claim: Target) => string[]} commands
+ * @property {number} [unchangedStatus] The HTTP status of a dry run that has nothing to do.
  */
 
 /**
@@ -40,6 +42,7 @@ import { badge, button, table, toast } from "../widgets/parts.js";
  * @property {string} submit A verb, such as "Save".
  * @property {string} done Its participle.
  * @property {boolean} [danger]
+ * @property {(written: Target[]) => () => void} [offerUndo] Called after each round of writes. Returns the action of Undo.
  * @property {() => Plan | undefined} plan Reads the fields. Undefined while they ask for nothing. May throw a `refusal`.
  */
 
@@ -47,7 +50,7 @@ const CHECK_DELAY_MS = 300;
 const DRAW_PAUSE_MS = 100;
 
 /**
- * @param {Snapshot[]} claims
+ * @param {Target[]} claims
  * @param {BulkSpec} spec
  * @param {(settled: Job[]) => void} onSettled Gets the jobs that have a final result, after each round of writes.
  */
@@ -85,6 +88,8 @@ export function openBulkDialog(claims, spec, onSettled) {
   let phase = "checking";
   let failure = "";
   let timer = 0;
+  /** @type {(() => void) | undefined} */
+  let undo;
 
   /** @param {...State} wanted */
   const having = (...wanted) => jobs.filter((job) => wanted.includes(job.state));
@@ -114,7 +119,11 @@ export function openBulkDialog(claims, spec, onSettled) {
     const submit = h("button", { type: "submit", class: style, disabled: isBusy || !(isRetry || due) }, label);
     const leave =
       phase === "writing" ? button("Stop", begin) : button(phase === "written" ? "Close" : "Cancel", () => dialog.close());
-    patch(actions, leave, (phase !== "written" || due > 0) && submit);
+    const undoButton = button("Undo…", () => {
+      dialog.close();
+      undo?.();
+    });
+    patch(actions, leave, phase === "written" && undo && undoButton, (phase !== "written" || due > 0) && submit);
   }
 
   /**
@@ -156,10 +165,13 @@ export function openBulkDialog(claims, spec, onSettled) {
     let outage = "";
     const isLatest = await each([...jobs], async (job) => {
       try {
-        await plan.run({ ...job }, async (request) =>
-          decode(await open({ ...request, query: { ...request.query, dryRun: true } })),
-        );
-        job.state = plan.changes(job.claim).length > 0 ? "ready" : "same";
+        let isSame = plan.changes(job.claim).length === 0;
+        await plan.run({ ...job }, async (request) => {
+          const response = await open({ ...request, query: { ...request.query, dryRun: true } });
+          isSame ||= response.status === plan.unchangedStatus;
+          return decode(response);
+        });
+        job.state = isSame ? "same" : "ready";
       } catch (error) {
         const problem = problemOf(error);
         if (isTemporary(problem)) outage = `${problem.detail} Nothing was changed.`;
@@ -172,7 +184,10 @@ export function openBulkDialog(claims, spec, onSettled) {
     const lines = having("ready").flatMap((job) => plan.commands(job.claim));
     const script = h("div", { class: "command" }, h("code", {}, lines.join("\n")));
     const caveat = h("small", {}, "These commands do not check whether somebody has edited a claim since you selected it.");
-    patch(commands, lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, caveat));
+    patch(
+      commands,
+      lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, claims[0]?.revision && caveat),
+    );
     draw();
   }
 
@@ -217,6 +232,8 @@ export function openBulkDialog(claims, spec, onSettled) {
     await each(having("ready", "unknown", "unsent"), (job) => write(previewed, job));
     for (const job of having("ready")) job.state = "unsent";
     phase = "written";
+    const written = having("done", "unknown").map(({ claim }) => claim);
+    if (written.length > 0) undo = spec.offerUndo?.(written);
     draw();
     rows.firstElementChild?.scrollTo(0, 0);
     actions.querySelector("button")?.focus();
@@ -238,4 +255,5 @@ export function openBulkDialog(claims, spec, onSettled) {
   dialog.showModal();
   // A stray Enter must not confirm a release.
   if (spec.danger) actions.querySelector("button")?.focus();
+  return dialog;
 }

@@ -16,6 +16,7 @@ import { ipamctl } from "./command.js";
 import { labelsEdit, labelsField, NAME, noteField, parseLabels, parseNumber, sizeOptions } from "./fields.js";
 import { createForm, openDialog, refusal } from "./form.js";
 import { hostEdit, hostFields, sameMacWarning, subnetWarning } from "./host.js";
+import { offerUndo } from "./restore.js";
 
 /**
  * Opens the dialog that claims a pool's next free block.
@@ -242,7 +243,8 @@ export function releaseClaim(tenant, { name, status }) {
     done: async () => {
       // Releasing an ended generation also succeeds, so only the claim's present state tells the two cases apart.
       const newer = await get(tenantPath(tenant, "claims", name)).catch(() => undefined);
-      toast(newer ? `Generation ${generation} had already ended. A newer claim ${name} keeps its block.` : `Released ${cidr}.`);
+      if (newer) toast(`Generation ${generation} had already ended. A newer claim ${name} keeps its block.`);
+      else offerUndo(tenant, [{ name, cidr: status.allocatedCIDR, generation }]);
     },
   });
 }

@@ -2,7 +2,7 @@
 // Revisions never repeat, so a newer claim of the same name is refused like any other change.
 
 /** @import {Snapshot} from "../pages/claim-rows.js" */
-/** @import {Job, Plan} from "./bulk.js" */
+/** @import {Job, Plan, Target} from "./bulk.js" */
 
 import { h } from "../lib/dom.js";
 import { duration, pairs, plural } from "../lib/format.js";
@@ -16,6 +16,7 @@ import { openBulkDialog } from "./bulk.js";
 import { ipamctl } from "./command.js";
 import { parseLabels } from "./fields.js";
 import { refusal } from "./form.js";
+import { offerUndo } from "./restore.js";
 
 /** @typedef {{description?: string, owner?: string, labels: Record<string, string | null>}} Edit Null removes a label. */
 
@@ -74,7 +75,7 @@ export function editClaims(tenant, claims, onSettled) {
  * @returns {Plan}
  */
 function editPlan(tenant, { owner, ...body }, flags) {
-  /** @param {Snapshot} claim */
+  /** @param {Target} claim */
   function patched(claim) {
     const before = new Map(Object.entries(claim.labels ?? {}));
     return [
@@ -82,7 +83,7 @@ function editPlan(tenant, { owner, ...body }, flags) {
       ...Object.entries(body.labels).flatMap(([key, value]) => change(key, before.get(key), value ?? undefined)),
     ];
   }
-  /** @param {Snapshot} claim */
+  /** @param {Target} claim */
   const isHandedOver = (claim) => owner && owner !== claim.owner;
   return {
     changes: (claim) => [...change("Owner", claim.owner, owner ?? claim.owner), ...patched(claim)],
@@ -152,7 +153,8 @@ export function releaseClaims(tenant, pool, claims, onSettled) {
   };
   const introduction = `Make sure that nothing uses these blocks any more.${grace ? ` The pool has a grace period of ${duration(grace)}.` : ""}`;
   const title = `Release ${plural(claims.length, "claim")}?`;
-  openBulkDialog(claims, { title, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan }, onSettled);
+  const spec = { title, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan };
+  openBulkDialog(claims, { ...spec, offerUndo: (released) => offerUndo(tenant, released) }, onSettled);
 }
 
 /**
@@ -175,7 +177,7 @@ function isConflict(error) {
 }
 
 /**
- * @param {Snapshot} claim
+ * @param {Target} claim
  * @param {Snapshot | undefined} now
  */
 function conflict(claim, now) {

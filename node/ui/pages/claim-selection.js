@@ -33,7 +33,7 @@ export function claimSelection(tenant, pool, matching, redraw) {
   /** The name of the row that was clicked last, where a range starts. */
   let anchor = "";
   let message = "";
-  /** @type {WeakSet<Snapshot>} Outdated by the user's own write. Their rows can be selected once they are read again. */
+  /** @type {WeakSet<Job["claim"]>} Outdated by the user's own write. Their rows can be selected once they are read again. */
   const written = new WeakSet();
 
   /** @param {ClaimRow} row */

@@ -6,6 +6,7 @@
 /** @import {TableSpec} from "../widgets/paged-table.js" */
 
 import { sizeOptions } from "../forms/fields.js";
+import { releasedClaim, restoreButton } from "../forms/restore.js";
 import { h } from "../lib/dom.js";
 import { count, pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
@@ -19,6 +20,7 @@ import { historyReach, inWords, valuesDuring } from "../widgets/values.js";
 import { claimColumns } from "./claim-columns.js";
 import { claimRows } from "./claim-rows.js";
 import { claimSelection } from "./claim-selection.js";
+import { historySelection } from "./history-selection.js";
 
 /** The API lists at most this many free blocks. */
 const FREE_BLOCKS_MAX = 1000;
@@ -147,6 +149,7 @@ export function freeTable(tenant, { name: pool, status }) {
 export function historyTable(tenant, { name: pool, status }) {
   /** @type {(at?: string, actor?: string) => (HTMLElement | string | undefined)[]} */
   const stamp = (at, actor) => [time(at), actor && h("small", {}, `by ${actorName(actor)}`)];
+  const selection = hasRole("user", tenant) ? historySelection(tenant, () => paged.redraw()) : undefined;
   /** @type {TableSpec<Holding>} */
   const spec = {
     file: `${tenant}-${pool}-history`,
@@ -155,19 +158,34 @@ export function historyTable(tenant, { name: pool, status }) {
       { name: "cidr", label: "Address or CIDR", placeholder: status.allocatedCIDRs[0] },
       { name: "claim", label: "Claim", placeholder: "exact name" },
       { name: "owner", label: "Owner", placeholder: "exact owner" },
+      {
+        name: "phase",
+        label: "State",
+        options: [
+          ["", "All"],
+          ["Released", "Ended"],
+        ],
+      },
     ],
+    onFilter: selection?.clear,
+    toolbar: selection?.bar,
     load: async (filters, pageToken, limit) => {
       const page = await list(tenantPath(tenant, "history"), { ...filters, pool, space: status.space, pageToken }, limit);
       return { ...page, note: `Ended allocations come first, oldest first. ${historyReach(page.historySince)}` };
     },
-    draw: fixedColumns("History", {
-      Block: (row) => blockLink(pool, row.cidr),
-      Holder: (row) => [holderName(row), valuesDuring(row)],
-      Owner: (row) => row.owner,
-      From: (row) => stamp(row.from, row.fromBy),
-      Until: (row) => row.to && stamp(row.to, row.toBy),
-      State: (row) => (row.to ? badge(inWords(endingOf(row)), "neutral") : badge("Current", "info")),
-    }),
+    draw: fixedColumns(
+      "History",
+      {
+        Block: (row) => blockLink(pool, row.cidr),
+        Holder: (row) => [holderName(row), valuesDuring(row)],
+        Owner: (row) => row.owner,
+        From: (row) => stamp(row.from, row.fromBy),
+        Until: (row) => row.to && stamp(row.to, row.toBy),
+        State: (row) => (row.to ? badge(inWords(endingOf(row)), "neutral") : badge("Current", "info")),
+        ...(selection && { Action: (row) => restoreButton(tenant, releasedClaim(row), row.to) }),
+      },
+      selection?.show,
+    ),
     csv: () => ({
       cidr: (row) => row.cidr,
       name: (row) => row.claim ?? row.child,
@@ -181,5 +199,6 @@ export function historyTable(tenant, { name: pool, status }) {
       generation: (row) => row.generation,
     }),
   };
-  return pagedTable(spec);
+  const paged = pagedTable(spec);
+  return paged;
 }

@@ -5,6 +5,7 @@
 
 import { editClaim, reclaimBlock, releaseClaim } from "../forms/claim.js";
 import { moveClaim, renameClaim } from "../forms/relocate.js";
+import { releasedClaim, restoreButton } from "../forms/restore.js";
 import { h } from "../lib/dom.js";
 import { age, dateTime, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
@@ -94,8 +95,12 @@ export function blockActions(tenant, { allocation, claim }) {
       button("Release…", () => releaseClaim(tenant, claim), "danger"),
     ];
   }
-  const canReclaim = allocation?.phase === "Released" && hasRole("operator", tenant);
-  return canReclaim ? [button("Free now…", () => reclaimBlock(tenant, allocation), "danger")] : [];
+  if (allocation?.phase !== "Released") return [];
+  const { claim: name, cidr, generation, releasedAt } = allocation;
+  return [
+    name && restoreButton(tenant, { name, cidr, generation }, releasedAt),
+    hasRole("operator", tenant) && button("Free now…", () => reclaimBlock(tenant, allocation), "danger"),
+  ];
 }
 
 /**
@@ -103,7 +108,7 @@ export function blockActions(tenant, { allocation, claim }) {
  * @param {string} tenant
  * @param {Lookup} lookup
  */
-export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
+export async function earlierHolders(tenant, { cidr, space, heldInPart, allocation }) {
   // The history of a partly allocated block lists every allocation inside it.
   if (heldInPart) return;
   const page = await list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX);
@@ -117,7 +122,8 @@ export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
       const ending = `${describeEnd(holding)} on ${dateTime(to)}`;
       const details = [holding.cidr !== cidr && ip.short(holding.cidr), owner, ending].filter(Boolean).join(" · ");
       const when = h("time", { datetime: to, title: `${holding.from} to ${to}` }, age(to));
-      return h("li", {}, when, h("span", {}, holderName(holding), h("small", {}, details), valuesDuring(holding)));
+      const restore = !allocation && restoreButton(tenant, releasedClaim(holding), to);
+      return h("li", {}, when, h("span", {}, holderName(holding), h("small", {}, details), valuesDuring(holding), restore));
     });
   const isCut = page.nextPageToken || ended.length > HOLDERS_SHOWN;
   return (

@@ -156,15 +156,17 @@ export function pagedTable(spec) {
  * @template Row
  * @param {string} label
  * @param {Record<string, (row: Row) => Content>} columns
+ * @param {(rows: Row[]) => Parameters<typeof table>[3]} [boxes]
  * @returns {TableSpec<Row>["draw"]}
  */
-export function fixedColumns(label, columns) {
+export function fixedColumns(label, columns, boxes) {
   const cells = Object.values(columns);
   return (rows) =>
     table(
       label,
       Object.keys(columns),
       rows.map((row) => cells.map((cell) => cell(row))),
+      boxes?.(rows),
     );
 }
 

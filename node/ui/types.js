@@ -190,6 +190,9 @@
  * @typedef {object} SearchHit
  * @property {"Tenant" | "Pool" | "Claim"} kind
  * @property {string} name
+ * @property {string} [until] In a hit from the history: when its values ended.
+ * @property {string} [endedBy]
+ * @property {number} [generation]
  * @property {string[]} [cidrs]
  * @property {PoolRef} [pool]
  * @property {string} [owner]

@@ -5,17 +5,31 @@
 /** @import {Lookup, Page, SearchHit} from "../types.js" */
 
 import { addHost, canAddHost } from "../forms/claim.js";
+import { restoreButton } from "../forms/restore.js";
 import { h, patch } from "../lib/dom.js";
 import * as ip from "../lib/ip.js";
 import { sequence } from "../lib/tasks.js";
 import { get, list, tenantPath } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { pools } from "../state/pools.js";
-import { blockHref, href, hrefWith } from "../state/route.js";
+import { blockHref, go, href, hrefWith } from "../state/route.js";
 import { blockActions, blockFacts, blockHeading, earlierHolders, isFree } from "../widgets/block.js";
 import { PAGE_ROWS } from "../widgets/paged-table.js";
-import { badge, blockLink, button, chips, notice, poolLink, table } from "../widgets/parts.js";
+import {
+  badge,
+  blockLink,
+  button,
+  checkbox,
+  chips,
+  logLink,
+  notice,
+  poolLink,
+  syncCheckboxes,
+  table,
+  time,
+} from "../widgets/parts.js";
 import { createDayForm, pastHolders } from "../widgets/past-holders.js";
+import { historyReach, inWords } from "../widgets/values.js";
 
 /** A text search reads the whole tenant, and a date the whole history, so live updates repeat them at most this often. */
 const REPEAT_MS = 10_000;
@@ -24,6 +38,7 @@ const REPEAT_MS = 10_000;
 export function searchPage({ tenant }) {
   const [title, holders, matches] = [h("h1"), h("div", { class: "cards holders" }), h("div")];
   const [days, past] = [createDayForm(), h("div", { class: "past", "aria-live": "polite" })];
+  const scope = h("p");
   const begin = sequence();
   let searched = { key: "", at: 0 };
   let timer = 0;
@@ -31,11 +46,15 @@ export function searchPage({ tenant }) {
   /** @param {Route} route */
   async function update({ params }) {
     const { q = "", page, on, until } = params;
+    const history = params.history === "true" || undefined;
     const isLatest = begin();
     const block = ip.parse(q);
-    const key = `${page} ${on} ${until} ${q}`;
+    const key = `${page} ${on} ${until} ${history} ${q}`;
     const isNew = searched.key !== key;
     patch(title, "Results for ", h("q", {}, q));
+    const onchange = () => go(hrefWith({ history: history ? undefined : "true", page: undefined }));
+    patch(scope, checkbox("Include released hosts and earlier values", { checked: history, onchange }));
+    syncCheckboxes(scope);
     if (isNew) patch(matches, h("p", { class: "muted" }, "Searching…"));
     if (isNew) patch(past);
     days.element.hidden = !block;
@@ -55,15 +74,17 @@ export function searchPage({ tenant }) {
       const answer = (on || until) && (await pastHolders(tenant, block, params));
       if (searched.key === key) patch(past, answer, answer && cards.length > 0 && h("h2", { class: "eyebrow" }, "Now"));
       /** @type {Page<SearchHit>} */
-      const hits = await list(tenantPath(tenant, "search"), { q, pageToken: page }, PAGE_ROWS);
-      if (searched.key === key) patch(matches, hitTable(hits, q, cards.length > 0));
+      const hits = await list(tenantPath(tenant, "search"), { q, history, pageToken: page }, PAGE_ROWS);
+      const since = history && (hits.historySince ?? (await get(tenantPath(tenant, "history"), { limit: 1 })).historySince);
+      const reach = since && h("p", { class: "pager muted" }, historyReach(since));
+      if (searched.key === key) patch(matches, hitTable(tenant, hits, q, cards.length > 0), reach);
     } catch (error) {
       searched.key = "";
       throw error;
     }
   }
 
-  const element = h("div", {}, h("div", { class: "page-head" }, title), days.element, past, holders, matches);
+  const element = h("div", {}, h("div", { class: "page-head" }, title, scope), days.element, past, holders, matches);
   return { title: "Search", element, update };
 }
 
@@ -101,21 +122,13 @@ async function holderCards(tenant, block) {
 }
 
 /**
+ * @param {string} tenant
  * @param {Page<SearchHit>} hits
  * @param {string} query
  * @param {boolean} hasCards
  */
-function hitTable({ items, nextPageToken }, query, hasCards) {
-  const rows = items
-    .filter((hit) => hit.kind !== "Tenant")
-    .map(({ kind, name, cidrs = [], pool, owner, description, labels }) => [
-      h("strong", {}, kind === "Pool" ? poolLink(name) : h("a", { href: blockHref(pool, cidrs[0] ?? "") }, name)),
-      kind === "Pool" ? badge("Pool", "neutral") : badge("Claim", "info"),
-      cidrs.map((cidr) => h("div", {}, kind === "Pool" ? h("span", { class: "address" }, cidr) : blockLink(pool, cidr))),
-      pool && poolLink(pool),
-      owner,
-      [description && h("div", {}, description), chips(labels)],
-    ]);
+function hitTable(tenant, { items, nextPageToken }, query, hasCards) {
+  const rows = items.filter((hit) => hit.kind !== "Tenant").map((hit) => hitRow(tenant, hit));
   if (rows.length === 0) {
     const q = query.split(/[\s?,]+/).find(ip.parse);
     const lookup =
@@ -130,5 +143,26 @@ function hitTable({ items, nextPageToken }, query, hasCards) {
     table("Search results", ["Name", "Kind", "Block", "Pool", "Owner", "Note"], rows),
     nextPageToken &&
       h("div", { class: "pager" }, h("span"), h("a", { class: "button", href: hrefWith({ page: nextPageToken }) }, "Next")),
+  ];
+}
+
+/**
+ * @param {string} tenant
+ * @param {SearchHit} hit
+ */
+function hitRow(tenant, { kind, name, cidrs = [], pool, owner, description, labels, until, endedBy = "ended", generation }) {
+  const [cidr = ""] = cidrs;
+  const link = kind === "Pool" ? poolLink(name) : h("a", { href: blockHref(pool, cidr) }, name);
+  const released = generation && ["released", "expired"].includes(endedBy) ? { name, cidr, generation } : undefined;
+  const ending = endedBy === "edited" ? "Earlier values" : inWords(endedBy);
+  return [
+    h("strong", {}, until ? logLink(kind === "Pool" ? "pool" : "claim", name) : link),
+    until
+      ? [badge(ending, "warning"), h("small", {}, `${kind}, until `, time(until)), restoreButton(tenant, released, until)]
+      : badge(kind, kind === "Pool" ? "neutral" : "info"),
+    cidrs.map((cidr) => h("div", {}, kind === "Pool" ? h("span", { class: "address" }, cidr) : blockLink(pool, cidr))),
+    pool && poolLink(pool),
+    owner,
+    [description && h("div", {}, description), chips(labels)],
   ];
 }

@@ -6,7 +6,7 @@
 import { byId, h, patch } from "../lib/dom.js";
 import { health } from "../state/health.js";
 import { personName } from "../state/oidc.js";
-import { go, href } from "../state/route.js";
+import { currentRoute, go, href } from "../state/route.js";
 import { actorName, hasRole, roleIn, session, signOut } from "../state/session.js";
 import { button } from "./parts.js";
 
@@ -32,7 +32,8 @@ export function mountHeader() {
 /** @param {SubmitEvent} event */
 function submitSearch(event) {
   event.preventDefault();
-  if (query.value.trim()) go(href({ page: "search", params: { q: query.value.trim() } }));
+  const { history } = currentRoute().params;
+  if (query.value.trim()) go(href({ page: "search", params: { q: query.value.trim(), history } }));
 }
 
 /**

@@ -13,7 +13,7 @@ import { get, list, tenantPath } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go, href, hrefWith } from "../state/route.js";
-import { blockActions, blockFacts, blockHeading, earlierHolders, isFree } from "../widgets/block.js";
+import { blockActions, blockFacts, blockHeading, blockHistory, earlierHolders, isFree } from "../widgets/block.js";
 import { PAGE_ROWS } from "../widgets/paged-table.js";
 import {
   badge,
@@ -97,6 +97,7 @@ async function holderCards(tenant, block) {
   const first = await get(tenantPath(tenant, "lookup", ip.cidr(block)));
   const known = [first, ...(first.elsewhere ?? [])].filter((lookup) => lookup.pools.length > 0 || lookup.allocation);
   const cards = (known.length > 0 ? known : [first]).map(async (lookup) => {
+    const history = await blockHistory(tenant, lookup);
     const pool = lookup.allocation?.pool ?? lookup.pools.at(-1);
     const onMap = typeof pool === "string" && blockHref(pool, lookup.allocation?.cidr ?? lookup.cidr);
     const source = typeof pool === "string" && isFree(lookup) && pools.byName.get(pool);
@@ -107,15 +108,15 @@ async function holderCards(tenant, block) {
       (known.length > 1 || lookup.space !== "default") &&
         h("p", { class: "space" }, h("strong", {}, `In routing space ${lookup.space}`)),
       blockHeading(lookup),
-      blockFacts(lookup),
+      blockFacts(lookup, history),
       h(
         "div",
         { class: "actions" },
         onMap && h("a", { class: "button", href: onMap }, "Show on map"),
         canAdd && button("Add a host here…", () => addHost(tenant, source, ip.address(block))),
-        blockActions(tenant, lookup),
+        blockActions(tenant, lookup, history),
       ),
-      await earlierHolders(tenant, lookup),
+      earlierHolders(tenant, lookup, history),
     );
   });
   return Promise.all(cards);

@@ -1,7 +1,7 @@
 // What is known about one address or block: its state, its holder and its earlier holders.
 
 /** @import {Content} from "../lib/dom.js" */
-/** @import {Allocation, Holding, Lookup} from "../types.js" */
+/** @import {Allocation, Holding, Lookup, Page} from "../types.js" */
 
 import { editClaim, reclaimBlock, releaseClaim } from "../forms/claim.js";
 import { moveClaim, renameClaim } from "../forms/relocate.js";
@@ -41,8 +41,11 @@ export function blockHeading(lookup) {
   ];
 }
 
-/** @param {Lookup} lookup */
-export function blockFacts({ allocation, claim, by, pools }) {
+/**
+ * @param {Lookup} lookup
+ * @param {Page<Holding>} [history]
+ */
+export function blockFacts({ allocation, claim, by, pools }, history) {
   const pool = allocation?.pool ?? pools.at(-1);
   if (!allocation) return pool && facts([["Pool", poolLink(pool)]]);
   const isReleased = allocation.phase === "Released";
@@ -62,7 +65,7 @@ export function blockFacts({ allocation, claim, by, pools }) {
     ["Gateway", claim?.status.gateway],
     ["Since", !isExcluded && [time(allocation.allocatedAt), by && `, by ${actorName(by)}`]],
     ["Lease ends", time(allocation.expiresAt)],
-    ["Released", time(allocation.releasedAt)],
+    [isMovedAway(allocation, history) ? "Moved away" : "Released", time(allocation.releasedAt)],
     ["Free from", isReleased && (time(allocation.reclaimAt) ?? "When an operator frees it")],
     ["Generation", claim && allocation.generation],
     ["Changes", allocation.claim && logLink("claim", allocation.claim, "Change log")],
@@ -84,8 +87,9 @@ function holderFact({ claim, child, phase, ...block }) {
  * The buttons for an allocated block that the user's role allows.
  * @param {string} tenant
  * @param {Lookup} lookup
+ * @param {Page<Holding>} [history]
  */
-export function blockActions(tenant, { allocation, claim }) {
+export function blockActions(tenant, { allocation, claim }, history) {
   if (claim && hasRole("user", tenant)) {
     return [
       button("Edit", () => editClaim(tenant, claim)),
@@ -98,21 +102,37 @@ export function blockActions(tenant, { allocation, claim }) {
   if (allocation?.phase !== "Released") return [];
   const { claim: name, cidr, generation, releasedAt } = allocation;
   return [
-    name && restoreButton(tenant, { name, cidr, generation }, releasedAt),
+    name && !isMovedAway(allocation, history) && restoreButton(tenant, { name, cidr, generation }, releasedAt),
     hasRole("operator", tenant) && button("Free now…", () => reclaimBlock(tenant, allocation), "danger"),
   ];
+}
+
+/**
+ * Only the history tells a block that a move left behind from a released one.
+ * @param {Allocation} allocation
+ * @param {Page<Holding>} [history]
+ */
+function isMovedAway({ generation }, history) {
+  return history?.items.some((holding) => holding.generation === generation && holding.replacedBy === "move");
+}
+
+/**
+ * @param {string} tenant
+ * @param {Lookup} lookup
+ */
+export async function blockHistory(tenant, { cidr, space, heldInPart }) {
+  // The history of a partly allocated block lists every allocation inside it.
+  return heldInPart ? undefined : list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX);
 }
 
 /**
  * The claims that held any part of a block before, the latest first.
  * @param {string} tenant
  * @param {Lookup} lookup
+ * @param {Page<Holding>} [page]
  */
-export async function earlierHolders(tenant, { cidr, space, heldInPart, allocation }) {
-  // The history of a partly allocated block lists every allocation inside it.
-  if (heldInPart) return;
-  const page = await list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX);
-  /** @type {Holding[]} */
+export function earlierHolders(tenant, { cidr, allocation }, page) {
+  if (!page) return;
   const ended = page.items.filter((holding) => holding.to && holding.purpose !== "Child");
   const rows = ended
     .slice(-HOLDERS_SHOWN)

@@ -11,7 +11,7 @@ import { get, tenantPath } from "../state/api.js";
 import { pools } from "../state/pools.js";
 import { href, hrefWith, replace } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { blockActions, blockFacts, blockHeading, earlierHolders, isFree } from "./block.js";
+import { blockActions, blockFacts, blockHeading, blockHistory, earlierHolders, isFree } from "./block.js";
 import { button } from "./parts.js";
 
 const summary = h("div", { "aria-live": "polite" });
@@ -79,14 +79,14 @@ export async function inspect(tenant, pool, selected) {
   }
   /** @type {Lookup} */
   const lookup = await get(tenantPath(tenant, "lookup", ip.cidr(selected)), { space: pool.status.space });
-  const holders = await earlierHolders(tenant, lookup);
+  const history = await blockHistory(tenant, lookup);
   if (!isLatest()) return;
   const innermost = lookup.pools.at(-1);
   const source = innermost === pool.name ? pool : typeof innermost === "string" ? pools.byName.get(innermost) : undefined;
   const claimable = isFree(lookup) && hasRole("user", tenant) ? source : undefined;
   const isDivisible = !lookup.allocation && selected.length < selected.bits;
   const actions = [
-    ...blockActions(tenant, lookup),
+    ...blockActions(tenant, lookup, history),
     isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
     isDivisible &&
       claimable &&
@@ -99,7 +99,7 @@ export async function inspect(tenant, pool, selected) {
     "×",
   );
   byId("inspector").classList.add("open");
-  patch(summary, close, blockHeading(lookup), blockFacts(lookup));
+  patch(summary, close, blockHeading(lookup), blockFacts(lookup, history));
   if (claimable && claiming?.pool !== claimable.name) {
     const form = claimBlockForm(tenant, claimable, selected, () => {
       if (claiming?.form !== form && document.activeElement !== byId("inspector")) return;
@@ -110,6 +110,7 @@ export async function inspect(tenant, pool, selected) {
   } else if (claimable) claiming?.form.select(selected);
   else showForm();
   const past = h("a", { href: href({ page: "search", params: { q: ip.short(lookup.cidr) } }) }, "Who held it on a date?");
+  const holders = earlierHolders(tenant, lookup, history);
   const hadFocus = footer.contains(document.activeElement);
   patch(footer, actions.some(Boolean) && h("div", { class: "actions" }, actions), holders, h("p", { class: "past-link" }, past));
   // A release removes the button that had the focus.

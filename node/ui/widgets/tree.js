@@ -70,7 +70,7 @@ function node(pool, depth) {
   const label = `Child pools of ${pool.name}`;
   const toggle = children && h("button", { type: "button", "aria-expanded": String(isOpen), "aria-label": label, onclick });
   const row = poolRow(pool, cidrSummary(pool));
-  if (currentRoute().name === pool.name) row.ariaCurrent = "page";
+  if (currentRoute().name === pool.name && currentRoute().page !== "claim-log") row.ariaCurrent = "page";
   return h("li", {}, h("div", { class: "node" }, row, toggle), children && isOpen && branch(pool.name, children, depth + 1));
 }
 

@@ -233,6 +233,7 @@
  * @property {string} [field]
  * @property {string} [parameter]
  * @property {{field: string, problem: string, allowed: string}[]} [fields]
+ * @property {Allocation} [held]
  * @property {number} [oldestRevision]
  */
 

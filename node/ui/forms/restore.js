@@ -113,7 +113,7 @@ export function restoreClaims(tenant, claims, onSettled) {
       try {
         answers.set(claim, /** @type {Claim} */ (await send({ method: "POST", path, body })));
       } catch (error) {
-        if (problemOf(error).detail.includes("inDhcpRange")) fields.hidden = false;
+        if (problemOf(error).held?.reservedAs?.endsWith("DhcpRange")) fields.hidden = false;
         throw error;
       }
     },

@@ -11,7 +11,7 @@ import { editKey, findEdits } from "../state/edits.js";
 import { joinRelocations, replay } from "../state/events.js";
 import { live, RECENT_MAX } from "../state/live.js";
 import { hrefWith } from "../state/route.js";
-import { hasRole, session } from "../state/session.js";
+import { actorName, hasRole, session } from "../state/session.js";
 import { describeChange } from "../widgets/feed.js";
 import { notice, poolLink, table } from "../widgets/parts.js";
 
@@ -55,12 +55,15 @@ export function activityPage({ tenant }, signal) {
    * @param {boolean} isOlder
    */
   function render(changes, isOlder) {
-    const rows = joinRelocations(changes).map((change) => [
-      describeChange(change, edits.get(editKey(change))),
-      change.pool && poolLink(change.pool),
-      actors.get(change.revision),
-      h("time", { datetime: change.at, title: change.at }, exactTime(change.at)),
-    ]);
+    const rows = joinRelocations(changes).map((change) => {
+      const edit = edits.get(editKey(change));
+      return [
+        describeChange(change, edit),
+        change.pool && poolLink(change.pool),
+        edit?.actor ? actorName(edit.actor) : actors.get(change.revision),
+        h("time", { datetime: change.at, title: change.at }, exactTime(change.at)),
+      ];
+    });
     const last = changes[RECENT_MAX - 1];
     const who = session.identity?.accessControl ? "By" : "From";
     patch(
@@ -74,7 +77,7 @@ export function activityPage({ tenant }, signal) {
         h(
           "span",
           { class: "muted" },
-          !hasRole("viewer") && "Your role shows who claimed and released. The rest is in the cluster's audit log.",
+          !hasRole("viewer") && "Your role shows who claimed, edited and released. The rest is in the cluster's audit log.",
         ),
         isOlder && h("a", { class: "button", href: hrefWith({ before: undefined }) }, "Newest"),
         last && h("a", { class: "button", href: hrefWith({ before: `${last.revision}.${last.ordinal}` }) }, "Older"),

@@ -133,6 +133,7 @@ export async function blockHistory(tenant, { cidr, space, heldInPart }) {
  */
 export function earlierHolders(tenant, { cidr, allocation }, page) {
   if (!page) return;
+  const isVacant = !allocation || allocation.reservedAs?.endsWith("DhcpRange");
   const ended = page.items.filter((holding) => holding.to && holding.purpose !== "Child");
   const rows = ended
     .slice(-HOLDERS_SHOWN)
@@ -142,7 +143,7 @@ export function earlierHolders(tenant, { cidr, allocation }, page) {
       const ending = `${describeEnd(holding)} on ${dateTime(to)}`;
       const details = [holding.cidr !== cidr && ip.short(holding.cidr), owner, ending].filter(Boolean).join(" · ");
       const when = h("time", { datetime: to, title: `${holding.from} to ${to}` }, age(to));
-      const restore = !allocation && restoreButton(tenant, releasedClaim(holding), to);
+      const restore = isVacant && restoreButton(tenant, releasedClaim(holding), to);
       return h("li", {}, when, h("span", {}, holderName(holding), h("small", {}, details), valuesDuring(holding), restore));
     });
   const isCut = page.nextPageToken || ended.length > HOLDERS_SHOWN;

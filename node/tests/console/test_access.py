@@ -18,6 +18,7 @@ def tour(page, tenant, block):
         "/pools/lan?tab=claims": "Allocated",
         "/pools/lan?tab=free": "Last address",
         "/pools/lan?tab=history": "Current",
+        "/pools/lan?tab=changes": "Created",
         "/pools/lan?tab=settings": "Claim sizes",
         f"/search?q={block}": "Matching pools",
         "/activity": "Pool lan created",
@@ -116,6 +117,10 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
     expect(selection(page).locator("form")).to_have_count(0)
     page.evaluate("location.assign('#/secret-tenant/pools/secret-pool')")
     expect(page.get_by_role("alert")).to_contain_text("Not found")
+    for log in "claim-log/secret-claim", "pool-log/secret-pool":
+        table = visit(f"secret-tenant/{log}", "viewer").get_by_role("table")
+        expect(table).to_contain_text("a pool shared by another tenant")
+        expect(table).not_to_contain_text(tenant)
 
 
 def test_markup_stays_text_in_every_view_and_formulas_stay_text_in_csv(visit, cluster, tenant):

@@ -10,7 +10,7 @@ import * as ip from "../lib/ip.js";
 import { list, tenantPath } from "../state/api.js";
 import { actorName } from "../state/session.js";
 import { fixedColumns, pagedTable } from "../widgets/paged-table.js";
-import { changedFields, historyReach, inWords } from "../widgets/values.js";
+import { changedFields, fieldTexts, historyReach, inWords } from "../widgets/values.js";
 
 /** @param {Route} route */
 export function changesPage({ tenant, page, name }) {
@@ -47,7 +47,7 @@ export function changesTable(tenant, kind, name) {
       by: (row) => row.actor ?? row.source,
       type: (row) => row.type,
       name: (row) => row.name,
-      fields: (row) => JSON.stringify(row.fields),
+      fields: (row) => JSON.stringify(fieldTexts(row)),
       valuesUnknown: (row) => row.valuesUnknown && "true",
     }),
   };

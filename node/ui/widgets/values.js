@@ -3,7 +3,7 @@
 /** @import {Holding, Labels, LoggedChange} from "../types.js" */
 
 import { h } from "../lib/dom.js";
-import { exactTime, pairs } from "../lib/format.js";
+import { exactTime, pairs, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 
 /** @type {Record<string, string>} The console's words for fields. Others are named as in the API. */
@@ -45,14 +45,31 @@ export function change(label, before, after) {
   return before === after ? [] : [h("div", { class: "change" }, `${label}: `, show("del", before), " → ", show("ins", after))];
 }
 
+/**
+ * The fields of a change as text. The console never names other tenants or their pools.
+ * @param {LoggedChange} logged
+ */
+export function fieldTexts({ fields = [] }) {
+  return fields.map(({ field, key, before, after }) => {
+    /** @param {any} value */
+    const text = (value) => {
+      if (value === undefined) return undefined;
+      if (field === "sharedWith") return value.includes("*") ? "all tenants" : plural(value.length, "other tenant");
+      const isForeign = value?.tenant || key === "tenant" || key === "name";
+      if (isForeign && ["pool", "parent", "poolSelector"].includes(field)) return "a pool shared by another tenant";
+      return typeof value === "string" ? value : JSON.stringify(value);
+    };
+    return { field, key, before: text(before), after: text(after) };
+  });
+}
+
 /** @param {LoggedChange} logged */
-export function changedFields({ fields = [], valuesUnknown }) {
-  /** @param {unknown} value */
-  const text = (value) => (typeof value === "string" ? value : JSON.stringify(value));
-  const lines = fields.flatMap(({ field, key = "", before, after }) =>
-    change(FIELDS[`${field} ${key}`] ?? `${FIELDS[field] ?? inWords(field)} ${key}`.trim(), text(before), text(after)),
-  );
-  return [...lines, valuesUnknown && h("small", {}, "Values unknown: they were not recorded before version 0.5.0.")];
+export function changedFields(logged) {
+  const lines = fieldTexts(logged).flatMap(({ field, key = "", before, after }) => {
+    const label = FIELDS[`${field} ${key}`] ?? `${FIELDS[field] ?? inWords(field)} ${key}`.trim();
+    return change(label, before, before === after ? `${after} (changed)` : after);
+  });
+  return [...lines, logged.valuesUnknown && h("small", {}, "Values unknown: they were not recorded before version 0.5.0.")];
 }
 
 /** @param {{labels?: Labels, description?: string}} values */

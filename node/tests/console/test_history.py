@@ -1,11 +1,11 @@
-"""Who held an address on a date, and what Activity says about a change."""
+"""Who held an address on a date, and what Activity and the change logs say about a change."""
 
 import re
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from playwright.sync_api import expect
-from steps import cell, fill, follow, navigate, press, search, selection
+from steps import fill, follow, navigate, press, search, selection
 
 
 def test_a_day_lists_all_its_holders_and_days_before_the_history_are_unknown(visit, cluster, context, tenant):
@@ -49,30 +49,80 @@ def test_a_day_lists_all_its_holders_and_days_before_the_history_are_unknown(vis
     expect(answer).not_to_contain_text("unknown")
 
 
-def test_activity_names_edited_fields_only_if_it_saw_the_version_before(visit, cluster, tenant):
-    web = f"tenants/{tenant}/claims/web"
-    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "web", "pool": "lan"})
-    cluster.request("PATCH", web, {"description": "before the tab was open"})
-    # These push the claim's and the pool's events out of the recent ones.
-    others = [{"createClaim": {"name": f"c{n}", "pool": "lan"}} for n in range(60)]
-    cluster.request("POST", f"tenants/{tenant}/batch", {"atomic": True, "operations": others})
-    page = visit(f"{tenant}/pools/lan")
-    feed = page.get_by_role("region", name="Recent changes").get_by_role("listitem")
-    expect(feed.first).to_contain_text("c59")
-    cell(page, "10.0.0.0/24").click()
-    expect(selection(page)).to_contain_text("before the tab was open")
-    cluster.request("PATCH", web, {"labels": {"mac": "02:00:5e:00:00:01", "team": "a"}})
-    expect(feed.first).to_contain_text(re.compile("edited for webChanged: MAC address, label team$"))
-    cluster.request("PATCH", f"tenants/{tenant}/pools/lan", {"description": "Office", "graceSeconds": 60})
-    expect(feed.first).to_contain_text(re.compile("Pool lan editedChanged: (note, grace period|grace period, note)$"))
-    cluster.request("PATCH", f"tenants/{tenant}/claims/c0", {"description": "never on screen"})
-    expect(feed.first).to_contain_text(re.compile("edited for c0$"))
+def test_every_view_shows_an_edit_a_rename_and_a_move_with_the_values_of_that_time(visit, cluster, tenant):
+    claims, old, new = f"tenants/{tenant}/claims", "02:00:5e:00:00:01", "02:00:5e:00:00:02"
+    cluster.request("POST", claims, {"name": "web", "pool": "lan", "cidr": "10.0.0.5", "labels": {"mac": old}})
+    status = cluster.request("PATCH", f"{claims}/web", {"labels": {"mac": new}, "description": "<b>new</b>"})["status"]
+    status = cluster.request("POST", f"{claims}/web/rename", {"name": "www", "generation": status["generation"]})["status"]
+    cluster.request("POST", f"{claims}/www/move", {"cidr": "10.0.0.6", "generation": status["generation"]})
+    cluster.request("PATCH", f"{claims}/www", {"description": "last"})
+    page = visit(f"{tenant}/pools/lan?select=10.0.0.5/32", "user")
+    values, edit = f"Until .*: {old}Then: {new} · <b>new</b>", f"MAC address: {old} → {new}"
+
+    def expect_rows(table, *patterns):
+        rows = page.get_by_role("table", name=table).locator("tbody tr")
+        expect(rows).to_have_text([re.compile(pattern) for pattern in patterns])
+
+    expect(selection(page)).to_contain_text(re.compile(f"wwwmoved by .*webrenamed by .*{values}"))
+    expect(selection(page)).not_to_contain_text(re.compile("Restore|Released"))
+    follow(selection(page), "Change log")
+    expect_rows(
+        "Change log",
+        "^Edited.*Note: <b>new</b> → lastbootstrap",
+        "^Moved.*Block: 10.0.0.5/32 → 10.0.0.6/32",
+        "^Renamed.*Name: web → www",
+        f"^Editedweb.*{edit}",
+        f"^Createdweb.*none → {old}",
+    )
+    navigate(page, f"{tenant}/pools/lan?tab=history")
+    expect_rows("History", f"web{values}.*Renamed$", "www.*<b>new</b>.*Moved$", "Then: .*last.*Current$")
+    expect(page.get_by_role("main")).to_contain_text("The history goes back to")
+    search(page, "10.0.0.5")
+    follow(page, "Last 7 days")
+    expect_rows("Holders", f"^web{values}.*renamed by", "^www.*moved by")
     follow(page, "Activity")
-    rows = page.locator("tbody td:first-child")
-    expect(rows.nth(2)).to_contain_text("Changed: MAC address, label team")
-    page.reload()
-    expect(rows.nth(2)).to_have_text("10.0.0.0/24 edited for web")
-    expect(page.get_by_role("main")).to_contain_text("The history does not keep what an edit changed")
+    expect(page.get_by_role("table")).to_contain_text(re.compile(f"</b> → last.*www moved from.*web renamed to.*{edit}"))
+
+
+def test_a_day_shows_only_its_own_values_and_says_which_are_unknown(visit, tenant):
+    def day(number):
+        return f"2024-03-{number:02}T12:00:00Z"
+
+    # A real history cannot span days within a test, or begin before an upgrade.
+    holding = {"claim": "web", "cidr": "10.0.0.5/32", "pool": "lan", "space": "default", "from": day(1), "to": day(20)}
+    earlier = [{"to": day(8), "description": "first"}, {"to": day(12), "description": "second"}]
+    holding |= {"valuesUnknownBefore": day(4), "earlier": earlier, "earlierOmitted": True, "description": "last"}
+    edit = {"at": day(4), "type": "edited", "name": "web", "fields": [], "valuesUnknown": True}
+    page = visit(tenant, "viewer")
+    page.route("**/history?*", lambda route: route.fulfill(json={"items": [holding], "historySince": day(1)}))
+    page.route("**/changes?*", lambda route: route.fulfill(json={"items": [edit], "historySince": day(1)}))
+    holders = page.get_by_role("table", name="Holders")
+    for days, lines in [
+        ("on=2024-03-02", ["labels and note unknown"]),
+        ("on=2024-03-06", ["first"]),
+        ("on=2024-03-06&until=2024-03-10", ["first", "second"]),
+        ("on=2024-03-15", ["later edits"]),
+        ("on=2024-03-15&until=2024-03-22", ["later edits", "last"]),
+    ]:
+        navigate(page, f"{tenant}/search?q=10.0.0.5&{days}")
+        expect(holders.locator("td:first-child small")).to_have_text([re.compile(line) for line in lines])
+    follow(holders, "web")
+    expect(page.get_by_role("table", name="Change log")).to_contain_text("Values unknown")
+
+
+def test_the_change_log_of_a_pool_is_live_and_outlives_the_pool(visit, cluster, tenant):
+    lan = f"tenants/{tenant}/pools/lan"
+    page = visit(f"{tenant}/pools/lan?tab=changes", "viewer")
+    newest = page.locator("tbody tr").first
+    expect(newest).to_contain_text("Created")
+    cluster.request("PATCH", lan, {"description": "Office", "graceSeconds": 60, "dns": {"nameservers": ["10.0.0.53"]}})
+    for words in "Note: none → Office", "→ 60", "10.0.0.53", "bootstrap":
+        expect(newest).to_contain_text(words)
+    follow(page, "Map")
+    follow(page, "What changed?")
+    expect(page.get_by_role("main")).to_contain_text("The history goes back to")
+    cluster.request("DELETE", lan)
+    expect(newest).to_contain_text(re.compile("^Deleted.*Office → none"))
 
 
 def test_a_batch_that_replaces_a_claim_is_not_shown_as_a_rename(visit, cluster, tenant):

@@ -69,6 +69,27 @@ pub struct Global {
     pub output: Format,
 }
 
+impl Global {
+    /// The flags with which a suggested command reaches the same cluster, each after a space and quoted for a shell.
+    pub fn connection_flags(&self) -> String {
+        let path = |it: &Option<PathBuf>| it.as_ref().map(|it| it.display().to_string());
+        let flags = [
+            ("context", self.context.clone()),
+            (
+                "endpoint",
+                Some(self.endpoint.join(",")).filter(|it| !it.is_empty()),
+            ),
+            ("token-file", path(&self.token_file)),
+            ("ca-file", path(&self.ca_file)),
+            ("cert", path(&self.cert)),
+        ];
+        let quoted = |(flag, value): (_, Option<String>)| {
+            Some(format!(" --{flag}='{}'", value?.replace('\'', r"'\''")))
+        };
+        flags.into_iter().filter_map(quoted).collect()
+    }
+}
+
 /// The output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {

@@ -130,6 +130,8 @@ pub struct Settings {
     pub ca_pem: Option<Vec<u8>>,
     /// The client certificate and its key, in PEM format.
     pub certificate: Option<Vec<u8>>,
+    /// See [`Global::connection_flags`].
+    pub connection_flags: String,
     trust: Trust,
     deadline: Duration,
     tenant: Option<Name>,
@@ -215,6 +217,7 @@ impl Settings {
             deadline: Duration::from_secs(global.timeout),
             tenant,
             is_tenant_flag: global.tenant.is_some(),
+            connection_flags: global.connection_flags(),
         })
     }
 

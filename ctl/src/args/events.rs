@@ -1,4 +1,4 @@
-//! Arguments of `history`, `archive`, `watch` and `cluster settings`.
+//! Arguments of `history`, `claim log`, `pool log`, `archive`, `watch` and `cluster settings`.
 
 use std::path::PathBuf;
 
@@ -32,6 +32,16 @@ pub(crate) struct HistoryArguments {
     /// Read this archive instead of querying the cluster
     #[arg(long, value_name = "DIR")]
     pub(crate) archive: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) paging: Paging,
+}
+
+/// `claim log` and `pool log`
+#[derive(Debug, Args)]
+pub(crate) struct ChangeLogArguments {
+    /// Its current name, or a former one
+    #[arg(value_parser = name)]
+    pub(crate) name: Name,
     #[command(flatten)]
     pub(crate) paging: Paging,
 }

@@ -16,6 +16,7 @@ mod plan;
 mod pool;
 mod publish;
 mod reconcile;
+mod restore;
 #[cfg(test)]
 mod tests;
 
@@ -36,7 +37,9 @@ pub(crate) use access::{AuditArguments, BindingCommand, ConfigCommand, TokenComm
 pub(crate) use class::{ClassCommand, ClassEdit, parse_scope_flags};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
 pub(crate) use edit::{ClaimEdit, TenantEdit, insert_if_some, metadata_patch};
-pub(crate) use events::{ArchiveArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments};
+pub(crate) use events::{
+    ArchiveArguments, ChangeLogArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments,
+};
 pub(crate) use help::with_help;
 pub(crate) use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
@@ -46,6 +49,7 @@ pub(crate) use plan::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, P
 pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use publish::PublishArguments;
 pub(crate) use reconcile::ReconcileArguments;
+pub(crate) use restore::ClaimRestore;
 
 /// Command-line client for ipamd, the IP address management service
 #[derive(Debug, Parser)]
@@ -107,6 +111,9 @@ pub(crate) enum Command {
         /// Words to find; all must match
         #[arg(required = true, value_name = "WORD")]
         words: Vec<String>,
+        /// Also find released claims and earlier values
+        #[arg(long)]
+        history: bool,
         /// Search all tenants
         #[arg(long, short = 'A')]
         all_tenants: bool,
@@ -236,6 +243,8 @@ pub(crate) enum PoolCommand {
         #[arg(value_parser = name)]
         name: Name,
     },
+    /// List who changed a pool, with the values before and after
+    Log(ChangeLogArguments),
     /// Show a pool and its child pools as a tree
     Tree {
         /// Pool name
@@ -311,6 +320,8 @@ pub(crate) enum ClaimCommand {
         #[arg(value_parser = name)]
         name: Name,
     },
+    /// List who changed a claim, with the values before and after
+    Log(ChangeLogArguments),
     /// Edit a claim, or all that match a selector; their blocks do not change
     Edit(Box<ClaimEdit>),
     /// Confirm that the block is in use
@@ -372,6 +383,8 @@ pub(crate) enum ClaimCommand {
     /// Release claims and their blocks
     #[command(visible_alias = "rm")]
     Release(ClaimRelease),
+    /// Bring back released claims with their blocks, owners, labels and descriptions
+    Restore(ClaimRestore),
 }
 
 /// `claim create`

@@ -9,6 +9,7 @@ use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use super::owner::{as_of_retry_hint, resolve_as_of_revision};
+use super::restore::print_undo_hint;
 use crate::args::CascadeDeleteFlags;
 use crate::confirm::confirm;
 
@@ -36,6 +37,7 @@ pub(super) async fn pool_delete_cascade(
         .pool_cascade(tenant, pool, as_of, limit, if_revision)
         .await;
     let mut sum = first.map_err(unknown)?.body;
+    let mut revisions = Vec::from_iter((sum.released > 0 && !dry_run).then_some(sum.revision));
     while sum.remaining > 0 && cascade.limit.is_none() && !dry_run {
         output::note(&format!(
             "{} released, {} left",
@@ -44,6 +46,7 @@ pub(super) async fn pool_delete_cascade(
         // The first step has drained the pool, and so changed its revision.
         let step = writer.pool_cascade(tenant, pool, as_of, limit, None).await;
         let step = step.map_err(unknown)?.body;
+        revisions.extend((step.released > 0).then_some(step.revision));
         sum = PoolCascaded {
             released: sum.released.saturating_add(step.released),
             ..step
@@ -57,6 +60,12 @@ pub(super) async fn pool_delete_cascade(
     context
         .output
         .document(&sum, pool.as_str(), |_| format_cascade_result(&sum))?;
+    if !revisions.is_empty() {
+        output::note(&format!(
+            "before an undo, the pools must accept claims again; 'ipamctl pool log {pool}' has the settings"
+        ));
+    }
+    print_undo_hint(context, tenant, revisions);
     if newer {
         return Err(CliError::Partial(summary));
     }

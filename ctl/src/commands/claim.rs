@@ -39,6 +39,8 @@ pub(super) async fn run_claim_command(
             context.created("claim", &answer, create.dry_run)?;
             super::edit::warn_of_same_mac(context, &create.host, &answer.body).await
         }
+        ClaimCommand::Log(asked) => super::change_log::print_claim_log(context, &asked).await,
+        ClaimCommand::Restore(asked) => super::restore::run_claim_restore(context, &asked).await,
         ClaimCommand::List(asked) => claim_list(context, asked).await,
         ClaimCommand::Show { name } => context
             .output

@@ -10,6 +10,7 @@ use ctl_core::args::{Format, Paging, filter};
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, Row};
+use serde::Serialize;
 
 use crate::args::HistoryArguments;
 
@@ -32,15 +33,16 @@ pub(super) async fn run_history_command(
         ("owner", command.owner),
     ]);
     let page = |filter: Filter| async move { context.client.history_page(tenant, &filter).await };
-    print_history_list(context, filter, &command.paging, page).await
+    print_history_list(context, filter, &command.paging, page, |items| items).await
 }
 
 /// Prints a list from the history, and how far back the history reaches.
-pub(super) async fn print_history_list<T: Row, F>(
+pub(super) async fn print_history_list<T: Serialize, R: Row, F>(
     context: &Context,
     filter: Filter,
     paging: &Paging,
     page: impl Fn(Filter) -> F,
+    rows: fn(Vec<T>) -> Vec<R>,
 ) -> Result<(), CliError>
 where
     F: Future<Output = Result<Answer<HistoryPage<List<T>>>, Error>>,
@@ -69,7 +71,7 @@ where
         };
         return context.output.document(&page, "", |_| String::new());
     }
-    context.output.list(&items, revision)?;
+    context.output.list(&rows(items), revision)?;
     print_history_start(history_since);
     Ok(())
 }

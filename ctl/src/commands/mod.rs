@@ -6,6 +6,7 @@ mod apply;
 mod apply_steps;
 mod archive_query;
 mod cascade;
+mod change_log;
 mod claim;
 mod class;
 mod cluster;
@@ -23,6 +24,7 @@ mod pool_of_block;
 mod prune;
 mod reconcile;
 mod release;
+mod restore;
 mod search;
 mod selection;
 mod settings;
@@ -104,9 +106,10 @@ pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
         }
         Command::Search {
             words,
+            history,
             all_tenants,
             paging,
-        } => search::run_search_command(&context, &words, all_tenants, &paging).await,
+        } => search::run_search_command(&context, (&words, history), all_tenants, &paging).await,
         Command::History(command) => history::run_history_command(&context, command).await,
         Command::Archive(asked) => ctl_archive::run(&context, &asked.directory, asked.follow).await,
         Command::Watch(command) => watch::run_watch_command(&context, command).await,

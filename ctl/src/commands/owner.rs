@@ -8,6 +8,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 
+use super::restore::print_undo_hint;
 use crate::args::{OwnerCommand, OwnerRelease};
 use crate::confirm::confirm;
 
@@ -51,6 +52,7 @@ async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Cli
     let unknown = |error| CliError::fenced(error, || as_of_retry_hint(as_of_revision));
     let first = writer.owner_release(tenant, &request).await;
     let mut sum = first.map_err(unknown)?.body;
+    let mut revisions = Vec::from_iter((sum.released > 0).then_some(sum.revision));
     // With `--limit` or `--dry-run`, send one batch. Otherwise continue until nothing is left.
     while sum.remaining > 0 && asked.limit.is_none() && !asked.destroy.dry_run.dry_run {
         output::note(&format!(
@@ -59,6 +61,7 @@ async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Cli
         ));
         let step = writer.owner_release(tenant, &request).await;
         let step = step.map_err(unknown)?.body;
+        revisions.extend((step.released > 0).then_some(step.revision));
         sum = OwnerReleased {
             released: sum.released.saturating_add(step.released),
             ..step
@@ -70,7 +73,11 @@ async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Cli
         ""
     };
     output::note(&format!("of {whose} {would}released: {}", sum.released));
-    print_release_result(context, &sum)
+    print_release_result(context, &sum)?;
+    if !asked.destroy.dry_run.dry_run {
+        print_undo_hint(context, tenant, revisions);
+    }
+    Ok(())
 }
 
 /// Shows what was released and what is left.

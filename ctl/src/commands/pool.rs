@@ -32,6 +32,7 @@ pub(super) async fn run_pool_command(
             pool_notes::warn_if_created_closed(&answer.body);
             context.created("pool", &answer, create.dry_run)
         }
+        PoolCommand::Log(asked) => super::change_log::print_pool_log(context, &asked).await,
         PoolCommand::List(asked) => pool_list(context, asked).await,
         PoolCommand::Show { name } => {
             let pool = context.client.pool_show(tenant?, &name).await?.body;

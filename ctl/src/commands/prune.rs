@@ -13,6 +13,7 @@ use ctl_core::manifest::{Key, Kind};
 use ctl_core::output;
 use ctl_core::progress::Progress;
 
+use super::restore::print_undo_hint;
 use crate::confirm::confirm;
 
 /// The objects to delete, in order: claims, then pools, children before their parents.
@@ -121,6 +122,7 @@ impl PruneTargets {
         dry_run: bool,
     ) -> Vec<(Key, Result<(), client::Error>)> {
         let mut outcomes = Vec::new();
+        let mut released: BTreeMap<Name, Vec<u64>> = BTreeMap::new();
         let progress = Progress::for_items(self.count());
         for (key, fence) in self.0 {
             progress.done(outcomes.len());
@@ -129,7 +131,10 @@ impl PruneTargets {
                 (true, _) => Ok(()),
                 (false, Kind::Claim) => {
                     let claim = context.client.claim_release(&key.tenant, &key.name, fence);
-                    claim.await.map(drop)
+                    let revisions = released.entry(key.tenant.clone()).or_default();
+                    claim
+                        .await
+                        .map(|it| revisions.push(it.body.status.revision))
                 }
                 (false, _) => {
                     let client = &context.client;
@@ -144,6 +149,9 @@ impl PruneTargets {
             }
         }
         progress.end();
+        for (tenant, revisions) in released {
+            print_undo_hint(context, &tenant, revisions);
+        }
         outcomes
     }
 }

@@ -18,6 +18,7 @@ use ctl_core::output::{self, column, shown, table};
 use serde::{Deserialize, Serialize};
 
 use super::owner::print_release_result;
+use super::restore::print_undo_hint;
 use crate::args::ReconcileArguments;
 use crate::confirm::confirm;
 
@@ -146,6 +147,9 @@ async fn reconcile_with_live_owners(
         counted(found.suspects_total, "suspect"),
         found.missing.len()
     ));
+    if !dry_run && !found.released.is_empty() {
+        print_undo_hint(context, tenant, [found.revision]);
+    }
     if found.repeated {
         output::note("this epoch was used before; 'ipamctl history' shows what it released");
     }
@@ -202,19 +206,25 @@ async fn release_from_report(
         already_ended: 0,
         revision: report.reconciled.revision,
     };
+    let mut revisions = Vec::new();
     for part in holdings.chunks(ALLOCATIONS_PER_REQUEST_MAX) {
         let request = OwnerRelease {
             holdings: Some(part.iter().map(to_allocation_ref).collect()),
             ..OwnerRelease::default()
         };
         let step = writer.owner_release(tenant, &request).await?.body;
+        revisions.extend((step.released > 0).then_some(step.revision));
         sum = OwnerReleased {
             released: sum.released.saturating_add(step.released),
             already_ended: sum.already_ended.saturating_add(step.already_ended),
             ..step
         };
     }
-    print_release_result(context, &sum)
+    print_release_result(context, &sum)?;
+    if !asked.destroy.dry_run.dry_run {
+        print_undo_hint(context, tenant, revisions);
+    }
+    Ok(())
 }
 
 fn to_allocation_ref(one: &ReleasedHolding) -> HoldingRef {

@@ -10,6 +10,7 @@ use ctl_core::failure::{CliError, is_outage};
 use ctl_core::output;
 use ctl_core::progress::Progress;
 
+use super::restore::print_undo_hint;
 use super::selection::{require_no_failures, select_and_confirm};
 use crate::args::ClaimRelease;
 use crate::confirm::confirm;
@@ -155,9 +156,26 @@ async fn release_each_target(
     progress.end();
 }
 
+fn print_release_outcomes(
+    context: &Context,
+    release: &ClaimRelease,
+    outcomes: ReleaseOutcomes,
+) -> Result<(), CliError> {
+    let blocks = outcomes
+        .released
+        .iter()
+        .filter(|it| it.body.target.is_none());
+    let revisions: Vec<u64> = blocks.map(|it| it.body.status.revision).collect();
+    let result = print_released_claims(context, release, outcomes);
+    if !release.destroy.dry_run.dry_run {
+        print_undo_hint(context, context.tenant()?, revisions);
+    }
+    result
+}
+
 /// Prints the released claims and each failure, and fails if any release did. A single named claim is printed as an object; any
 /// other selection as a list, whatever its length.
-fn print_release_outcomes(
+fn print_released_claims(
     context: &Context,
     release: &ClaimRelease,
     mut outcomes: ReleaseOutcomes,

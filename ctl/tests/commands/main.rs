@@ -262,15 +262,14 @@ async fn release_looks_up_generation_unless_given() {
     .await;
     let looked_up = run_as_acme(&node, "claim release web-1 --yes").await;
     assert_eq!(looked_up.code, 0, "{}", looked_up.stderr);
-    assert_eq!(
-        looked_up.stderr,
-        "claim web-1 has generation 17\nclaim web-1 released\n"
-    );
+    let released = looked_up
+        .stderr
+        .strip_prefix("claim web-1 has generation 17\n")
+        .unwrap();
+    let expected = "claim web-1 released\nto undo: ipamctl claim restore --revision 9 --tenant acme --endpoint='http://";
+    assert!(released.starts_with(expected), "{released}");
     let given = run_as_acme(&node, "claim release web-1 --generation 17 --yes").await;
-    assert_eq!(
-        (given.code, given.stderr.as_str()),
-        (0, "claim web-1 released\n")
-    );
+    assert_eq!((given.code, given.stderr.as_str()), (0, released));
     let delete = "DELETE /v1/tenants/acme/claims/web-1?generation=17".to_owned();
     assert_eq!(node.requests(), [show, delete.clone(), delete]);
 }

@@ -4,6 +4,7 @@ mod evidence;
 mod files;
 mod flags;
 mod leasable;
+mod past;
 mod recovery;
 mod released;
 

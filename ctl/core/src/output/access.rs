@@ -87,6 +87,7 @@ impl Row for Change {
         let kind = serde_json::to_value(self.kind).unwrap_or_default();
         let kind = kind.as_str().unwrap_or_default();
         let of = self.name.as_ref().map(|name| format!(" {name}"));
+        let of = of.or_else(|| self.part_of.map(|change| format!(" ({change})")));
         vec![
             self.at.to_string(),
             shown(self.actor.as_ref()),

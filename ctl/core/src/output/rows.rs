@@ -122,6 +122,7 @@ impl Row for SearchHit {
     const COLUMNS: &'static [Column] = columns!(
         "KIND" "NAME" "BLOCK" "POOL" "OWNER" "DESCRIPTION"
         ; wide "SPACE" "LABELS"
+        ; optional "UNTIL" "CHANGE"
     );
 
     fn name(&self) -> String {
@@ -138,6 +139,8 @@ impl Row for SearchHit {
             self.description.clone(),
             shown(self.space.as_ref()),
             format_labels(&self.labels),
+            shown(self.until),
+            shown(self.ended_by.as_ref()),
         ]
     }
 

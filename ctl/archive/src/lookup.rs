@@ -14,7 +14,7 @@ use ctl_core::failure::CliError;
 use serde::Serialize;
 
 use crate::evidence::{CachedLine, EvidenceKind, LookupCollector};
-use crate::pools::PoolEvents;
+use crate::pools::PoolsAtMoment;
 use crate::record::{ArchiveMarker, ArchiveRecord};
 use crate::timeline::{
     ArchiveScanCollector, ArchiveTimeline, GaplessSegment, TimelinePosition, scan_archive,
@@ -102,6 +102,12 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
             format!("the holder of {cidr} at that moment is unknown: {UNKNOWN_AFTER_RESTORE}");
         return Err(CliError::NotFound(text));
     }
+    let pools = match &position {
+        TimelinePosition::Inside(segment, seq) => records.pools.at_moment(&segment.seqs, *seq),
+        TimelinePosition::Outside(..) | TimelinePosition::Misdated => {
+            records.pools.at_moment(&(0..=0), 0)
+        }
+    };
     let mut spaces: BTreeMap<Name, Vec<(Prefix, BlockHolderVerdict)>> = BTreeMap::new();
     for kept in records.lines_by_key.into_values() {
         let mut evidence = kept
@@ -117,15 +123,24 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
         let Some(first) = evidence.first().map(|first| &first.allocation) else {
             continue;
         };
-        let verdict = determine_block_holder(&evidence, &position, &timeline, request.at);
+        let mut verdict = determine_block_holder(&evidence, &position, &timeline, request.at);
+        let mut space = &first.space;
+        // A move of a pool does not apply to a parent with the same block, as the parent's own events show.
+        if let BlockHolderVerdict::Held(held) = &mut verdict
+            && held.allocation.purpose == Purpose::Child
+            && let Some(pool) = pools.get(&pools.name_of_child(&held.allocation, held.seq))
+        {
+            space = &pool.space;
+            held.allocation.space.clone_from(space);
+        }
         spaces
-            .entry(first.space.clone())
+            .entry(space.clone())
             .or_default()
             .push((first.cidr.0, verdict));
     }
     let asked = spaces.remove(&request.space).unwrap_or_default();
     let others = spaces.iter().filter_map(|(space, verdicts)| {
-        build_lookup_result(request, space, verdicts, &position, &records.pools).ok()
+        build_lookup_result(request, space, verdicts, &position, &pools).ok()
     });
     let mut descriptions = BTreeMap::new();
     let others = others.map(|found| {
@@ -139,7 +154,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     let elsewhere: Vec<Lookup> = others
         .filter(|other| other.allocation.is_some() || other.held_in_part)
         .collect();
-    let mut found = build_lookup_result(request, &request.space, &asked, &position, &records.pools)
+    let mut found = build_lookup_result(request, &request.space, &asked, &position, &pools)
         .map_err(|reason| {
             let spaces: Vec<&str> = elsewhere.iter().map(|other| other.space.as_str()).collect();
             let hint = if spaces.is_empty() {
@@ -170,7 +185,7 @@ fn build_lookup_result(
     space: &Name,
     verdicts: &[(Prefix, BlockHolderVerdict)],
     position: &TimelinePosition,
-    pool_events: &PoolEvents,
+    pools: &PoolsAtMoment<'_>,
 ) -> Result<LookupResult, String> {
     let held = verdicts.iter().filter_map(|(_, verdict)| match verdict {
         BlockHolderVerdict::Held(evidence) => Some(&**evidence),
@@ -183,6 +198,8 @@ fn build_lookup_result(
         (
             held.allocation.cidr.0.length(),
             !is_child(held),
+            // As in the cluster, a claim in its own pool goes before one in a shared pool.
+            !is_child(held) && held.allocation.pool_tenant == request.tenant,
             held.allocation.generation,
         )
     });
@@ -208,8 +225,7 @@ fn build_lookup_result(
             (TimelinePosition::Inside(..), None) => {}
         }
     }
-    let (pools, holder, is_unrecorded) =
-        place_in_pools(request, space, (&around, holder), position, pool_events);
+    let (pools, holder, is_unrecorded) = place_in_pools(request, space, (&around, holder), pools);
     let holder = holder.as_ref();
     let is_unconfirmed =
         holder.is_some_and(|held| held.allocation.restored_at.is_some() && held.kind.is_none());
@@ -252,34 +268,21 @@ fn place_in_pools(
     request: &LookupRequest,
     space: &Name,
     (around, holder): (&[&AllocationEvidence], Option<&AllocationEvidence>),
-    position: &TimelinePosition,
-    events: &PoolEvents,
+    pools: &PoolsAtMoment<'_>,
 ) -> (Vec<PoolRef>, Option<AllocationEvidence>, bool) {
-    let (seqs, moment) = match position {
-        TimelinePosition::Inside(segment, seq) => (segment.seqs.clone(), *seq),
-        TimelinePosition::Outside(..) | TimelinePosition::Misdated => (0..=0, 0),
-    };
-    let pools = events.at_moment(&seqs, moment);
     let allocations: Vec<_> = around.iter().map(|it| &it.allocation).collect();
     let chain = pools.chain(&request.tenant, space, &allocations);
-    // Nested pools can have the same block, and the outer one may be the newer. One that the chain lacks was renamed.
-    let depth = |it: &&AllocationEvidence| {
-        let index = chain
-            .iter()
-            .rev()
-            .position(|name| (&name.0, &name.1) == (&it.allocation.tenant, &it.allocation.holder));
-        (
-            it.allocation.purpose != Purpose::Child,
-            index == Some(0),
-            index.is_none(),
-        )
+    // Nested pools can have the same block, and the outer one may be the newer.
+    let is_innermost = |it: &&AllocationEvidence| {
+        it.allocation.purpose != Purpose::Child
+            || chain.last() == Some(&pools.name_of_child(&it.allocation, it.seq))
     };
     let holder = holder.and_then(|last| {
         around
             .iter()
             .copied()
             .filter(|it| it.allocation.cidr == last.allocation.cidr)
-            .max_by_key(depth)
+            .max_by_key(is_innermost)
     });
     let holder = holder.cloned().map(|mut held| {
         let (allocation, mut names) = (&mut held.allocation, chain.iter().rev());
@@ -299,10 +302,10 @@ fn place_in_pools(
     let names = chain
         .iter()
         .map(|(tenant, name)| tenant_relative_pool_ref(request, tenant, name));
-    let since = around.last().map_or(moment, |it| it.seq.min(moment));
+    let since = around.last().map_or(u64::MAX, |it| it.seq);
     let is_unrecorded = chain
         .iter()
-        .any(|it| events.has_unrecorded_change_after(it, since));
+        .any(|it| pools.has_unrecorded_change_after(it, since));
     (names.collect(), holder, is_unrecorded)
 }
 

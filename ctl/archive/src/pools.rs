@@ -28,10 +28,19 @@ pub(crate) struct PoolEvents {
     nearest: BTreeMap<(PoolName, bool, usize), (u64, Option<LoggedPool>)>,
     /// The pools with a change whose values were not recorded, and the number of the last such event.
     unrecorded: BTreeMap<PoolName, u64>,
+    /// The old and the new name in each rename, by the number of its first event, and the rename whose new name is yet to come.
+    renames: BTreeMap<u64, [PoolName; 2]>,
+    renaming: Option<(u64, PoolName)>,
 }
 
-/// The pools that have events. Those that did not contain the block at the moment are `None`.
-pub(crate) struct PoolsAtMoment<'e>(BTreeMap<&'e PoolName, Option<&'e LoggedPool>>);
+/// The pools around one block at the moment.
+pub(crate) struct PoolsAtMoment<'e> {
+    events: &'e PoolEvents,
+    /// The number of the last record up to the moment.
+    moment: u64,
+    /// The pools that have events. Those that did not contain the block are `None`.
+    known: BTreeMap<&'e PoolName, Option<&'e LoggedPool>>,
+}
 
 impl PoolEvents {
     pub(crate) fn collect(&mut self, line: &[u8], is_after: bool, block: Prefix) -> Option<()> {
@@ -55,6 +64,15 @@ impl PoolEvents {
         };
         let [before, after] = [change.before, change.after]
             .map(|pool| pool.filter(|it| it.cidrs.iter().any(|cidr| cidr.0.contains(block))));
+        match (event.kind, &before, &after) {
+            (WatchType::PoolRenamed, Some(_), None) => self.renaming = Some((seq, name.clone())),
+            (WatchType::PoolChanged, None, Some(_)) => self.renames.extend(
+                self.renaming
+                    .take()
+                    .map(|(seq, old)| (seq, [old, name.clone()])),
+            ),
+            _ => {}
+        }
         let key = (name, is_after, self.run);
         match (&before, &after, is_after) {
             (None, None, _) => {}
@@ -66,10 +84,6 @@ impl PoolEvents {
 
     pub(crate) fn end_run(&mut self) {
         self.run += 1;
-    }
-
-    pub(crate) fn has_unrecorded_change_after(&self, name: &PoolName, seq: u64) -> bool {
-        self.unrecorded.get(name).is_some_and(|last| *last > seq)
     }
 
     /// The pools according to the records of the moment's segment.
@@ -84,18 +98,40 @@ impl PoolEvents {
             .filter(|(_, (seq, _))| segment.contains(seq))
             .collect();
         events.sort_by_key(|(_, (seq, _))| std::cmp::Reverse(seq.abs_diff(moment)));
-        PoolsAtMoment(
-            events
-                .into_iter()
-                .map(|((name, ..), (_, pool))| (name, pool.as_ref()))
-                .collect(),
-        )
+        let known = events
+            .into_iter()
+            .map(|((name, ..), (_, pool))| (name, pool.as_ref()));
+        PoolsAtMoment {
+            events: self,
+            moment,
+            known: known.collect(),
+        }
     }
 }
 
 impl PoolsAtMoment<'_> {
+    /// The name at the moment of the child pool in record `seq`.
+    pub(crate) fn name_of_child(&self, held: &LoggedAllocation, seq: u64) -> PoolName {
+        let (name, moment) = ((held.tenant.clone(), held.holder.clone()), self.moment);
+        let step = |name, [from, to]: [&PoolName; 2]| if name == *from { to.clone() } else { name };
+        let between = self.events.renames.range(seq.min(moment)..=seq.max(moment));
+        if seq <= moment {
+            between.map(|(_, [old, new])| [old, new]).fold(name, step)
+        } else {
+            between
+                .rev()
+                .map(|(_, [old, new])| [new, old])
+                .fold(name, step)
+        }
+    }
+
+    /// Whether a pool has a change without values after record `seq`, or after the moment.
+    pub(crate) fn has_unrecorded_change_after(&self, name: &PoolName, seq: u64) -> bool {
+        self.events.unrecorded.get(name) > Some(&seq.min(self.moment))
+    }
+
     pub(crate) fn get(&self, name: &PoolName) -> Option<&LoggedPool> {
-        *self.0.get(name)?
+        *self.known.get(name)?
     }
 
     /// The pools around the block in a space, root first, down to the last of the allocations that contain the block.
@@ -115,7 +151,7 @@ impl PoolsAtMoment<'_> {
             parents.extend(child.clone().map(|it| (it, Some(pool.clone()))));
             last = child.or(Some(pool));
         }
-        for (name, pool) in &self.0 {
+        for (name, pool) in &self.known {
             parents.remove(*name);
             if let Some(pool) = pool.filter(|it| it.space == *space) {
                 parents.insert((*name).clone(), parent_name(&name.0, pool));

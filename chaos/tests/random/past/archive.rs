@@ -27,7 +27,7 @@ pub(super) fn check_lookups(history: &History, rows: &[HoldingView]) -> Result<u
         // An archive has no reservations of pools, and does not hide other tenants. It tells routing domains apart by name alone.
         let is_own = read.view.pools.iter().all(|it| it.0 == read.tenant);
         let held = read.view.allocation.as_ref();
-        let is_ambiguous = history.had_foreign_child
+        let is_ambiguous = (history.had_foreign_child || held.is_some_and(|it| it.child.is_some()))
             && history
                 .guest_roots
                 .iter()

@@ -166,6 +166,8 @@ impl History {
 
     fn apply(&mut self, command: Command) {
         self.entries += 1;
+        self.had_closed_pool |=
+            self.state.is_recovering() || matches!(command, Command::PoolOpen { .. });
         let (mono_ms, end) = (self.entries * 1_000, self.state.events_end());
         let stamp = Stamp {
             clock_term: 1,

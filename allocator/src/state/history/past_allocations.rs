@@ -279,9 +279,14 @@ impl State {
             view.network_config =
                 self.network_config_at(pool, past.revision.max(self.values_known_from()));
             // A later change of the plan may have rewritten the mark.
+            let has_stayed = match past.record {
+                AllocationRecord::Live(it) => it.pool == id,
+                AllocationRecord::Ended(it) => it.pool == pool.text,
+            };
             let is_same = |it: &Pool| it.replanned_revision == pool.replanned_revision;
-            let is_known =
-                !pool.spec.taken_from.is_empty() && self.tables.pools.get(id).is_some_and(is_same);
+            let is_known = has_stayed
+                && !pool.spec.taken_from.is_empty()
+                && self.tables.pools.get(id).is_some_and(is_same);
             view.taken_in = is_known.then_some(claim.asked.marks.taken_in);
         }
         Some(view)

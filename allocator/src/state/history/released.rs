@@ -168,14 +168,19 @@ impl State {
             let pool = self.tables.pool(*id);
             pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
         });
-        let mut id = found.ok_or_else(|| plan_blocked_rejection(format!(
-            "The pool {} is gone, or no longer has {} in the space {space}. Create or resize it first.", view.pool, ended.block)))?;
+        let (pool, block) = (&view.pool, ended.block);
+        let mut id = found.ok_or_else(|| {
+            plan_blocked_rejection(format!(
+                "The pool {pool} is gone, or no longer has {block} in the space {space}. Create or resize it first."
+            ))
+        })?;
+        // A pool that was carved from the free block, and not inserted, is its new holder.
         while let Some(held) = self.allocation_covering(id, ended.block)
             && let Holder::Child { pool } = self.tables.allocation(held).holder
             && let child = self.tables.pool(pool)
             && child.tenant == tenant
-            // A pool that was carved from the free block, and not inserted, is its new holder.
- && self.pool_at(pool, child.created_revision).is_some_and(|(_, it)| it.replanned_revision == it.created_revision)
+            && let Some((_, new)) = self.pool_at(pool, child.created_revision)
+            && new.replanned_revision == new.created_revision
         {
             id = pool;
         }

@@ -128,7 +128,9 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
         // A move of a pool does not apply to a parent with the same block, as the parent's own events show.
         if let BlockHolderVerdict::Held(held) = &mut verdict
             && held.allocation.purpose == Purpose::Child
-            && let Some(pool) = pools.get(&pools.name_of_child(&held.allocation, held.seq))
+            && let name = pools.name_of_child(&held.allocation, held.seq)
+            && !pools.has_unrecorded_change_after(&name, held.seq)
+            && let Some(pool) = pools.get(&name)
         {
             space = &pool.space;
             held.allocation.space.clone_from(space);

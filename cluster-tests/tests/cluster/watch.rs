@@ -47,6 +47,8 @@ async fn tenant_with_pool(cluster: &TestCluster) -> Result<Tenant> {
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/16"] });
     let tenant = Tenant::with_pool(&mut connection, "watched", &pool).await?;
+    // A watch begins at its node's revision, so a follower that lags would send the pool's event first.
+    cluster.require_same_digest().await?;
     Ok(tenant)
 }
 

@@ -30,4 +30,4 @@ jobs:
         run: |
           printf '#!/bin/sh\nexec docker compose "$@"\n' | sudo install /dev/stdin /usr/local/bin/docker-compose
       # As root with CI=true, a skipped check fails the job.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ matrix.part }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" IPAM_TESTS_FULL=1 .ci/run ${{ matrix.part }}

@@ -30,7 +30,7 @@ pub mod wait;
 
 pub use cluster::{STABLE_LEADER_FLAGS, TestCluster};
 
-/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`. Otherwise returns `default`, which keeps a test short.
+/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/long`. Otherwise returns `default`, which keeps a test short.
 pub fn quick_or_full<T>(default: T, full: T) -> T {
     let is_full = std::env::var_os("IPAM_TESTS_FULL").is_some_and(|value| value == "1");
     if is_full { full } else { default }

@@ -17,7 +17,7 @@ macro_rules! rows {
 }
 pub(crate) use rows;
 
-/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`, and a sixteenth of it otherwise.
+/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/long`, and a sixteenth of it otherwise.
 pub(crate) fn scale_test_count(full: u32) -> u32 {
     let is_full = std::env::var_os("IPAM_TESTS_FULL").is_some_and(|value| value == "1");
     if is_full { full } else { full / 16 }

@@ -290,7 +290,7 @@ pub(crate) async fn install_unverified_snapshot(
         .await
 }
 
-/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`, and a quarter of it otherwise.
+/// Returns `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/long`, and a quarter of it otherwise.
 pub(crate) fn scale_test_count(full: u64) -> u64 {
     let is_full = std::env::var_os("IPAM_TESTS_FULL").is_some_and(|value| value == "1");
     if is_full { full } else { full / 4 }

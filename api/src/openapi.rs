@@ -202,8 +202,9 @@ fn paginated_list_schema(schema: &str) -> Value {
             "revision": { "type": "integer", "format": "int64", "description": "The revision at which the page was read." },
         },
     });
-    if matches!(schema, "Holding" | "Change" | "ObjectChange") {
-        list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "The start of the retained history." });
+    if matches!(schema, "Holding" | "Change" | "ObjectChange" | "SearchHit") {
+        list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "The start of the retained history, if the list is read from it." });
+        list["properties"]["historyGaps"] = json!({ "type": "array", "items": schema_ref("HistoryGap"), "description": "The periods that a restore from a backup has lost." });
     }
     list
 }
@@ -285,6 +286,7 @@ fn component_schemas() -> BTreeMap<String, Value> {
     register_schema::<views::Lookup>(&mut schemas, "Lookup");
     register_schema::<views::SearchHit>(&mut schemas, "SearchHit");
     register_schema::<views::Holding>(&mut schemas, "Holding");
+    register_schema::<views::HistoryGap>(&mut schemas, "HistoryGap");
     register_schema::<views::EventPage>(&mut schemas, "EventPage");
     register_schema::<views::TimeCorrected>(&mut schemas, "TimeCorrected");
     register_schema::<views::WatchEvent>(&mut schemas, "WatchEvent");

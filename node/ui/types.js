@@ -2,10 +2,11 @@
 
 /** @typedef {Record<string, string>} Labels */
 /** @typedef {string | {name: string, tenant?: string}} PoolRef An object if the pool is another tenant's. */
+/** @typedef {{from: string, to: string}} HistoryGap */
 
 /**
  * @template T
- * @typedef {{items: T[], nextPageToken?: string, revision: number, historySince?: string}} Page
+ * @typedef {{items: T[], nextPageToken?: string, revision: number, historySince?: string, historyGaps?: HistoryGap[]}} Page
  */
 
 /**

@@ -524,7 +524,7 @@ fn address_taken_detail(cidr: Prefix, held: &AllocationView, viewer: Viewer<'_>)
         } else {
             format!("{cidr} is not free: {} is", held.cidr)
         };
-        return format!("{what} kept for {whom}, which was released, until {until}.");
+        return format!("{what} kept for {whom}, which was released or moved, until {until}.");
     }
     let how = match held.purpose {
         Purpose::Reservation => "reserved",

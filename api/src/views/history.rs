@@ -23,6 +23,18 @@ pub struct HistoryPage<L> {
     /// The start of the retained history. Nodes of version 0.2.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
+    /// The periods in it that a restore from a backup has lost, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub history_gaps: Vec<HistoryGap>,
+}
+
+/// A period whose changes are unknown, because the cluster was restored from a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HistoryGap {
+    /// The time of the backup.
+    pub from: Time,
+    /// The time of the restore.
+    pub to: Time,
 }
 
 /// One allocation of a block to a claim or child pool: when it began, when it ended, and why.

@@ -56,7 +56,7 @@ pub use events::{
     Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, LoggedMove, LoggedPool,
     LoggedPoolChange, TimeCorrection,
 };
-pub use history::{EarlierValues, HistoryPage, Holding, HoldingReason};
+pub use history::{EarlierValues, HistoryGap, HistoryPage, Holding, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};
 pub use owners::OwnerReleased;

@@ -1,7 +1,7 @@
 //! Client methods for the text search over tenants, pools and claims.
 
 use allocator::name::Name;
-use api::views::{List, SearchHit};
+use api::views::{HistoryPage, List, SearchHit};
 
 use super::Filter;
 use crate::request::Request;
@@ -15,11 +15,32 @@ impl Client {
         words: &str,
         filter: &Filter,
     ) -> Result<Answer<List<SearchHit>>, Error> {
-        let path = match tenant {
-            Some(tenant) => format!("/v1/tenants/{tenant}/search"),
-            None => "/v1/search".to_owned(),
-        };
-        let filter = filter.clone().by("q", words);
-        self.read(filter.add_to_query(Request::get(path))).await
+        self.read(search_request(tenant, words, filter)).await
     }
+
+    /// Like [`Self::object_search`], but also finds released claims and earlier values.
+    pub async fn history_search(
+        &self,
+        tenant: Option<&Name>,
+        words: &str,
+        filter: &Filter,
+    ) -> Result<Answer<HistoryPage<List<SearchHit>>>, Error> {
+        self.read(search_request(
+            tenant,
+            words,
+            &filter.clone().by("history", "true"),
+        ))
+        .await
+    }
+}
+
+fn search_request(tenant: Option<&Name>, words: &str, filter: &Filter) -> Request {
+    let path = match tenant {
+        Some(tenant) => format!("/v1/tenants/{tenant}/search"),
+        None => "/v1/search".to_owned(),
+    };
+    filter
+        .clone()
+        .by("q", words)
+        .add_to_query(Request::get(path))
 }

@@ -166,5 +166,8 @@ pub(super) async fn run_audit_command(
         ),
     ]);
     let page = |filter: Filter| async move { context.client.change_page(&filter).await };
-    super::history::print_history_list(context, filter, &command.paging, page, |items| items).await
+    super::history::print_history_list(context, filter, &command.paging, page, |items| {
+        context.output.list(&items, None)
+    })
+    .await
 }

@@ -17,7 +17,10 @@ pub(super) async fn print_claim_log(
 ) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     let page = |filter| async move { client.claim_changes(tenant, &asked.name, &filter).await };
-    print_history_list(context, Filter::new(), &asked.paging, page, to_rows).await
+    print_history_list(context, Filter::new(), &asked.paging, page, |items| {
+        context.output.list(&to_rows(items), None)
+    })
+    .await
 }
 
 pub(super) async fn print_pool_log(
@@ -26,7 +29,10 @@ pub(super) async fn print_pool_log(
 ) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     let page = |filter| async move { client.pool_changes(tenant, &asked.name, &filter).await };
-    print_history_list(context, Filter::new(), &asked.paging, page, to_rows).await
+    print_history_list(context, Filter::new(), &asked.paging, page, |items| {
+        context.output.list(&to_rows(items), None)
+    })
+    .await
 }
 
 #[derive(Serialize)]

@@ -4,12 +4,12 @@ use std::cell::Cell;
 
 use allocator::name::Name;
 use api::scalar::Time;
-use api::views::{HistoryPage, List, ListOf};
+use api::views::{HistoryGap, HistoryPage, List, ListOf};
 use client::{Answer, Error, Filter};
 use ctl_core::args::{Format, Paging, filter};
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
-use ctl_core::output::{self, Row};
+use ctl_core::output;
 use serde::Serialize;
 
 use crate::args::HistoryArguments;
@@ -33,24 +33,28 @@ pub(super) async fn run_history_command(
         ("owner", command.owner),
     ]);
     let page = |filter: Filter| async move { context.client.history_page(tenant, &filter).await };
-    print_history_list(context, filter, &command.paging, page, |items| items).await
+    print_history_list(context, filter, &command.paging, page, |items| {
+        context.output.list(&items, None)
+    })
+    .await
 }
 
-/// Prints a list from the history, and how far back the history reaches.
-pub(super) async fn print_history_list<T: Serialize, R: Row, F>(
+/// Prints a list from the history, how far back the history reaches, and its gaps.
+pub(super) async fn print_history_list<T: Serialize, F>(
     context: &Context,
     filter: Filter,
     paging: &Paging,
     page: impl Fn(Filter) -> F,
-    rows: fn(Vec<T>) -> Vec<R>,
+    print_table: impl FnOnce(Vec<T>) -> Result<(), CliError>,
 ) -> Result<(), CliError>
 where
     F: Future<Output = Result<Answer<HistoryPage<List<T>>>, Error>>,
 {
-    let since = Cell::new(None);
+    let (since, gaps) = (Cell::new(None), Cell::new(Vec::new()));
     let items_of = |filter| async {
         let answer = page(filter).await?;
         since.set(since.get().max(answer.body.history_since));
+        gaps.set(answer.body.history_gaps);
         Ok(Answer {
             status: answer.status,
             revision: answer.revision,
@@ -58,7 +62,7 @@ where
         })
     };
     let (items, revision) = collect(filter, paging.limit, items_of).await?;
-    let history_since = since.get();
+    let (history_since, history_gaps) = (since.get(), gaps.take());
     if matches!(context.output.format(), Format::Json | Format::Yaml) {
         let list = ListOf {
             items,
@@ -68,11 +72,17 @@ where
         let page = HistoryPage {
             list,
             history_since,
+            history_gaps,
         };
         return context.output.document(&page, "", |_| String::new());
     }
-    context.output.list(&rows(items), revision)?;
+    print_table(items)?;
     print_history_start(history_since);
+    for HistoryGap { from, to } in history_gaps {
+        output::note(&format!(
+            "warning: changes from {from} to {to} are unknown, because the cluster was restored from a backup"
+        ));
+    }
     Ok(())
 }
 

@@ -1,9 +1,11 @@
 //! `ipamctl search`: finds pools and claims by name, owner, description, label or address.
 
 use client::Filter;
-use ctl_core::args::{Paging, filter};
-use ctl_core::context::Context;
+use ctl_core::args::Paging;
+use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
+
+use super::history::print_history_list;
 
 pub(super) async fn run_search_command(
     context: &Context,
@@ -13,12 +15,19 @@ pub(super) async fn run_search_command(
 ) -> Result<(), CliError> {
     let words = words.join(" ");
     let (client, words) = (&context.client, words.as_str());
-    let filter = filter([("history", history.then(|| "true".to_owned()))]);
-    if all_tenants {
-        let page = |filter: Filter| async move { client.object_search(None, words, &filter).await };
-        return context.list_all(filter, paging, page).await;
+    let tenant = (!all_tenants).then(|| context.tenant()).transpose()?;
+    let print = |hits: Vec<_>, revision| match tenant {
+        Some(_) => context.output.list(&hits, revision),
+        None => context.output.list_all(&hits, revision),
+    };
+    if history {
+        let page = |filter| async move { client.history_search(tenant, words, &filter).await };
+        return print_history_list(context, Filter::new(), paging, page, |hits| {
+            print(hits, None)
+        })
+        .await;
     }
-    let tenant = Some(context.tenant()?);
-    let page = |filter: Filter| async move { client.object_search(tenant, words, &filter).await };
-    context.list(filter, paging, page).await
+    let page = |filter| async move { client.object_search(tenant, words, &filter).await };
+    let (hits, revision) = collect(Filter::new(), paging.limit, page).await?;
+    print(hits, revision)
 }

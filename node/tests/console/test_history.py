@@ -93,9 +93,10 @@ def test_a_day_shows_only_its_own_values_and_says_which_are_unknown(visit, tenan
     earlier = [{"to": day(8), "description": "first"}, {"to": day(12), "description": "second"}]
     holding |= {"valuesUnknownBefore": day(4), "earlier": earlier, "earlierOmitted": True, "description": "last"}
     edit = {"at": day(4), "type": "edited", "name": "web", "fields": [], "valuesUnknown": True}
+    reach = {"historySince": day(1), "historyGaps": [{"from": day(17), "to": day(19)}]}
     page = visit(tenant, "viewer")
-    page.route("**/history?*", lambda route: route.fulfill(json={"items": [holding], "historySince": day(1)}))
-    page.route("**/changes?*", lambda route: route.fulfill(json={"items": [edit], "historySince": day(1)}))
+    page.route("**/history?*", lambda route: route.fulfill(json={"items": [holding], **reach}))
+    page.route("**/changes?*", lambda route: route.fulfill(json={"items": [edit], **reach}))
     holders = page.get_by_role("table", name="Holders")
     for days, lines in [
         ("on=2024-03-02", ["labels and note unknown"]),
@@ -106,8 +107,10 @@ def test_a_day_shows_only_its_own_values_and_says_which_are_unknown(visit, tenan
     ]:
         navigate(page, f"{tenant}/search?q=10.0.0.5&{days}")
         expect(holders.locator("td:first-child small")).to_have_text([re.compile(line) for line in lines])
+        expect(page.get_by_text("restored from a backup")).to_have_count(int("03-22" in days))
     follow(holders, "web")
     expect(page.get_by_role("table", name="Change log")).to_contain_text("Values unknown")
+    expect(page.get_by_role("main")).to_contain_text("restored from a backup")
 
 
 def test_the_change_log_of_a_pool_is_live_and_outlives_the_pool(visit, cluster, tenant):

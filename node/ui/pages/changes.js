@@ -34,7 +34,7 @@ export function changesTable(tenant, kind, name) {
     filters: [],
     load: async (_, pageToken, limit) => {
       const page = await list(tenantPath(tenant, `${kind}s`, name, "changes"), { pageToken }, limit);
-      return { ...page, note: historyReach(page.historySince) };
+      return { ...page, note: historyReach(page) };
     },
     draw: fixedColumns("Change log", {
       Change: (row) => [h("strong", {}, inWords(row.type)), h("small", {}, row.name, row.cidr && ` · ${ip.short(row.cidr)}`)],

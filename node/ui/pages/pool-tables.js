@@ -171,7 +171,7 @@ export function historyTable(tenant, { name: pool, status }) {
     toolbar: selection?.bar,
     load: async (filters, pageToken, limit) => {
       const page = await list(tenantPath(tenant, "history"), { ...filters, pool, space: status.space, pageToken }, limit);
-      return { ...page, note: `Ended allocations come first, oldest first. ${historyReach(page.historySince)}` };
+      return { ...page, note: `Ended allocations come first, oldest first. ${historyReach(page)}` };
     },
     draw: fixedColumns(
       "History",

@@ -75,8 +75,7 @@ export function searchPage({ tenant }) {
       if (searched.key === key) patch(past, answer, answer && cards.length > 0 && h("h2", { class: "eyebrow" }, "Now"));
       /** @type {Page<SearchHit>} */
       const hits = await list(tenantPath(tenant, "search"), { q, history, pageToken: page }, PAGE_ROWS);
-      const since = history && (hits.historySince ?? (await get(tenantPath(tenant, "history"), { limit: 1 })).historySince);
-      const reach = since && h("p", { class: "pager muted" }, historyReach(since));
+      const reach = history && h("p", { class: "pager muted" }, historyReach(hits));
       if (searched.key === key) patch(matches, hitTable(tenant, hits, q, cards.length > 0), reach);
     } catch (error) {
       searched.key = "";

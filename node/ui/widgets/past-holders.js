@@ -12,7 +12,7 @@ import { get, isTemporary, list, problemOf, tenantPath } from "../state/api.js";
 import { go, hrefWith } from "../state/route.js";
 import { describeEnd, holderName } from "./block.js";
 import { blockLink, table } from "./parts.js";
-import { historyReach, valuesDuring } from "./values.js";
+import { gapText, historyReach, valuesDuring } from "./values.js";
 
 const ROWS_READ_MAX = 10_000;
 const ROWS_SHOWN = 200;
@@ -74,7 +74,7 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
   const cidr = ip.cidr(block);
   const query = { cidr, since: new Date(Math.max(0, start)).toISOString() };
   /** @type {Page<Holding>} */
-  const { items, nextPageToken, historySince } = await list(tenantPath(tenant, "history"), query, ROWS_READ_MAX);
+  const { items, nextPageToken, historySince, historyGaps } = await list(tenantPath(tenant, "history"), query, ROWS_READ_MAX);
   const since = historySince ? Date.parse(historySince) : Date.now();
   const held = items
     .filter(({ purpose, from, to }) => purpose !== "Child" && Date.parse(from) < end && (!to || Date.parse(to) >= start))
@@ -85,6 +85,9 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
     const unknown = held.length > 0 ? "Other holders before that are unknown." : "Who held it before that is unknown.";
     doubts.add(`The history only goes back to ${exactTime(since)}. ${unknown} An archive, if you keep one, has older history.`);
   }
+  for (const gap of historyGaps ?? []) {
+    if (Date.parse(gap.from) < end && Date.parse(gap.to) > start) doubts.add(gapText(gap));
+  }
   if (nextPageToken || held.length > ROWS_SHOWN) {
     doubts.add(
       `The list is incomplete: it has at most ${count(ROWS_SHOWN)} rows. Look up a smaller block, or use ipamctl history.`,
@@ -93,7 +96,7 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
   const rest = start < since ? `from ${exactTime(since)} on` : "for that time";
   const headings = ["Holder", "Block", "Owner", "From", "Until"];
   const rows = held.slice(0, ROWS_SHOWN).map((holding) => holderRow(holding, start, end));
-  const reach = start >= since && historyReach(historySince);
+  const reach = start >= since && historyReach({ historySince });
   return [
     h("h2", {}, `Holders ${on === until ? "on" : "during"} ${DAY.formatRange(first, last)}`),
     h("p", { class: "muted" }, `Everybody who held it at any time from midnight to midnight. Times are in ${ZONE}. `, reach),
@@ -117,7 +120,7 @@ function parseDay(text) {
 }
 
 /**
- * Why the history may be wrong at a time, such as a restore or a wrong clock. Only a lookup reports that.
+ * Why the history may be wrong at a time, such as an unfinished recovery or a wrong clock. Only a lookup reports that.
  * @param {string} tenant
  * @param {string} cidr
  * @param {number} moment

@@ -1,6 +1,6 @@
 // The values that a claim or pool had in the past, and how they changed.
 
-/** @import {Holding, Labels, LoggedChange} from "../types.js" */
+/** @import {HistoryGap, Holding, Labels, LoggedChange} from "../types.js" */
 
 import { h } from "../lib/dom.js";
 import { exactTime, pairs, plural } from "../lib/format.js";
@@ -28,9 +28,14 @@ export function inWords(name) {
   return name.charAt(0).toUpperCase() + name.slice(1).replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }
 
-/** @param {string} [since] */
-export function historyReach(since) {
-  return since ? `The history goes back to ${exactTime(since)}.` : "";
+/** @param {{historySince?: string, historyGaps?: HistoryGap[]}} page */
+export function historyReach({ historySince, historyGaps = [] }) {
+  return historySince ? [`The history goes back to ${exactTime(historySince)}.`, ...historyGaps.map(gapText)].join(" ") : "";
+}
+
+/** @param {HistoryGap} gap */
+export function gapText({ from, to }) {
+  return `Changes from ${exactTime(from)} to ${exactTime(to)} are unknown, because the cluster was restored from a backup.`;
 }
 
 /**

@@ -67,7 +67,25 @@ async fn every_view_shows_the_values_of_its_time_also_after_a_crash_and_a_restor
     cluster.wait_all_ready().await?;
     check_transcript(&terminal, &transcript)?;
     let restored = terminal.start_restored_cluster("backup").await?;
+    let lists = [
+        "history 10.3.0.9",
+        "claim log pc",
+        "search nothing --history",
+    ];
+    for list in lists {
+        let page = shown(&terminal, "t", list)?;
+        assert!(
+            page["historySince"].is_string() && page["historyGaps"].is_null(),
+            "{page}"
+        );
+    }
     terminal.switch_to(&restored);
+    for list in lists {
+        check_transcript(
+            &terminal,
+            &format!("{list} | 0 | was restored from a backup"),
+        )?;
+    }
     check_transcript(&terminal, &transcript)
 }
 

@@ -8,7 +8,7 @@ use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{ChangeList, ChangeLog, HistoryList};
 use api::scalar::Time;
-use api::views::{Change, HistoryPage, Holding, ListOf, ObjectChange, Shown};
+use api::views::{Change, HistoryGap, HistoryPage, Holding, ListOf, ObjectChange, Shown};
 use axum::response::Response;
 use hyper::StatusCode;
 use serde::Serialize;
@@ -123,22 +123,31 @@ async fn list_object_changes(
     ))
 }
 
-/// A page with the start of the retained history. That is read after the items, so it never overstates them.
-fn history_page_response<V, T: Serialize>(
+/// A page with the start and the gaps of the retained history. The start is read after the items, so it never overstates them.
+pub(super) fn history_page_response<V, T: Serialize>(
     server: &Server,
     items: &[V],
     shown: impl Fn(&V) -> T,
     next_page_token: Option<String>,
     stamp: RevisionHeaders,
 ) -> Response {
-    let reach = server.replica().applied().read(State::history_reach);
+    let (since_ms, history_gaps) = server.replica().applied().read(|state| {
+        let since_ms = state.history_reach().since_ms;
+        let restores = state.restores().iter().filter(|it| it.at_ms > since_ms);
+        let gaps = restores.map(|it| HistoryGap {
+            from: Time(it.backup_at_ms),
+            to: Time(it.at_ms),
+        });
+        (since_ms, gaps.collect())
+    });
     let document = HistoryPage {
         list: ListOf {
             items: Shown(items, shown),
             next_page_token,
             revision: stamp.revision,
         },
-        history_since: Some(Time(reach.since_ms)),
+        history_since: Some(Time(since_ms)),
+        history_gaps,
     };
     answer::json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
 }

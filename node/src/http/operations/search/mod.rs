@@ -18,6 +18,7 @@ use api::views::SearchHit;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
+use super::history::history_page_response;
 use crate::http::answer::{self, HandlerResult};
 use crate::http::budget::PAGE_RESERVATION_BYTES;
 use crate::http::call::ApiRequest;
@@ -111,6 +112,9 @@ async fn handle_search(
         Some(change) => SearchHit::past(found, change.as_ref()),
         None => SearchHit::from(found),
     };
+    if has_history {
+        return Ok(history_page_response(server, &items, shown, token, stamp));
+    }
     Ok(answer::list_response(&items, shown, token, stamp))
 }
 

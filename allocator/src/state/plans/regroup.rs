@@ -187,7 +187,13 @@ impl State {
             if is_typed {
                 merge_marks(spec, &kept.spec, &other.spec);
             }
-            spec.exclude.extend_from_slice(&other.spec.exclude);
+            let joins = self.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
+            let exclusions = other.spec.exclude.iter();
+            spec.exclude.extend(
+                exclusions
+                    .filter(|it| !joins || !kept.spec.exclude.contains(it))
+                    .cloned(),
+            );
             spec.aliases.extend(aliases_for_successors(other));
             draft.sources.push(other_id);
             redraft.removed_pools.insert(other_id, Vec::from([id]));

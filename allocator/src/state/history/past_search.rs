@@ -13,7 +13,7 @@ use crate::types::{ChangeView, Name};
 use super::past_allocations::AllocationRecord;
 
 /// The tables of a [`SearchCursor`] that follow those of the current objects.
-const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST_TABLE;
+const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
 const STAGE_ENDED: u8 = STAGE_KEPT + 1;
 const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
 
@@ -28,7 +28,7 @@ pub struct SearchedHistory {
 }
 
 impl SearchedHistory {
-    /// One item for each record, newest first in each table. It is `None` if the record is not part of the search.
+    /// One item for each record, with the later states of an object first. It is `None` if the record is not part of the search.
     pub fn records<'s>(
         &'s self,
         current: &'s Searched,
@@ -43,7 +43,7 @@ impl SearchedHistory {
                 seen,
             ))
         });
-        let ended = self.ended.1.clone().rev().map(|number| {
+        let ended = |number| {
             let ended = self
                 .ended
                 .0
@@ -51,8 +51,8 @@ impl SearchedHistory {
                 .filter(|it| matches!(it.holder, EndedHolder::Claim { .. }))?;
             let seen = Seen::of_claim(ended.holder_name(), ended.optional_fields(), ended.block);
             Some((STAGE_ENDED, !low_32_bits(number), ended.tenant_serial, seen))
-        });
-        let replaced = self.replaced.1.clone().rev().map(|number| {
+        };
+        let replaced = |number| {
             let replaced = self.replaced.0.get(number)?;
             let seen = match replaced.allocation() {
                 Some(it) => {
@@ -66,9 +66,20 @@ impl SearchedHistory {
                 replaced.tenant_serial,
                 seen,
             ))
+        };
+        let [mut ends, mut edits] =
+            [&self.ended.1, &self.replaced.1].map(|it| it.clone().rev().peekable());
+        let newest_first = core::iter::from_fn(move || {
+            let end = ends.peek().and_then(|it| self.ended.0.get(*it));
+            let edit = edits.peek().and_then(|it| self.replaced.0.get(*it));
+            if end.map(|it| it.gone) >= edit.map(|it| it.revision) {
+                ends.next().map(ended)
+            } else {
+                edits.next().map(replaced)
+            }
         });
         let wanted = current.tenant.and_then(|id| current.tenant_serial(id));
-        kept.chain(ended).chain(replaced).map(move |found| {
+        kept.chain(newest_first).map(move |found| {
             let (table, index, tenant_serial, seen) =
                 found.filter(|it| wanted.is_none_or(|serial| serial == it.2))?;
             Some((

@@ -143,8 +143,8 @@ impl State {
         Ok(view)
     }
 
-    /// The pool that has taken the place of a freed block's pool: itself, the one with its name or alias, or one that was inserted
-    /// around the block.
+    /// The pool that has taken the place of a freed block's pool: itself, the one with its name or alias, or the one to which
+    /// changes of the plan would have transferred the claim.
     fn pool_for_restore(
         &self,
         tenant: TenantId,
@@ -164,10 +164,29 @@ impl State {
         let named = self
             .pools_by_name_or_alias(&view.pool_tenant, &view.pool)
             .unwrap_or_default();
-        let found = same.map(|(id, _)| id).into_iter().chain(named).find(|id| {
-            let pool = self.tables.pool(*id);
-            pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
-        });
+        let owner = self.tenant_find_or_reject(&view.pool_tenant).ok();
+        let chains = spaces
+            .iter()
+            .filter_map(|it| Some(self.containment_chains(owner?, it, ended.block)));
+        let known = ended.gone.max(self.values_known_from());
+        let successors = chains
+            .flatten()
+            .flat_map(|(pools, _)| pools.into_iter().rev())
+            .filter(|id| {
+                let then = self.pool_of_claim_at((*id, self.tables.pool(*id)), ended.block, known);
+                then.is_some_and(|(_, it)| {
+                    (&it.spec.tenant, &it.spec.name) == (&view.pool_tenant, &view.pool)
+                })
+            });
+        let found = same
+            .map(|(id, _)| id)
+            .into_iter()
+            .chain(named)
+            .chain(successors)
+            .find(|id| {
+                let pool = self.tables.pool(*id);
+                pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
+            });
         let (pool, block) = (&view.pool, ended.block);
         let mut id = found.ok_or_else(|| {
             plan_blocked_rejection(format!(

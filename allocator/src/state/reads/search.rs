@@ -272,8 +272,11 @@ pub struct SearchCursor {
 }
 
 impl SearchCursor {
-    /// The tables from this one on are those of the history.
-    pub const FIRST_PAST_TABLE: u8 = SEARCH_STAGE_CLAIMS + 1;
+    /// The records from this one on are those of the history.
+    pub const FIRST_PAST: Self = Self {
+        table: SEARCH_STAGE_CLAIMS + 1,
+        index: 0,
+    };
 }
 
 /// A search result.

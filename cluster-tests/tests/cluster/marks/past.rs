@@ -194,6 +194,60 @@ async fn a_restore_takes_no_block_and_gives_no_other() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_follows_merges_and_splits_without_their_aliases() -> Result<()> {
+    let (_cluster, terminal) = start(&["tenant create t; pool create a --cidr 10.1.0.0/25; pool create b --cidr 10.1.0.128/25",
+        "claim create h --cidr 10.1.0.200; claim create i --cidr 10.1.0.201; claim create j --cidr 10.1.0.202; claim release h i j --yes"]).await?;
+    check_transcript(
+        &terminal,
+        "
+        pool merge a b --yes | 0 |
+        pool unalias b --yes | 0 |
+        claim restore h | 0 | 10.1.0.200/32
+        pool split a --length 25 --names a-1,a-2 | 0 |
+        pool unalias a --yes | 0 |
+        claim restore i | 0 | 10.1.0.201/32
+        pool delete a-2 --cascade --yes | 0 |
+        pool create unrelated --cidr 10.1.0.128/25 | 0 |
+        claim restore j | 5 | The pool b is gone",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_finds_the_latest_matching_state_whatever_the_size_of_a_page() -> Result<()> {
+    let (_cluster, terminal) = start(&[LAN]).await?;
+    for name in ["a", "b", "c"] {
+        terminal.run_ok("t", &format!("claim create {name} --pool lan --owner ann --label v=first; claim handover {name} --to bob; claim edit {name} --label v=second"))?;
+    }
+    for limit in 1..=4 {
+        let page = shown(
+            &terminal,
+            "t",
+            &format!("search first --history --limit {limit}"),
+        )?;
+        let hits = page["items"].as_array().context("a list")?;
+        assert_eq!(hits.len(), limit.min(3));
+        assert!(
+            hits.iter()
+                .all(|it| it["owner"] == "bob" && it["endedBy"] == "edited"),
+            "{page}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_lists_a_shared_former_gateway_once() -> Result<()> {
+    let (_cluster, terminal) = start(&[LAN, HOST, "pool edit lan --gateway last"]).await?;
+    let before = shown(&terminal, "t", "pool show lan")?["exclude"].take();
+    terminal.run_ok(
+        "t",
+        "pool insert part --parent lan --cidr 10.3.0.0/28; pool merge lan part --yes",
+    )?;
+    assert_eq!(shown(&terminal, "t", "pool show lan")?["exclude"], before);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_sees_no_earlier_value_of_a_guest_or_of_a_former_tenant_of_its_name() -> Result<()>
 {
     let (_cluster, terminal) = start(&[

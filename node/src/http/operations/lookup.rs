@@ -126,11 +126,17 @@ async fn lookup_in_history(
                 Moment::Time(at_ms) => wrong_timestamp_warning(state, at_ms, ahead_ms),
                 Moment::Revision(_) => None,
             };
-            Ok((found, Time(state.history_reach().since_ms), warning))
+            let is_lost = reached.is_some_and(|it| state.restore_that_lost(it).is_some());
+            Ok((
+                found,
+                Time(state.history_reach().since_ms),
+                warning,
+                is_lost,
+            ))
         },
     )
     .await?;
-    let (found, since, warning) = seen;
+    let (found, since, warning, is_lost) = seen;
     let (past, others) = found.map_err(|error| {
         let problem = match error {
             PastError::Compacted(compacted) => {
@@ -139,7 +145,7 @@ async fn lookup_in_history(
                     Moment::Time(ms) => Time(ms).to_string(),
                 };
                 let mut problem = Problem::past_compacted(&moment, compacted.oldest);
-                problem.detail = if matches!(at, Moment::Time(ms) if ms > since.0) {
+                problem.detail = if is_lost || matches!(at, Moment::Time(ms) if ms > since.0) {
                     format!("The holder at {moment} is unknown: the cluster was restored from an older backup, and had not recovered this address yet.")
                 } else {
                     format!("{} The history reaches back to {since}.", problem.detail)

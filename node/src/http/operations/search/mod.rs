@@ -95,7 +95,7 @@ async fn handle_search(
         // Skip objects that were deleted or replaced meanwhile.
         let applied = server.replica().applied();
         let matches = |seen: &Seen<'_>| words.matches_all(seen);
-        let is_past = hit.place.table >= SearchCursor::FIRST_PAST_TABLE;
+        let is_past = hit.place >= SearchCursor::FIRST_PAST;
         let found = applied.read(|state| {
             if is_past {
                 state.found_in_history(tenant, hit.place, matches)
@@ -141,7 +141,12 @@ fn scan_for_matches(
         let exact = words.exact_rank(seen);
         let rank = exact.unwrap_or(SearchKey::INEXACT);
         let key = SearchKey { rank, place };
-        let has_room = hits.len() < count || hits.peek().is_some_and(|last| key < *last);
+        // A past state that is not on this page still hides the older ones, which may have any key in the history.
+        let lowest = SearchKey {
+            rank,
+            place: place.min(SearchCursor::FIRST_PAST),
+        };
+        let has_room = hits.len() < count || hits.peek().is_some_and(|last| lowest < *last);
         let is_needed = has_room && (key >= from || history.is_some());
         let is_new_match = is_needed
             && (exact.is_some() || words.matches_all(seen))

@@ -187,13 +187,7 @@ impl State {
             if is_typed {
                 merge_marks(spec, &kept.spec, &other.spec);
             }
-            let joins = self.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
-            let exclusions = other.spec.exclude.iter();
-            spec.exclude.extend(
-                exclusions
-                    .filter(|it| !joins || !kept.spec.exclude.contains(it))
-                    .cloned(),
-            );
+            self.add_missing_exclusions(spec, &other.spec);
             spec.aliases.extend(aliases_for_successors(other));
             draft.sources.push(other_id);
             redraft.removed_pools.insert(other_id, Vec::from([id]));
@@ -205,6 +199,19 @@ impl State {
         redraft.only_closed_pools = sources.all(|id| self.tables.pool(*id).is_closed());
         redraft.pools.insert(id, draft);
         Ok(redraft)
+    }
+
+    fn add_missing_exclusions(&self, kept: &mut PoolSpec, other: &PoolSpec) {
+        let joins = self.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
+        for new in &other.exclude {
+            let is_listed = kept
+                .exclude
+                .iter()
+                .any(|it| (it.first, it.last, it.kind) == (new.first, new.last, new.kind));
+            if !joins || !is_listed {
+                kept.exclude.push(new.clone());
+            }
+        }
     }
 
     fn check_pools_mergeable(&self, kept: PoolId, other: PoolId) -> Result<(), Rejection> {

@@ -274,12 +274,16 @@ fn problem_hint(problem: &Problem) -> Option<String> {
     }
 }
 
-/// Whether the next request would fail too, because the cluster or a proxy stayed unavailable for the whole timeout.
+/// Whether the next request would probably fail too, because the cluster or a proxy is unavailable.
+///
+/// An unknown outcome counts: a write ends that way if a node hangs, or if the timeout interrupts its last attempt.
 pub fn is_outage(error: &client::Error) -> bool {
     match error {
-        client::Error::Unreachable { .. } | client::Error::Unexpected { .. } => true,
+        client::Error::Unreachable { .. }
+        | client::Error::OutcomeUnknown { .. }
+        | client::Error::Unexpected { .. } => true,
         client::Error::Refused(problem) => exit_code_for(problem.status) == 8,
-        client::Error::OutcomeUnknown { .. } | client::Error::Unwritable(_) => false,
+        client::Error::Unwritable(_) => false,
     }
 }
 

@@ -68,10 +68,14 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
     let file = directory.path().join("tenant.yaml");
     std::fs::write(&file, "kind: Tenant\nname: acme\n").unwrap();
     let prune = format!("apply -f {} --prune -l app --yes", file.display());
-    for (line, untried, total) in [
-        ("claim release -l app --yes", 2, 4),
-        ("claim release a b c d --yes", 2, 4),
-        (prune.as_str(), 2, 5),
+    // The outcome is also unknown if the timeout interrupts the last attempt.
+    let (no_leader, unknown) = (Problem::no_leader(), Problem::outcome_unknown());
+    for (line, problem, total) in [
+        ("claim release -l app --yes", &no_leader, 4),
+        ("claim release -l app --yes", &unknown, 4),
+        ("claim release a b c d --yes", &no_leader, 4),
+        (prune.as_str(), &no_leader, 5),
+        (prune.as_str(), &unknown, 5),
     ] {
         let node = MockNode::start([
             (
@@ -95,12 +99,12 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
             (show("c").as_str(), 200, claim_json("c", 7)),
             (show("d").as_str(), 200, claim_json("d", 7)),
             (delete("a").as_str(), 200, claim_json("a", 7)),
-            (delete("b").as_str(), 503, no_leader_problem()),
+            (delete("b").as_str(), problem.status, problem_json(problem)),
         ])
         .await;
         let outcome = run_as_acme(&node, &format!("--timeout 1 {line} -o name")).await;
         assert_eq!(outcome.code, 8, "{line}: {}", outcome.stderr);
-        let told = format!("{untried} of {total} were not tried");
+        let told = format!("2 of {total} were not tried");
         assert!(outcome.stderr.contains(&told), "{line}: {}", outcome.stderr);
         let deleted = |name: &str| node.requests().contains(&delete(name));
         assert!(

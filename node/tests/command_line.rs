@@ -3,9 +3,10 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::io::{BufRead, BufReader, Lines, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Output, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
@@ -47,23 +48,14 @@ fn serve_command(
     command
 }
 
+/// An address that no other test uses. The next port is free too: `ipamd dev` puts the peers there.
+///
+/// Binding port 0 does not find one. The kernel can assign the port again once it is closed, and a process that another thread
+/// is spawning keeps it open. So each test process has its own loopback address, and counts ports below the ephemeral range.
 fn free_port() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-}
-
-/// A free port with another free one above it, where `ipamd dev` puts the peers.
-fn first_of_two_free_ports() -> SocketAddr {
-    wait_until("two free ports in a row", || {
-        let first = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut next = first.local_addr().unwrap();
-        next.set_port(next.port().checked_add(1)?);
-        TcpListener::bind(next)
-            .ok()
-            .map(|_| first.local_addr().unwrap())
-    })
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(21_000);
+    let host = Ipv4Addr::from_bits(Ipv4Addr::new(127, 64, 0, 0).to_bits() + std::process::id());
+    SocketAddr::from((host, NEXT_PORT.fetch_add(2, Ordering::Relaxed)))
 }
 
 fn stderr_text(output: &Output) -> String {
@@ -91,11 +83,11 @@ fn wait_for_exit(child: &mut Child) -> ExitStatus {
 
 /// Whether a process that is not a child of this one runs no longer. It may wait to be reaped.
 fn has_process_exited(process: u32) -> bool {
-    let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else {
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{process}/status")) else {
         return true;
     };
-    stat.rsplit_once(") ")
-        .is_some_and(|(_, rest)| rest.starts_with('Z'))
+    // The state is that of the main thread. Ports and locks are held until the last thread exits.
+    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
 }
 
 /// Sends a request and returns the raw response.
@@ -112,6 +104,18 @@ fn http_get(address: SocketAddr, path: &str) -> Option<String> {
         address,
         &format!("GET {path} HTTP/1.1\r\nhost: t\r\nconnection: close\r\n\r\n"),
     )
+}
+
+/// Waits until a node is ready, and fails with its log if it exits first.
+fn wait_until_ready(node: &mut Child, listen: SocketAddr) {
+    wait_until("readiness", || {
+        assert!(
+            node.try_wait().unwrap().is_none(),
+            "the node exited: {}",
+            std::io::read_to_string(node.stderr.take().unwrap()).unwrap()
+        );
+        http_get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+    });
 }
 
 /// A process that is killed if a test fails before it has ended.
@@ -231,10 +235,8 @@ fn node_stops_on_sigterm_and_cannot_restart_with_another_node_id() {
     let listen = free_port();
     let mut node = serve_command(&data, 1, listen, free_port());
     let mut node = KillOnDrop(node.args(["--log-format", "json"]).spawn().unwrap());
+    wait_until_ready(&mut node.0, listen);
     let mut log = node.0.stderr.take().unwrap();
-    wait_until("readiness", || {
-        http_get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
-    });
     send_signal(node.0.id(), Signal::TERM);
     assert_eq!(wait_for_exit(&mut node.0).code(), Some(0));
     let mut lines = String::new();
@@ -276,12 +278,14 @@ fn second_signal_stops_the_node_immediately() {
     let listen = free_port();
     let mut node = serve_command(&directory.path().join("data"), 1, listen, free_port());
     let mut node = KillOnDrop(node.spawn().unwrap());
-    wait_until("readiness", || {
-        http_get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
-    });
+    wait_until_ready(&mut node.0, listen);
     let mut slow = TcpStream::connect(listen).unwrap();
-    let head = "POST /v1/tenants HTTP/1.1\r\nhost: t\r\ncontent-length: 9\r\n\r\n{";
+    let head = "POST /v1/tenants HTTP/1.1\r\nhost: t\r\ncontent-type: application/json\r\n\
+                content-length: 9\r\nexpect: 100-continue\r\n\r\n";
     slow.write_all(head.as_bytes()).unwrap();
+    // The node waits only for a request that it has begun to read.
+    let interim = BufReader::new(&slow).lines().next().unwrap().unwrap();
+    assert_eq!(interim, "HTTP/1.1 100 Continue");
     send_signal(node.0.id(), Signal::TERM);
     wait_until("the end of new connections", || {
         TcpStream::connect(listen).is_err().then_some(())
@@ -327,10 +331,8 @@ fn three_nodes_signalled_at_once_all_exit_promptly() {
             KillOnDrop(node.spawn().unwrap())
         })
         .collect();
-    for (_, listen, _) in &places {
-        wait_until("readiness", || {
-            http_get(*listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
-        });
+    for (node, (_, listen, _)) in nodes.iter_mut().zip(&places) {
+        wait_until_ready(&mut node.0, *listen);
     }
     let signalled = Instant::now();
     for node in &nodes {
@@ -383,7 +385,8 @@ fn read_dev_startup_output(dev: &mut Child) -> DevStartupOutput {
             _ => {}
         }
     }
-    panic!("the guide did not come to its end");
+    let errors = std::io::read_to_string(dev.stderr.take().unwrap()).unwrap();
+    panic!("`ipamd dev` exited before the end of its guide: {errors}");
 }
 
 /// The printed curl command as the request that it sends.
@@ -402,7 +405,7 @@ fn printed_curl_request(guide: &DevStartupOutput) -> String {
 fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
     let mut dev = KillOnDrop(
         ipamd_command()
-            .args(["dev", "--listen", "127.0.0.1:0"])
+            .args(["dev", "--listen", &format!("{}:0", free_port().ip())])
             .spawn()
             .unwrap(),
     );
@@ -445,7 +448,7 @@ fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
 fn dev_shuts_down_gracefully_when_stdout_is_closed() {
     let mut dev = KillOnDrop(
         ipamd_command()
-            .args(["dev", "--nodes", "1", "--listen", "127.0.0.1:0"])
+            .args(["dev", "--nodes", "1", "--listen", &free_port().to_string()])
             .spawn()
             .unwrap(),
     );
@@ -463,7 +466,7 @@ fn dev_shuts_down_gracefully_when_stdout_is_closed() {
 #[test]
 fn dev_nodes_exit_with_their_parent_and_the_directory_is_reusable() {
     let directory = tempfile::tempdir().unwrap();
-    let listen = first_of_two_free_ports();
+    let listen = free_port();
     let mut command = ipamd_command();
     command.args([
         "dev",

@@ -55,6 +55,33 @@ unpack_from_debian() {
     done
 }
 
+# unpack_from_debian_suite DIRECTORY SUITE PACKAGE PROGRAM...: unpacks a package of another Debian release, such as trixie or
+# trixie-backports, with all its dependencies. DIRECTORY/wrappers runs these programs of /usr/sbin with that release's libc.
+unpack_from_debian_suite() {
+    local prefix=$1 suite=$2 package=$3 mirror file loader program
+    shift 3
+    local -a apt=(apt-get -qq -o APT::Sandbox::User=root -o Dir::State="$prefix/apt" -o Dir::State::status=/dev/null
+        -o Dir::Cache="$prefix/apt" -o Dir::Etc::SourceList="$prefix/apt/sources.list" -o Dir::Etc::SourceParts=-)
+    mkdir -p "$prefix"/apt/{lists,archives}/partial
+    mirror=$(apt-get indextargets 'Label: Debian' | awk '/^Repo-URI:/ && !seen++ {print $2}')
+    printf 'deb %s %s main\n' "$mirror" "${suite%-backports}" "$mirror" "$suite" | uniq >"$prefix/apt/sources.list"
+    "${apt[@]}" update
+    "${apt[@]}" install --download-only --no-install-recommends --target-release "$suite" "$package"
+    for file in "$prefix"/apt/archives/*.deb; do
+        dpkg-deb --extract "$file" "$prefix"
+    done
+    loader=$(cd "$prefix" && echo usr/lib/*-linux-gnu/ld-linux*)
+    mkdir -p "$prefix/wrappers"
+    for program in "$@"; do
+        cat >"$prefix/wrappers/$program" <<END
+#!/bin/sh
+root=\${0%/*}/..
+exec "\$root/$loader" --library-path "\$root/${loader%/*}" "\$root/usr/sbin/$program" "\$@"
+END
+        chmod +x "$prefix/wrappers/$program"
+    done
+}
+
 # install_from_conda_forge DIRECTORY PROGRAM:PACKAGE...: installs into the directory, and adds it to PATH.
 install_from_conda_forge() {
     local prefix=$1

@@ -2,7 +2,7 @@
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let code = ctl::run().await;
+    let code = Box::pin(ctl::run()).await;
     // Exit explicitly: a thread may still be blocked on stdin.
     std::process::exit(code);
 }

@@ -50,12 +50,13 @@ def test_terraform_keeps_labels_of_0_3_0_and_moves_them_in_place(tofu: Workspace
         tofu.assert_settled()
 
 
-def test_terraform_refuses_invalid_values_and_warns_of_a_mac_in_the_subnet(tofu: Workspace, tenant: Tenant) -> None:
+def test_terraform_refuses_invalid_values_and_warns_of_repeated_ones(tofu: Workspace, tenant: Tenant) -> None:
     wrong = claim("a", dns_name="web"), claim("b", mac="02:00"), claim("c", mac=MAC, labels={"mac": MAC})
     output = tofu.write(*wrong).run("plan", status=1)
     assert "add the domain" in output and "twelve hexadecimal digits" in output and "Set either mac or the label" in output
     tenant.request("POST", "claims", {"name": "old", "pool": "lan", "labels": AS_LABELS})
-    output = tofu.write(claim("web", mac=MAC)).run("apply")
+    output = tofu.write(claim("web", **WRITTEN)).run("apply")
+    assert "the DNS name web.example.org is already used by old" in output
     assert f"{MAC} is already used in 10.0.0.0/16 by old" in output
 
 
@@ -70,11 +71,14 @@ def test_ansible_parses_names_and_macs_as_ipamctl_does(tenant: Tenant, tmp_path:
                 parse(text)
 
 
-def test_ansible_checks_stores_and_removes_them_and_warns_of_a_mac_in_the_subnet(tenant: Tenant, tmp_path: Path) -> None:
+def test_ansible_checks_stores_and_removes_them_and_warns_of_repeated_ones(tenant: Tenant, tmp_path: Path) -> None:
     ansible = Ansible(tenant, tmp_path)
     tenant.request("POST", "pools", {"name": "blue", "cidrs": ["10.0.0.0/16"], "space": "blue"})
     tenant.request("POST", "claims", {"name": "other-space", "pool": "blue", "labels": AS_LABELS})
     tenant.request("POST", "claims", {"name": "old", "pool": "lan", "labels": AS_LABELS})
+    for name, cidr in ("far", "10.1.0.0/24"), ("six", "fd00::/64"):
+        tenant.request("POST", "pools", {"name": name, "cidrs": [cidr]})
+        tenant.request("POST", "claims", {"name": name, "pool": name, "labels": AS_LABELS})
     options = [
         {"name": "web", "pool": "lan", **WRITTEN},
         {"name": "web", "pool": "lan", **WRITTEN},
@@ -85,8 +89,11 @@ def test_ansible_checks_stores_and_removes_them_and_warns_of_a_mac_in_the_subnet
     ]
     results = ansible.play([("claim", one) for one in options])
     assert [(one["failed"], one["changed"]) for one in results[:3]] == [(False, True), (False, False), (False, True)], results
-    assert results[0]["warnings"] == [f"The MAC address {MAC} is already used in 10.0.0.0/16 by old."]
+    assert results[0]["warnings"] == [
+        "The DNS name web.example.org is already used by old, far.",
+        f"The MAC address {MAC} is already used in 10.0.0.0/16 by old.",
+    ]
     for result, message in zip(results[3:], ["add the domain", "Quote the value", "set either mac"], strict=True):
         assert message in result["msg"]
     assert (labels(tenant), labels(tenant, "old")) == (STORED, {"mac": AS_LABELS["mac"]})
-    assert tenant.claims().keys() == {"web", "old", "other-space"}
+    assert tenant.claims().keys() == {"web", "old", "other-space", "far", "six"}

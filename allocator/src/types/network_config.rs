@@ -34,7 +34,7 @@ pub const ADVMSS_MAX: u32 = 65_535;
 /// The largest scope of a route: the kernel has 8 bits for it.
 pub const SCOPE_MAX: u32 = 255;
 /// The scope of a route to neighbors: `RT_SCOPE_LINK` in rtnetlink(7).
-const SCOPE_LINK: u32 = 253;
+pub const SCOPE_LINK: u32 = 253;
 
 /// The smallest MTU of a family: 68 (RFC 791 §3.2), 1,280 (RFC 8200 §5).
 pub fn mtu_min(family: Family) -> u32 {

@@ -18,7 +18,7 @@ mod owners;
 mod plans;
 mod pools;
 mod recovery;
-mod same_mac;
+mod repeated_labels;
 mod search;
 mod tenants;
 

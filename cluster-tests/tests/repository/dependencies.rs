@@ -21,13 +21,20 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("ipam-raft-store", &["ipam-allocator"]),
     ("ipam-api", &["ipam-allocator"]),
     ("ipam-client", &["ipam-allocator", "ipam-api"]),
+    ("ipamctl-servers", &["ipam-allocator", "ipam-api"]),
     (
         "ipamctl-core",
         &["ipam-allocator", "ipam-api", "ipam-client"],
     ),
     (
         "ipamctl-import",
-        &["ipam-allocator", "ipam-api", "ipam-client", "ipamctl-core"],
+        &[
+            "ipam-allocator",
+            "ipam-api",
+            "ipam-client",
+            "ipamctl-core",
+            "ipamctl-servers",
+        ],
     ),
     (
         "ipamctl-archive",
@@ -35,7 +42,13 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "ipamctl-publish",
-        &["ipam-allocator", "ipam-api", "ipam-client", "ipamctl-core"],
+        &[
+            "ipam-allocator",
+            "ipam-api",
+            "ipam-client",
+            "ipamctl-core",
+            "ipamctl-servers",
+        ],
     ),
     (
         "ipamctl",
@@ -47,6 +60,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "ipamctl-import",
             "ipamctl-archive",
             "ipamctl-publish",
+            "ipamctl-servers",
         ],
     ),
     ("ipam-cni", &["ipam-allocator", "ipam-api", "ipam-client"]),
@@ -71,6 +85,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "ipamctl-import",
             "ipamctl-archive",
             "ipamctl-publish",
+            "ipamctl-servers",
             "ipamctl",
             "ipamd",
         ],
@@ -98,6 +113,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "ipamctl-import",
             "ipamctl-archive",
             "ipamctl-publish",
+            "ipamctl-servers",
             "ipamctl",
             "ipamd",
             "ipam-cluster-tests",

@@ -66,6 +66,7 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("dnsmasq", &["mirror"]),
             ("command", &["inventory", "mirror"]),
             ("install", &["inventory", "mirror"]),
+            ("migrate", &["mirror"]),
             ("publisher", &["mirror"]),
             ("follow", &[]),
         ],

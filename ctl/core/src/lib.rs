@@ -10,6 +10,6 @@ pub mod marks;
 pub mod output;
 pub mod pool_notes;
 pub mod progress;
-mod sanitize;
+pub mod sanitize;
 pub mod settings;
 pub mod values;

@@ -6,6 +6,7 @@ use allocator::name::Name;
 use api::fields::PoolRef;
 use clap::{Args, ValueEnum};
 use ctl_core::args::{DryRun, ListFilter, name, pair, pool_ref};
+use ctl_servers::names::parse_zone_name;
 use encoding_rs::Encoding;
 
 /// `export`
@@ -50,7 +51,7 @@ pub enum ExportFormat {
 /// `import`
 #[derive(Debug, Args)]
 pub struct Import {
-    /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files; - for stdin
+    /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files, zone files, configurations of Kea or dhcpd; - for stdin
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Read another IPAM system's data: the output of 'kubectl get ... -o json', or a host-local directory. 'text' reads the addresses of any file
@@ -71,6 +72,9 @@ pub struct Import {
     /// Read only this sheet of a workbook; may be repeated [default: every sheet with addresses]
     #[arg(long = "sheet", conflicts_with = "from", value_name = "NAME")]
     pub sheets: Vec<String>,
+    /// Name of a zone whose file has no $ORIGIN; may be repeated with FILE=. A CIDR stands for its reverse zone
+    #[arg(long = "origin", value_parser = parse_origin, value_name = "[FILE=]ZONE")]
+    pub origins: Vec<ZoneOrigin>,
     /// Text encoding, such as windows-1251 or gbk [default: UTF-8, else windows-1252]
     #[arg(long, value_parser = parse_encoding, value_name = "NAME")]
     pub encoding: Option<&'static Encoding>,
@@ -128,6 +132,7 @@ impl Compare {
             space: self.space.clone(),
             columns: self.columns.clone(),
             sheets: self.sheets.clone(),
+            origins: Vec::new(),
             encoding: self.encoding,
             update: false,
             report: None,
@@ -135,6 +140,22 @@ impl Compare {
             accepts_text: true,
         }
     }
+}
+
+/// A value of `--origin`.
+#[derive(Debug, Clone)]
+pub struct ZoneOrigin {
+    /// `None` for all other files.
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) name: String,
+}
+
+fn parse_origin(text: &str) -> Result<ZoneOrigin, String> {
+    let (file, name) = text.rsplit_once('=').unzip();
+    Ok(ZoneOrigin {
+        file: file.map(PathBuf::from),
+        name: parse_zone_name(name.unwrap_or(text))?,
+    })
 }
 
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
@@ -155,6 +176,6 @@ pub enum Source {
     Whereabouts,
     /// /var/lib/cni/networks of a node
     HostLocal,
-    /// Any text, such as an ARP table, a zone file or a configuration: claims its addresses in existing pools
+    /// Any text, such as an ARP table or a router's configuration: claims its addresses in existing pools
     Text,
 }

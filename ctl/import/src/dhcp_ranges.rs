@@ -35,6 +35,11 @@ impl PoolDhcpRanges {
     }
 }
 
+/// Whether the cluster has state version 6.
+pub(crate) fn supports_ranges_and_routers(pool: &Pool) -> bool {
+    pool.status.former_addresses.is_some()
+}
+
 /// The current and former DHCP ranges of a row.
 pub fn leased_ranges(row: &PoolCreate) -> impl Iterator<Item = Range> {
     with_former_ranges(&row.dhcp_ranges, row.former_addresses.as_deref())

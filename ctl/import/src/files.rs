@@ -1,10 +1,11 @@
 //! Opens the input files of an import. Each is read on a thread: tables completely, streamed formats up to their first claim.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use allocator::name::Name;
+use api::views::Pool;
 use ctl_core::failure::CliError;
 use ctl_core::input::text::total_bytes;
 use ctl_core::progress::Progress;
@@ -40,10 +41,6 @@ pub struct ImportInputs {
 pub(crate) struct StreamedFileQueue(VecDeque<StreamedFile>);
 
 /// A message from a reader thread.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "all messages but the last are rows"
-)]
 enum ReaderMessage {
     Row(RowRef, ParsedRow),
     End(Result<ScannedTables, CliError>),
@@ -72,6 +69,16 @@ impl ImportInputs {
         newest.map(|(_, fields)| fields)
     }
 
+    /// Turns the facts of server files into tables. The subnets of `pools` need no rows.
+    pub(crate) fn add_server_evidence(&mut self, pools: &[Pool]) -> Result<(), CliError> {
+        let mut facts = std::mem::take(&mut self.tables.servers);
+        self.notes.append(&mut facts.remarks);
+        self.tables
+            .grids
+            .extend(facts.into_evidence_tables(pools).map_err(CliError::File)?);
+        Ok(())
+    }
+
     /// Reads all tables, and the beginning of every other file.
     pub async fn new(import: &Import, tenant: &Name) -> Result<Self, CliError> {
         let from = import
@@ -79,11 +86,7 @@ impl ImportInputs {
             .map(|source| resolve_source_system(source, import.node.as_deref()))
             .transpose()?
             .flatten();
-        if import.from == Some(Source::Text) && !import.columns.is_empty() {
-            return Err(CliError::Usage(
-                "--column does not apply to --from text".to_owned(),
-            ));
-        }
+        check_flags(import)?;
         let (files, notes) = with_sibling_lease_files(&import.files);
         let progress = match (&from, total_bytes(files.iter().map(PathBuf::as_path))) {
             (Some(SourceSystem::HostLocal { .. }), _) | (_, None) => Progress::spinner(),
@@ -100,6 +103,7 @@ impl ImportInputs {
             columns: import.columns.clone(),
             encoding: import.encoding,
             sheets: import.sheets.clone(),
+            origins: import.origins.clone(),
             bytes: progress.counter(),
         });
         let (mut tables, mut leading_rows, mut streams) =
@@ -111,6 +115,7 @@ impl ImportInputs {
                     ReaderMessage::End(found) => {
                         let found = found?;
                         tables.grids.extend(found.grids);
+                        tables.servers.extend(found.servers);
                         break tables.scanned.extend(found.scanned);
                     }
                     ReaderMessage::Row(location, ParsedRow::Claim(fields)) => {
@@ -161,6 +166,25 @@ impl StreamedFileQueue {
     }
 }
 
+fn check_flags(import: &Import) -> Result<(), CliError> {
+    let mut named = import.origins.iter().filter_map(|it| it.file.as_ref());
+    let files: BTreeSet<_> = import.origins.iter().map(|it| &it.file).collect();
+    Err(CliError::Usage(
+        if import.from == Some(Source::Text) && !import.columns.is_empty() {
+            "--column does not apply to --from text".to_owned()
+        } else if let Some(file) = named.find(|it| !import.files.contains(it)) {
+            format!(
+                "--origin names {}, which is not among the files",
+                file.display()
+            )
+        } else if files.len() < import.origins.len() {
+            "--origin gives a file two names; write FILE=ZONE for each file".to_owned()
+        } else {
+            return Ok(());
+        },
+    ))
+}
+
 /// Reads an export to its end. The block of a row that cannot be read would stay free, so such a row stops the import.
 async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<(), CliError> {
     let options = ReadOptions {
@@ -170,6 +194,7 @@ async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<()
         columns: options.columns.clone(),
         encoding: options.encoding,
         sheets: Vec::new(),
+        origins: Vec::new(),
         bytes: Arc::default(),
     };
     let check = move || {

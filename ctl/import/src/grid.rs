@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use crate::evidence::RowKind;
 use crate::headings::{self, TableStart};
 use crate::input::table::{HEADING_SEARCH_ROWS, InputRow};
 use crate::step::RowRef;
@@ -43,6 +44,8 @@ pub(crate) struct ImportTable {
     /// The file, with the sheet or list in it.
     pub(crate) file: Arc<str>,
     pub(crate) origin: TableSource,
+    /// What all rows are, if the reader knows that.
+    pub(crate) row_kind: Option<RowKind>,
     pub(crate) headings: Vec<String>,
     text: String,
     /// The line of each row, and where it ends in `text`.
@@ -55,6 +58,7 @@ impl ImportTable {
             file: Arc::clone(file),
             origin,
             headings: headings.iter().map(|one| one.as_ref().to_owned()).collect(),
+            row_kind: None,
             text: String::new(),
             rows: Vec::new(),
         }

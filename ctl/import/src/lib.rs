@@ -1,7 +1,7 @@
 //! `ipamctl import` and `ipamctl export`: transfers pools and claims from and to files, with a million rows or more.
 //!
 //! An import is one pipeline: `read` turns files into rows and tables (with `formats`, `systems` and `native_format`), `sheet`
-//! classifies the tables, `pipeline` yields the steps, and `apply` sends them.
+//! classifies the tables, `pipeline` yields the steps, and `apply` sends them. `servers` reads zones and DHCP configurations.
 //!
 //! 1. ipamd's own format is streamed: only a page or a few batches are in memory. Other tables are read completely before anything
 //!    is changed.
@@ -40,6 +40,7 @@ mod read;
 mod report;
 mod sanitize_names;
 mod scanner;
+mod servers;
 mod sheet;
 mod spaces;
 mod split;
@@ -48,7 +49,7 @@ mod systems;
 mod terraform_state;
 
 pub use apply::run as import;
-pub use args::{Compare, Export, ExportFormat, Exported, Import, Source};
+pub use args::{Compare, Export, ExportFormat, Exported, Import, Source, ZoneOrigin};
 pub use dhcp_ranges::leased_ranges;
 pub use evidence::{Evidence, RowKind, TerraformResource};
 pub use export::run as export;

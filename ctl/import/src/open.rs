@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use ctl_core::failure::CliError;
 use ctl_core::input::text::{self, DecodingReader, ENCODING_GUESSED, unreadable};
+use ctl_servers::source::{from_bytes, read_all, readable, to_bytes};
 
 use crate::free_text;
 use crate::grid::{self, ImportTable, TableSource};
@@ -16,9 +17,11 @@ use crate::input::table::HEADING_SEARCH_ROWS;
 use crate::input::workbook::{self, Workbook};
 use crate::parsed_row::ParsedRow;
 use crate::read::{
-    FreeTextMode, ReadOptions, RowSink, detect_last_octets, peek_first_bytes, read_text_file,
+    BUFFER_BYTES, FreeTextMode, ReadOptions, RowSink, detect_last_octets, peek_first_bytes,
+    read_text_file,
 };
 use crate::scanner::ScannedAddresses;
+use crate::servers::{ServerFacts, ServerFileKind};
 use crate::step::RowRef;
 use crate::systems::{self, SourceSystem};
 
@@ -31,6 +34,7 @@ pub(crate) const FROM_TEXT_HINT: &str =
 pub(crate) struct ScannedTables {
     pub(crate) grids: Vec<ImportTable>,
     pub(crate) scanned: Vec<ScannedAddresses>,
+    pub(crate) servers: ServerFacts,
 }
 
 /// Reads a file. Rows that are streamed go to `each`; the tables are returned.
@@ -56,7 +60,7 @@ pub(crate) fn read_import_file(
         source: text::open(path)?,
         read: Arc::clone(&options.bytes),
     };
-    let (head, source) = peek_first_bytes(counted, 4).map_err(wrong)?;
+    let (head, mut source) = peek_first_bytes(counted, BUFFER_BYTES).map_err(wrong)?;
     if workbook::has_workbook_signature(&head)
         && options.from.is_none()
         && options.text != FreeTextMode::Always
@@ -64,6 +68,48 @@ pub(crate) fn read_import_file(
         let book = Workbook::open(source).map_err(wrong)?;
         return read_workbook_sheets(&name, book, options, &mut each);
     }
+    let mut consumed = String::new();
+    if let Some(kind) =
+        ServerFileKind::detect(&from_bytes(&head)).filter(|_| options.from.is_none())
+    {
+        consumed = read_all(&mut source).map_err(wrong)?;
+        let decoded = options
+            .encoding
+            .map(|it| from_bytes(it.decode(&to_bytes(&consumed)).0.as_bytes()));
+        match (
+            kind.read(
+                path,
+                decoded.as_ref().unwrap_or(&consumed),
+                &options.origins,
+            ),
+            options.text,
+        ) {
+            // `--from text` creates no pools.
+            (Ok(facts), FreeTextMode::Always) if !facts.subnets.is_empty() => {}
+            (Ok(mut servers), _) => {
+                if servers.is_empty() {
+                    servers
+                        .remarks
+                        .push(format!("{name}: it has no subnets or hosts"));
+                }
+                if !options.columns.is_empty() || !options.sheets.is_empty() {
+                    servers.remarks.push(format!(
+                        "{name}: it is not a table, so --column and --sheet do not apply to it"
+                    ));
+                }
+                return Ok(ScannedTables {
+                    servers,
+                    ..ScannedTables::default()
+                });
+            }
+            (Err(reason), FreeTextMode::Never) => return Err(CliError::File(readable(&reason))),
+            (Err(reason), _) => drop(each(
+                0,
+                ParsedRow::Remark(format!("it is read as any text, because {reason}")),
+            )),
+        }
+    }
+    let source = Cursor::new(to_bytes(&consumed)).chain(source);
     let text = DecodingReader::with(source, options.encoding).map_err(wrong)?;
     let guessed = text.guessed();
     let tables = read_tables_and_scan_addresses(path, text, options, &mut each)?;
@@ -118,6 +164,7 @@ fn read_tables_and_scan_addresses(
         grids => Ok(ScannedTables {
             grids: grids?,
             scanned: scanned.into_iter().collect(),
+            ..ScannedTables::default()
         }),
     }
 }
@@ -134,6 +181,7 @@ fn read_free_text(path: &Path, source: impl Read) -> Result<ScannedTables, CliEr
     Ok(ScannedTables {
         grids: vec![grid],
         scanned: vec![ScannedAddresses::scan_text(&name, &text)],
+        ..ScannedTables::default()
     })
 }
 
@@ -197,7 +245,11 @@ fn read_workbook_sheets(
         let reason = format!("{name} has no sheet with a column of addresses");
         return Err(CliError::File(reason));
     }
-    Ok(ScannedTables { grids, scanned })
+    Ok(ScannedTables {
+        grids,
+        scanned,
+        ..ScannedTables::default()
+    })
 }
 
 /// Keeps a copy of all that is read, until the copy is taken.

@@ -16,6 +16,7 @@ use ctl_core::marks;
 use encoding_rs::Encoding;
 use serde_json::{Map, Value};
 
+use crate::args::ZoneOrigin;
 use crate::formats::{self, objects::JsonTableBuilder};
 use crate::grid::{self, ImportTable};
 use crate::headings::{self, TableStart};
@@ -29,7 +30,7 @@ use crate::systems::{self, SourceSystem};
 use crate::terraform_state::parse_terraform_state;
 
 /// Bytes that are read at once, and from which the format is recognized.
-const BUFFER_BYTES: usize = 1 << 16;
+pub(crate) const BUFFER_BYTES: usize = 1 << 16;
 
 /// The options for reading files.
 #[derive(Debug)]
@@ -43,6 +44,7 @@ pub(crate) struct ReadOptions {
     pub(crate) encoding: Option<&'static Encoding>,
     /// The sheets of `--sheet`; all if there are none.
     pub(crate) sheets: Vec<String>,
+    pub(crate) origins: Vec<ZoneOrigin>,
     /// Counts the bytes that were read.
     pub(crate) bytes: Arc<AtomicU64>,
 }
@@ -402,6 +404,7 @@ mod tests {
             columns: Vec::new(),
             encoding: None,
             sheets: Vec::new(),
+            origins: Vec::new(),
             bytes: Arc::default(),
         };
         let outcome = read_text_file(

@@ -122,6 +122,10 @@ impl ImportReport {
         self.outcomes[location.row] = self.outcomes[location.row].max(Some(outcome));
     }
 
+    pub(crate) fn outcome(&self, row: usize) -> Option<RowOutcome> {
+        *self.outcomes.get(row)?
+    }
+
     pub(crate) fn counts(&self) -> RowCounts {
         let mut counts = RowCounts::default();
         for outcome in self.outcomes.iter().flatten() {

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use allocator::name::Name;
+use allocator::view::Phase;
+use api::views::{Claim, Pool};
 use client::Filter;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
@@ -74,6 +76,38 @@ impl<'a> SpacePoolCache<'a> {
             Err(error) => return Err(error.into()),
         }
         Ok(())
+    }
+
+    /// Selects the space of `--pool`, or else that of `--space`.
+    async fn space_filter(&self) -> Result<Filter, CliError> {
+        let own_pool = self.import.pool.as_ref().filter(|it| it.tenant.is_none());
+        let space = match own_pool.and_then(|it| Name::new(&it.name).ok()) {
+            Some(name) => {
+                self.context
+                    .client
+                    .pool_show(self.context.tenant()?, &name)
+                    .await?
+                    .body
+                    .status
+                    .space
+            }
+            None => self.import.space.clone(),
+        };
+        Ok(Filter::new().by("space", space.as_str()))
+    }
+
+    pub(crate) async fn list_pools(&self) -> Result<Vec<Pool>, CliError> {
+        let (client, tenant) = (&self.context.client, self.context.tenant()?);
+        let page = |filter| async move { client.pool_list(tenant, &filter).await };
+        Ok(collect(self.space_filter().await?, None, page).await?.0)
+    }
+
+    pub(crate) async fn list_claims(&self) -> Result<Vec<Claim>, CliError> {
+        let (client, tenant) = (&self.context.client, self.context.tenant()?);
+        let page = |filter| async move { client.claim_list(tenant, &filter).await };
+        let (mut claims, _) = collect(self.space_filter().await?, None, page).await?;
+        claims.retain(|it| it.status.phase != Phase::Released);
+        Ok(claims)
     }
 
     /// Pools were created: they are read again when they are needed.

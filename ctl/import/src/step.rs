@@ -9,6 +9,7 @@ use api::problem::{Code, field_message};
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
 use api::views::ResolvedCidr;
 use ctl_core::failure::exit_code_for;
+use ctl_servers::source::Location;
 
 use crate::evidence::{RowKind, TerraformResource};
 use crate::sanitize_names::is_pre_edit_name;
@@ -145,6 +146,8 @@ pub struct RowRef {
     pub is_of_other_tenant: bool,
     /// The fields that the row sets to `false`, which its request omits.
     pub(crate) false_fields: Vec<String>,
+    /// The host labels for which its table has no column. Another file may have given them.
+    pub(crate) unknown_labels: &'static [&'static str],
     /// A space in which the row would not collide with others.
     pub(crate) suggested_space: Option<Name>,
     /// The claim's generation, if the row is from an export of ipamd or a Terraform state.
@@ -174,12 +177,17 @@ impl RowRef {
             terraform: None,
             is_of_other_tenant: false,
             false_fields: Vec::new(),
+            unknown_labels: &[],
             suggested_space: None,
             generation: None,
             pool: String::new(),
             space: None,
             networks: Vec::new(),
         }
+    }
+
+    pub(crate) fn of(at: &Location) -> Self {
+        Self::new(&at.file, at.line)
     }
 
     /// The row has no name, so its claim is named after its block.

@@ -72,6 +72,10 @@ impl HookCommand {
         })
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.words.is_empty()
+    }
+
     /// The groups of files for which the command runs once: each file alone if an argument names a single file, otherwise all.
     pub(crate) fn batches<'a, T>(&self, files: &'a [T]) -> impl Iterator<Item = &'a [T]> {
         let names_one = |word: &HookArgument| {
@@ -84,8 +88,8 @@ impl HookCommand {
         files.chunks(if is_per_file { 1 } else { files.len().max(1) })
     }
 
-    /// Runs the command for one batch. An error has the end of its output.
-    pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<(), String> {
+    /// Runs the command for one batch. Returns its lines that start with `warning: `. An error has the end of its output.
+    pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<Vec<String>, String> {
         let mut words: Vec<OsString> = Vec::new();
         for word in &self.words {
             let subjects = batch.iter();
@@ -102,7 +106,7 @@ impl HookCommand {
             }
         }
         let Some((program, arguments)) = words.split_first() else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.directory);
@@ -112,11 +116,14 @@ impl HookCommand {
         let output = output
             .map_err(|_| format!("{program} did not finish within {COMMAND_TIMEOUT:?}"))?
             .map_err(|error| format!("cannot run {program}: {error}"))?;
-        if output.status.success() {
-            return Ok(());
-        }
         let printed = [output.stdout, output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed);
+        if output.status.success() {
+            let warnings = printed
+                .lines()
+                .filter_map(|it| it.strip_prefix("warning: "));
+            return Ok(warnings.map(str::to_owned).collect());
+        }
         let skipped = printed.lines().count().saturating_sub(SHOWN_LINES_MAX);
         let heading = format!("{program} ended with {}", output.status);
         let lines = printed.lines().skip(skipped);

@@ -1,21 +1,23 @@
 //! Reads and checks the TOML file that names the outputs.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use allocator::name::Name;
 use api::pool_selector::PoolSelector;
 use ctl_core::args;
 use ctl_core::failure::CliError;
+use ctl_servers::names::parse_zone_name;
 use serde::Deserialize;
 
 use crate::command::HookCommand;
-use crate::names::{parse_domain, reverse_zone};
 
+const DNS_PORT: u16 = 53;
 const TTL_SECONDS_DEFAULT: u32 = 300;
 /// RFC 2181 §8.
 const TTL_SECONDS_MAX: u32 = (1 << 31) - 1;
-const LEASE_SECONDS_DEFAULT: u32 = 3_600;
+pub(crate) const LEASE_SECONDS_DEFAULT: u32 = 3_600;
 /// dnsmasq grants no shorter lease.
 const LEASE_SECONDS_MIN: u32 = 120;
 const REMOVED_PERCENT_MAX_DEFAULT: u8 = 50;
@@ -32,33 +34,62 @@ pub(crate) struct OutputConfig {
     pub(crate) reload: HookCommand,
     pub(crate) removed_percent_max: u8,
     pub(crate) format: ServerFormat,
+    pub(crate) server: Option<ServerEndpoint>,
+}
+
+/// Where the running server can be asked.
+#[derive(Debug)]
+pub(crate) enum ServerEndpoint {
+    Dns(SocketAddr),
+    /// Its Unix control socket.
+    Kea(PathBuf),
 }
 
 /// What an output writes. All paths are absolute.
 #[derive(Debug)]
 pub(crate) enum ServerFormat {
-    Dns {
-        zones: Vec<ZoneConfig>,
-        ttl_seconds: u32,
-    },
-    Kea {
-        file: PathBuf,
-        lease_seconds: u32,
-    },
-    Dnsmasq {
-        file: PathBuf,
-        options_file: PathBuf,
-        lease_seconds: u32,
-    },
+    Dns(Vec<ZoneConfig>),
+    Kea(KeaConfig),
+    Dnsmasq(DnsmasqConfig),
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug)]
 pub(crate) struct ZoneConfig {
     pub(crate) name: String,
     /// The operator's records.
     pub(crate) static_file: PathBuf,
     pub(crate) file: PathBuf,
+    /// The file that the server read before the migration.
+    pub(crate) original_file: Option<PathBuf>,
+    pub(crate) ttl_seconds: u32,
+}
+
+#[derive(Debug)]
+pub(crate) struct KeaConfig {
+    pub(crate) static_file: Option<PathBuf>,
+    pub(crate) file: PathBuf,
+    pub(crate) original_file: Option<PathBuf>,
+    /// `None` leaves it to the static file.
+    pub(crate) lease_seconds: Option<u32>,
+}
+
+#[derive(Debug)]
+pub(crate) struct DnsmasqConfig {
+    pub(crate) file: PathBuf,
+    pub(crate) options_file: PathBuf,
+    pub(crate) lease_seconds: u32,
+    /// Off by default: dnsmasq 2.90 aborts on SIGHUP once it has served a host that sets a tag.
+    pub(crate) has_host_tags: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawZoneConfig {
+    name: String,
+    static_file: PathBuf,
+    file: PathBuf,
+    original_file: Option<PathBuf>,
+    ttl_seconds: Option<u32>,
 }
 
 #[derive(Deserialize, Default)]
@@ -80,10 +111,15 @@ struct RawOutputConfig {
     #[serde(default)]
     reload: Vec<String>,
     max_removed_percent: Option<u8>,
-    zones: Option<Vec<ZoneConfig>>,
+    zones: Option<Vec<RawZoneConfig>>,
     ttl_seconds: Option<u32>,
     file: Option<PathBuf>,
     options_file: Option<PathBuf>,
+    static_file: Option<PathBuf>,
+    original_file: Option<PathBuf>,
+    server: Option<String>,
+    control_socket: Option<PathBuf>,
+    host_tags: Option<bool>,
     lease_seconds: Option<u32>,
 }
 
@@ -113,12 +149,15 @@ fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig
     }
     let formats = || outputs.iter().map(|output| &output.format);
     let mut paths: BTreeSet<&Path> = formats().flat_map(ServerFormat::static_files).collect();
+    paths.extend(formats().flat_map(ServerFormat::original_files).flatten());
     if let Some(path) = formats()
         .flat_map(ServerFormat::generated_files)
         .find(|path| !paths.insert(path))
     {
         let path = path.display();
-        return Err(format!("{path} is written twice, or is also a static_file"));
+        return Err(format!(
+            "{path} is written twice, or is also a static_file or an original_file"
+        ));
     }
     Ok(outputs)
 }
@@ -130,6 +169,19 @@ impl RawOutputConfig {
         title: &str,
         directory: &Path,
     ) -> Result<OutputConfig, String> {
+        let server = match kind {
+            "dns" => self
+                .server
+                .take()
+                .as_deref()
+                .map(parse_dns_server)
+                .transpose()?,
+            "kea" => self
+                .control_socket
+                .take()
+                .map(|it| ServerEndpoint::Kea(directory.join(it))),
+            _ => None,
+        };
         let format = self.take_format(kind, directory)?;
         let removed_percent_max = self
             .max_removed_percent
@@ -138,7 +190,7 @@ impl RawOutputConfig {
             return Err("max_removed_percent must be at most 100".to_owned());
         }
         let of = |key: &'static str| move |reason: String| format!("{key}: {reason}");
-        let has_zones = matches!(format, ServerFormat::Dns { .. });
+        let has_zones = matches!(format, ServerFormat::Dns(_));
         Ok(OutputConfig {
             title: title.to_owned(),
             tenant: args::name(&self.tenant).map_err(of("tenant"))?,
@@ -148,37 +200,37 @@ impl RawOutputConfig {
             reload: HookCommand::parse(self.reload, directory, has_zones).map_err(of("reload"))?,
             removed_percent_max,
             format,
+            server,
         })
     }
 
     fn take_format(&mut self, kind: &str, directory: &Path) -> Result<ServerFormat, String> {
-        let take_path = |path: &mut Option<PathBuf>, key: &str| {
-            let path = path.take().ok_or_else(|| format!("{key} is missing"));
-            path.map(|path| directory.join(path))
-        };
-        let mut take_lease = || match self.lease_seconds.take().unwrap_or(LEASE_SECONDS_DEFAULT) {
-            ..LEASE_SECONDS_MIN => Err(format!(
+        let optional = |path: &mut Option<PathBuf>| path.take().map(|path| directory.join(path));
+        let required = |path, key: &str| optional(path).ok_or_else(|| format!("{key} is missing"));
+        let mut take_lease = || match self.lease_seconds.take() {
+            Some(..LEASE_SECONDS_MIN) => Err(format!(
                 "lease_seconds must be at least {LEASE_SECONDS_MIN}"
             )),
             seconds => Ok(seconds),
         };
         let format = match kind {
-            "kea" => ServerFormat::Kea {
-                file: take_path(&mut self.file, "file")?,
+            "kea" => ServerFormat::Kea(KeaConfig {
+                static_file: optional(&mut self.static_file),
+                file: required(&mut self.file, "file")?,
+                original_file: optional(&mut self.original_file),
                 lease_seconds: take_lease()?,
-            },
-            "dnsmasq" => ServerFormat::Dnsmasq {
-                file: take_path(&mut self.file, "file")?,
-                options_file: take_path(&mut self.options_file, "options_file")?,
-                lease_seconds: take_lease()?,
-            },
-            _ => ServerFormat::Dns {
-                zones: parse_zones(self.zones.take().unwrap_or_default(), directory)?,
-                ttl_seconds: match self.ttl_seconds.take().unwrap_or(TTL_SECONDS_DEFAULT) {
-                    seconds @ ..=TTL_SECONDS_MAX => seconds,
-                    _ => return Err(format!("ttl_seconds must be at most {TTL_SECONDS_MAX}")),
-                },
-            },
+            }),
+            "dnsmasq" => ServerFormat::Dnsmasq(DnsmasqConfig {
+                file: required(&mut self.file, "file")?,
+                options_file: required(&mut self.options_file, "options_file")?,
+                lease_seconds: take_lease()?.unwrap_or(LEASE_SECONDS_DEFAULT),
+                has_host_tags: self.host_tags.take().unwrap_or(false),
+            }),
+            _ => ServerFormat::Dns(parse_zones(
+                self.zones.take().unwrap_or_default(),
+                self.ttl_seconds.take().unwrap_or(TTL_SECONDS_DEFAULT),
+                directory,
+            )?),
         };
         let left_over = [
             ("zones", self.zones.is_some()),
@@ -186,6 +238,11 @@ impl RawOutputConfig {
             ("file", self.file.is_some()),
             ("options_file", self.options_file.is_some()),
             ("lease_seconds", self.lease_seconds.is_some()),
+            ("static_file", self.static_file.is_some()),
+            ("original_file", self.original_file.is_some()),
+            ("server", self.server.is_some()),
+            ("control_socket", self.control_socket.is_some()),
+            ("host_tags", self.host_tags.is_some()),
         ];
         match left_over.iter().find(|(_, is_set)| *is_set) {
             Some((key, _)) => Err(format!("[[{kind}]] has no key {key}")),
@@ -194,21 +251,37 @@ impl RawOutputConfig {
     }
 }
 
-fn parse_zones(mut zones: Vec<ZoneConfig>, directory: &Path) -> Result<Vec<ZoneConfig>, String> {
-    let mut names = BTreeSet::new();
-    for zone in &mut zones {
-        let name = if zone.name.contains('/') {
-            let misaligned = "a reverse zone needs a multiple of 8 bits in IPv4, or of 4 in IPv6";
-            args::block(&zone.name).and_then(|block| reverse_zone(block).ok_or(misaligned.into()))
-        } else {
-            parse_domain(&zone.name)
+fn parse_dns_server(text: &str) -> Result<ServerEndpoint, String> {
+    let address = text
+        .parse()
+        .or_else(|_| text.parse().map(|it| SocketAddr::new(it, DNS_PORT)));
+    address
+        .map(ServerEndpoint::Dns)
+        .map_err(|_| format!("server: {text:?} is not an IP address with an optional port"))
+}
+
+fn parse_zones(
+    tables: Vec<RawZoneConfig>,
+    ttl_seconds: u32,
+    directory: &Path,
+) -> Result<Vec<ZoneConfig>, String> {
+    let mut zones: Vec<ZoneConfig> = Vec::new();
+    for table in tables {
+        let zone = ZoneConfig {
+            name: parse_zone_name(&table.name)
+                .map_err(|reason| format!("zone {:?}: {reason}", table.name))?,
+            static_file: directory.join(table.static_file),
+            file: directory.join(table.file),
+            original_file: table.original_file.map(|path| directory.join(path)),
+            ttl_seconds: table.ttl_seconds.unwrap_or(ttl_seconds),
         };
-        zone.name = name.map_err(|reason| format!("zone {:?}: {reason}", zone.name))?;
-        zone.static_file = directory.join(&zone.static_file);
-        zone.file = directory.join(&zone.file);
-        if !names.insert(zone.name.clone()) {
+        if zone.ttl_seconds > TTL_SECONDS_MAX {
+            return Err(format!("ttl_seconds must be at most {TTL_SECONDS_MAX}"));
+        }
+        if zones.iter().any(|it| it.name == zone.name) {
             return Err(format!("zone {} is listed twice", zone.name));
         }
+        zones.push(zone);
     }
     if zones.is_empty() {
         return Err("zones is missing or empty".to_owned());
@@ -216,23 +289,45 @@ fn parse_zones(mut zones: Vec<ZoneConfig>, directory: &Path) -> Result<Vec<ZoneC
     Ok(zones)
 }
 
+impl OutputConfig {
+    /// What is known of it after a successful run.
+    pub(crate) fn success_word(&self) -> &'static str {
+        if self.server.is_some() {
+            "up to date"
+        } else {
+            "written"
+        }
+    }
+}
+
 impl ServerFormat {
     /// The files that it writes.
     pub(crate) fn generated_files(&self) -> Vec<&Path> {
         match self {
-            Self::Dns { zones, .. } => zones.iter().map(|zone| zone.file.as_path()).collect(),
-            Self::Kea { file, .. } => vec![file],
-            Self::Dnsmasq {
-                file, options_file, ..
-            } => vec![file, options_file],
+            Self::Dns(zones) => zones.iter().map(|zone| zone.file.as_path()).collect(),
+            Self::Kea(config) => vec![&config.file],
+            Self::Dnsmasq(config) => vec![&config.file, &config.options_file],
         }
     }
 
     /// The files that it reads.
     pub(crate) fn static_files(&self) -> Vec<&Path> {
         match self {
-            Self::Dns { zones, .. } => zones.iter().map(|zone| &*zone.static_file).collect(),
-            Self::Kea { .. } | Self::Dnsmasq { .. } => Vec::new(),
+            Self::Dns(zones) => zones.iter().map(|zone| &*zone.static_file).collect(),
+            Self::Kea(config) => config.static_file.as_deref().into_iter().collect(),
+            Self::Dnsmasq(_) => Vec::new(),
+        }
+    }
+
+    /// The original of each file that it writes.
+    pub(crate) fn original_files(&self) -> Vec<Option<&Path>> {
+        match self {
+            Self::Dns(zones) => zones
+                .iter()
+                .map(|zone| zone.original_file.as_deref())
+                .collect(),
+            Self::Kea(config) => vec![config.original_file.as_deref()],
+            Self::Dnsmasq(_) => vec![None, None],
         }
     }
 }

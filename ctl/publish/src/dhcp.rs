@@ -1,33 +1,35 @@
 //! Groups the IPv4 hosts and dynamic ranges by subnet, in a form that every DHCP server accepts.
 
-use std::collections::{BTreeMap, HashMap};
-use std::net::Ipv4Addr;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::rc::Rc;
 
 use allocator::command::Range;
 use allocator::prefix::{Address, Prefix};
 use api::views::ResolvedCidr;
+use ctl_servers::DHCP_RANGE_LABEL;
+use ctl_servers::dhcp_option::OptionCode;
 
-use crate::inventory::{
-    DHCP_RANGE_LABEL, InventoryHost, InventoryPool, InventorySelection, short_grace_warnings,
-};
+use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
+use crate::pool_options::{PoolOptions, as_ipv4};
+use crate::served::{ServedDhcp, rightful_holder};
+
+/// No two overlap.
+pub(crate) type DhcpSubnets<'a> = BTreeMap<Prefix, DhcpSubnet<'a>>;
+/// Addresses, and what their clients get.
+type DynamicRange<'a> = (Range, Rc<PoolOptions<'a>>);
 
 /// One link. Several pools can share it.
 #[derive(Debug)]
 pub(crate) struct DhcpSubnet<'a> {
     /// The options of the first dynamic range, or else of the widest pool.
-    pub(crate) options: DhcpOptions<'a>,
-    /// The dynamic ranges, in order. No two touch.
-    pub(crate) ranges: Vec<Range>,
+    pub(crate) options: Rc<PoolOptions<'a>>,
+    /// The addresses that may be leased.
+    ranges: Vec<DynamicRange<'a>>,
+    /// The pools' DHCP ranges, including the claims in them.
+    pub(crate) whole_ranges: Vec<DynamicRange<'a>>,
     /// In the order of addresses. No two have the same MAC address.
     pub(crate) hosts: Vec<FixedHost<'a>>,
-}
-
-/// The DHCP options for the hosts in one CIDR of a pool.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DhcpOptions<'a> {
-    pub(crate) gateway: Option<Ipv4Addr>,
-    pub(crate) name_servers: &'a [Ipv4Addr],
-    pub(crate) domain: Option<&'a str>,
 }
 
 /// A host with a fixed address.
@@ -36,140 +38,73 @@ pub(crate) struct FixedHost<'a> {
     pub(crate) mac: &'a str,
     pub(crate) address: Address,
     pub(crate) name: Option<&'a str>,
-    pub(crate) options: DhcpOptions<'a>,
-    host: &'a InventoryHost,
-    pool: &'a InventoryPool,
+    pub(crate) options: Rc<PoolOptions<'a>>,
+    pub(crate) claim: &'a InventoryHost,
 }
 
-/// The subnets that have a gateway, a host or a range. No two overlap.
+/// The subnets that have a gateway, a host or a range, are served now, or are `declared` in a static file.
 pub(crate) fn build_dhcp_subnets<'a>(
     selection: &InventorySelection<'a>,
-    lease_seconds: u32,
+    served: &ServedDhcp,
+    declared: &BTreeSet<Prefix>,
     warnings: &mut Vec<String>,
-) -> BTreeMap<Prefix, DhcpSubnet<'a>> {
-    let mut subnets = subnets_from_pools(&selection.pools, warnings);
-    let mut ranges = leasable_ranges_by_cidr(&selection.pools);
-    for &(host, pool) in &selection.hosts {
-        let Some(cidr) = pool.cidr_containing(host.block) else {
-            continue;
-        };
-        let Some(subnet) = subnets.get_mut(&cidr.subnet.0) else {
-            continue;
-        };
-        if !cidr.subnet.0.contains(host.block) {
-            warnings.push(host.unpublished_warning("its block is not in its pool's subnet"));
-        } else if host.has_range_label && host.is_reservation {
-            ranges.push((host.block.into(), pool, cidr));
-        } else if host.has_range_label {
-            warnings.push(
-                host.unpublished_warning(&format!(
-                    "only a reservation can be a {DHCP_RANGE_LABEL}"
-                )),
-            );
-        } else if let Some(mac) = host.valid_label(host.mac.as_ref(), warnings) {
-            if let Some(Err(reason)) = &host.name {
-                warnings.push(format!("claim {} gets no host name: {reason}", host.claim));
-            }
-            subnet.hosts.push(FixedHost {
-                mac,
-                address: host.block.first(),
-                name: host.name.as_ref().and_then(|name| name.as_deref().ok()),
-                options: DhcpOptions::new(pool, cidr),
-                host,
-                pool,
-            });
-        }
-    }
-    ranges.sort_by_key(|(range, ..)| *range);
-    for (range, pool, cidr) in ranges {
-        match subnets.get_mut(&cidr.subnet.0) {
-            Some(subnet) if range.without([cidr.subnet.0.into()]).is_empty() => {
-                subnet.add_range(range, pool, cidr);
-            }
-            _ => warnings.push(format!(
-                "pool {}: the range {range} is left out: it is not in an IPv4 subnet of the pool",
-                pool.name
-            )),
-        }
-    }
-    for subnet in subnets.values_mut() {
-        subnet.ranges = Range::coalesce(subnet.ranges.drain(..));
-    }
-    subnets
-        .retain(|_, subnet| subnet.options.gateway.is_some() || subnet.host_and_range_count() > 0);
-    remove_nested_subnets(&mut subnets, warnings);
-    for subnet in subnets.values_mut() {
-        subnet.remove_duplicate_macs(warnings);
-    }
-    let hosts = subnets.values().flat_map(|subnet| &subnet.hosts);
-    let published = hosts.map(|fixed| (fixed.host, fixed.pool));
-    warnings.extend(short_grace_warnings(published, "lease time", lease_seconds));
-    subnets
-}
-
-/// The number of an IPv4 address.
-pub(crate) fn ipv4_to_u32(address: Address) -> u32 {
-    as_ipv4(address).map_or(0, Ipv4Addr::to_bits)
-}
-
-fn as_ipv4(address: Address) -> Option<Ipv4Addr> {
-    match address {
-        Address::V4(address) => Some(address),
-        Address::V6(_) => None,
-    }
-}
-
-/// A range can span adjacent CIDRs, which may be different subnets.
-fn leasable_ranges_by_cidr<'a>(
-    pools: &[&'a InventoryPool],
-) -> Vec<(Range, &'a InventoryPool, &'a ResolvedCidr)> {
-    let mut parts = Vec::new();
-    for &pool in pools {
-        for cidr in &pool.cidrs {
-            let inside = pool
-                .leasable_ranges
-                .iter()
-                .filter_map(|it| it.intersection(cidr.cidr.0.into()));
-            parts.extend(inside.map(|range| (range, pool, cidr)));
-        }
-    }
-    parts
-}
-
-fn subnets_from_pools<'a>(
-    pools: &[&'a InventoryPool],
-    warnings: &mut Vec<String>,
-) -> BTreeMap<Prefix, DhcpSubnet<'a>> {
-    let mut cidrs = Vec::new();
-    for &pool in pools {
-        let own = pool.cidrs.iter().filter(|one| one.cidr.0.first().is_ipv4());
-        cidrs.extend(own.map(|cidr| (pool, cidr)));
-        if let Some(Err(reason)) = &pool.domain {
-            warnings.push(format!(
-                "pool {}: its domain is left out: {reason}",
-                pool.name
-            ));
-        }
-    }
+) -> DhcpSubnets<'a> {
+    let pools = selection.pools.iter();
+    let mut cidrs: Vec<_> = pools
+        .flat_map(|&pool| pool.cidrs.iter().map(move |cidr| (pool, cidr)))
+        .collect();
     cidrs.sort_by_key(|(_, one)| one.cidr.0.length());
-    let mut subnets = BTreeMap::new();
+    let (mut subnets, mut options_by_cidr) = (DhcpSubnets::new(), BTreeMap::new());
     for (pool, cidr) in cidrs {
-        subnets.entry(cidr.subnet.0).or_insert_with(|| DhcpSubnet {
-            options: DhcpOptions::new(pool, cidr),
-            ranges: Vec::new(),
-            hosts: Vec::new(),
-        });
+        let options = Rc::new(PoolOptions::new(pool, cidr));
+        let subnet = subnets
+            .entry(cidr.subnet.0)
+            .or_insert_with(|| DhcpSubnet::new(&options));
+        // A range can span adjacent CIDRs, which may be different subnets.
+        let inside = |range: &Range| range.intersection(cidr.cidr.0.into());
+        let whole = pool.dhcp_ranges.iter().filter_map(inside);
+        subnet
+            .whole_ranges
+            .extend(whole.map(|range| (range, Rc::clone(&options))));
+        for range in pool.leasable_ranges.iter().filter_map(inside) {
+            subnet.add_range(range, cidr, &options, warnings);
+        }
+        options_by_cidr.insert((&pool.name, cidr.cidr.0), options);
+    }
+    subnets.retain(|prefix, _| prefix.first().is_ipv4());
+    for &(host, pool) in &selection.hosts {
+        if let Some(cidr) = pool.cidr_containing(host.block)
+            && let Some(subnet) = subnets.get_mut(&cidr.subnet.0)
+        {
+            subnet.add_claim(
+                host,
+                cidr,
+                &options_by_cidr[&(&pool.name, cidr.cidr.0)],
+                warnings,
+            );
+        }
+    }
+    subnets.retain(|prefix, subnet| {
+        let is_known = served.subnets.contains(prefix) || declared.contains(prefix);
+        is_known || !subnet.is_empty() || subnet.options.values.contains_key(&OptionCode::Routers)
+    });
+    remove_nested_subnets(&mut subnets, warnings);
+    for (prefix, subnet) in &mut subnets {
+        if let Some((_, options)) = subnet.ranges.iter().min_by_key(|(range, _)| *range) {
+            subnet.options = Rc::clone(options);
+        }
+        subnet.remove_duplicate_macs(*prefix, served, warnings);
+        let shortfalls: BTreeSet<&String> =
+            subnet.all_options().flat_map(|it| &it.warnings).collect();
+        warnings.extend(shortfalls.into_iter().cloned());
     }
     subnets
 }
 
 /// A server finds a client's subnet by one address, so only one of two nested subnets can work. The side with more hosts stays.
-fn remove_nested_subnets(
-    subnets: &mut BTreeMap<Prefix, DhcpSubnet<'_>>,
-    warnings: &mut Vec<String>,
-) {
+fn remove_nested_subnets(subnets: &mut DhcpSubnets<'_>, warnings: &mut Vec<String>) {
     let mut weights: Vec<(Prefix, usize)> = (subnets.iter())
-        .map(|(prefix, subnet)| (*prefix, subnet.host_and_range_count()))
+        .map(|(prefix, subnet)| (*prefix, subnet.hosts.len() + subnet.ranges.len()))
         .collect();
     weights.sort_by_key(|(prefix, _)| (prefix.first(), prefix.length()));
     let mut rest = weights.as_slice();
@@ -194,57 +129,155 @@ fn remove_nested_subnets(
     }
 }
 
-impl<'a> DhcpOptions<'a> {
-    fn new(pool: &'a InventoryPool, cidr: &ResolvedCidr) -> Self {
-        Self {
-            gateway: cidr.gateway.and_then(as_ipv4),
-            name_servers: &pool.name_servers,
-            domain: pool.domain.as_ref().and_then(|it| it.as_deref().ok()),
-        }
-    }
-
-    /// The name servers, separated by commas.
-    pub(crate) fn name_server_list(self) -> String {
-        let addresses = self.name_servers.iter().map(ToString::to_string);
-        addresses.collect::<Vec<_>>().join(",")
-    }
-}
-
 impl<'a> DhcpSubnet<'a> {
-    fn host_and_range_count(&self) -> usize {
-        self.hosts.len() + self.ranges.len()
+    fn new(options: &Rc<PoolOptions<'a>>) -> Self {
+        Self {
+            options: Rc::clone(options),
+            ranges: Vec::new(),
+            whole_ranges: Vec::new(),
+            hosts: Vec::new(),
+        }
     }
 
-    /// Adds a range that follows all earlier ones, without the addresses that no client can use.
-    fn add_range(&mut self, range: Range, pool: &'a InventoryPool, cidr: &ResolvedCidr) {
-        if self.ranges.is_empty() {
-            self.options = DhcpOptions::new(pool, cidr);
+    pub(crate) fn is_empty(&self) -> bool {
+        self.hosts.is_empty() && self.ranges.is_empty()
+    }
+
+    /// Its own options, and those of each range and host.
+    pub(crate) fn all_options(&self) -> impl Iterator<Item = &Rc<PoolOptions<'a>>> {
+        let of_hosts = self.hosts.iter().map(|host| &host.options);
+        self.ranges
+            .iter()
+            .map(|(_, it)| it)
+            .chain(of_hosts)
+            .chain([&self.options])
+    }
+
+    /// The fewest ranges, in order. They are not split at the `reserved` addresses, which the server leases to no other client.
+    pub(crate) fn ranges_with(
+        &self,
+        reserved: impl Iterator<Item = Address>,
+    ) -> Vec<DynamicRange<'a>> {
+        let inside = reserved.map(Range::single).filter_map(|single| {
+            let (_, options) = self
+                .whole_ranges
+                .iter()
+                .find(|(it, _)| it.overlaps(single))?;
+            Some((single, Rc::clone(options)))
+        });
+        let mut ranges: Vec<_> = inside.chain(self.ranges.iter().cloned()).collect();
+        ranges.sort_by_key(|(range, _)| *range);
+        let runs = ranges.chunk_by(|one, next| one.1.values == next.1.values);
+        runs.flat_map(|run| {
+            let joined = Range::coalesce(run.iter().map(|(range, _)| *range));
+            joined
+                .into_iter()
+                .map(|range| (range, Rc::clone(&run[0].1)))
+        })
+        .collect()
+    }
+
+    /// The addresses of some ranges that must not be leased, although no fixed host has them.
+    pub(crate) fn blocked_addresses(&self, ranges: impl Iterator<Item = Range>) -> Vec<Address> {
+        let hosts = self.hosts.iter().map(|host| Range::single(host.address));
+        let usable = hosts.chain(self.ranges.iter().map(|(it, _)| *it));
+        let gaps = ranges.flat_map(|range| range.without(usable.clone()));
+        let gaps = gaps.filter_map(|it| Some(as_ipv4(it.first)?..=as_ipv4(it.last)?));
+        gaps.flatten().map(Address::V4).collect()
+    }
+
+    pub(crate) fn short_grace_warnings(&self, lease_seconds: u32) -> Vec<String> {
+        let hosts = self
+            .hosts
+            .iter()
+            .map(|it| (it.claim, it.options.pool, lease_seconds));
+        short_grace_warnings(hosts, "lease time")
+    }
+
+    fn add_claim(
+        &mut self,
+        claim: &'a InventoryHost,
+        cidr: &ResolvedCidr,
+        options: &Rc<PoolOptions<'a>>,
+        warnings: &mut Vec<String>,
+    ) {
+        if !cidr.subnet.0.contains(claim.block) {
+            warnings.push(claim.unpublished_warning("its block is not in its pool's subnet"));
+        } else if claim.has_range_label && claim.is_reservation {
+            self.add_range(claim.block.into(), cidr, options, warnings);
+        } else if claim.has_range_label {
+            let reason = format!("only a reservation can be a {DHCP_RANGE_LABEL}");
+            warnings.push(claim.unpublished_warning(&reason));
+        } else if let Some(mac) = claim.valid_label(claim.mac.as_ref(), warnings) {
+            if let Some(Err(reason)) = &claim.name {
+                warnings.push(format!("claim {} gets no host name: {reason}", claim.claim));
+            }
+            self.hosts.push(FixedHost {
+                mac,
+                address: claim.block.first(),
+                name: claim.name.as_ref().and_then(|name| name.as_deref().ok()),
+                options: Rc::clone(options),
+                claim,
+            });
         }
-        let subnet = cidr.subnet.0;
+    }
+
+    /// Adds a range without the addresses that no client can use.
+    fn add_range(
+        &mut self,
+        range: Range,
+        cidr: &ResolvedCidr,
+        options: &Rc<PoolOptions<'a>>,
+        warnings: &mut Vec<String>,
+    ) {
+        let (subnet, pool) = (cidr.subnet.0, options.pool);
+        if !range.first.is_ipv4() || !range.without([subnet.into()]).is_empty() {
+            warnings.push(format!(
+                "pool {}: the range {range} is left out: it is not in an IPv4 subnet of the pool",
+                pool.name
+            ));
+            return;
+        }
         // RFC 3021: a /31 has no network or broadcast address.
         let ends = [subnet.first(), subnet.last()]
             .into_iter()
             .filter(|_| subnet.length() < 31);
         let unusable = ends.chain(cidr.gateway).map(Range::single);
         let parts = range.without(unusable.chain(pool.never_leased.iter().copied()));
-        self.ranges.extend(parts);
+        self.ranges
+            .extend(parts.into_iter().map(|part| (part, Rc::clone(options))));
     }
 
-    fn remove_duplicate_macs(&mut self, warnings: &mut Vec<String>) {
-        let mut oldest: HashMap<&str, &InventoryHost> = HashMap::with_capacity(self.hosts.len());
-        for fixed in &self.hosts {
-            let holder = oldest.entry(fixed.mac).or_insert(fixed.host);
-            if fixed.host.age_rank() < holder.age_rank() {
-                *holder = fixed.host;
-            }
+    fn remove_duplicate_macs(
+        &mut self,
+        prefix: Prefix,
+        served: &ServedDhcp,
+        warnings: &mut Vec<String>,
+    ) {
+        let served = LazyCell::new(|| {
+            let hosts = served.hosts.range(prefix.first()..=prefix.last());
+            hosts
+                .map(|(address, mac)| (mac.as_str(), *address))
+                .collect::<HashMap<_, _>>()
+        });
+        let mut holders: HashMap<&str, &InventoryHost> = HashMap::with_capacity(self.hosts.len());
+        for &FixedHost { mac, claim, .. } in &self.hosts {
+            (holders.entry(mac))
+                .and_modify(|holder| {
+                    *holder = rightful_holder([holder, claim], served.get(mac).copied().as_slice());
+                })
+                .or_insert(claim);
         }
-        self.hosts.retain(|FixedHost { mac, host, .. }| {
-            let holder = &oldest[mac].claim;
-            if *holder != host.claim {
-                let reason = format!("the older claim {holder} has the MAC address {mac}");
-                warnings.push(host.unpublished_warning(&reason));
+        self.hosts.retain(|FixedHost { mac, claim, .. }| {
+            let is_holder = holders[mac].claim == claim.claim;
+            if !is_holder {
+                let reason = format!(
+                    "{} has the MAC address {mac}",
+                    holders[mac].describe_for(claim)
+                );
+                warnings.push(claim.unpublished_warning(&reason));
             }
-            *holder == host.claim
+            is_holder
         });
     }
 }

@@ -3,48 +3,272 @@
 //! dnsmasq guesses the meaning of each field. A host name has a dot and ends in no number, so it is never taken for a keyword, a
 //! lease time or an address.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
+use allocator::command::Range;
 use allocator::prefix::Prefix;
+use ctl_servers::dhcp_option::{DhcpOptions, OptionCode};
+use ctl_servers::dnsmasq::{FORMER_RANGE_PREFIX, parse_needed_range};
 
-use crate::dhcp::DhcpSubnet;
-use crate::draft::FileDraft;
+use crate::config::DnsmasqConfig;
+use crate::dhcp::{DhcpSubnet, DhcpSubnets, build_dhcp_subnets};
+use crate::draft::{FileDraft, OutputDraft, generated_text};
+use crate::inventory::InventorySelection;
+use crate::served::ServedDhcp;
+
+/// The tag of the hosts that get none of their subnet's options.
+const OWN_OPTIONS_TAG: &str = "ipamd-own";
+/// dnsmasq's `MAXDNAME`, less some room for the checker's prefix.
+const LINE_BYTES_MAX: usize = 1_000;
 
 pub(crate) fn render_dnsmasq_files<'a>(
-    file: &'a Path,
-    options_file: &'a Path,
-    lease_seconds: u32,
-    subnets: &BTreeMap<Prefix, DhcpSubnet<'_>>,
-) -> Vec<FileDraft<'a>> {
-    let (mut hosts, mut options) = (
-        FileDraft::new(file, None),
-        FileDraft::new(options_file, None),
-    );
+    config: &'a DnsmasqConfig,
+    selection: &InventorySelection<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<OutputDraft<'a>, String> {
+    let mut hosts = FileDraft::new(&config.file, None)?;
+    let mut options = FileDraft::new(&config.options_file, None)?;
     // A merge of pools removes tags, but no host.
     options.has_removal_limit = false;
-    for host in subnets.values().flat_map(|subnet| &subnet.hosts) {
-        hosts.push(format_args!("{},{},", host.mac, host.address));
+    let served = read_served(&hosts.previous, &options.previous);
+    let subnets = build_dhcp_subnets(selection, &served, &BTreeSet::new(), warnings);
+    let former_tags = former_tags(&options.previous, &subnets);
+    let earlier_ranges = earlier_ranges(&hosts.previous, &served);
+    for (&prefix, subnet) in &subnets {
+        let own_tags = push_hosts(&mut hosts, subnet, config, warnings);
+        push_former_ranges(&mut hosts, prefix, subnet, &earlier_ranges);
+        let unless_own = if own_tags.is_empty() {
+            String::new()
+        } else {
+            format!(",tag:!{OWN_OPTIONS_TAG}")
+        };
+        let (tag, mask) = (subnet_tag(prefix), netmask(prefix));
+        let is_replacement = !served.subnets.contains(&prefix)
+            && served.subnets.iter().any(|it| it.overlaps(prefix));
+        for addresses in needed_ranges(prefix, subnet, &mut hosts, warnings) {
+            let line = format!("dhcp-range=set:{tag},{addresses},{mask}");
+            let is_first_static =
+                addresses.ends_with("static") && !options.previous.contains(&format!("set:{tag},"));
+            if is_replacement || !(is_first_static || options.previous.contains(&line)) {
+                warnings.push(format!(
+                    "subnet {prefix}: dnsmasq reads ranges only when it starts, and needs {line}"
+                ));
+            }
+            if !subnet.is_empty() {
+                options.push(format_args!("# needs: {line}\n"));
+            }
+        }
+        push_options(
+            &mut options,
+            &format!("{tag}{unless_own}"),
+            &subnet.options.values,
+            warnings,
+        );
+        for &former in former_tags.get(&prefix).into_iter().flatten() {
+            let tag = subnet_tag(former);
+            options.push(format_args!("tag:{tag},option:netmask,{mask}\n"));
+            push_options(
+                &mut options,
+                &format!("{tag}{unless_own}"),
+                &subnet.options.values,
+                warnings,
+            );
+        }
+        for (tag, values) in own_tags {
+            push_options(&mut options, &tag, values, warnings);
+        }
+        warnings.extend(subnet.short_grace_warnings(config.lease_seconds));
+    }
+    Ok(OutputDraft {
+        vanishing: served.vanishing(&read_served(hosts.body(), options.body()), selection),
+        files: vec![options, hosts],
+        static_addresses: Vec::new(),
+        includes: Vec::new(),
+    })
+}
+
+/// Returns the tags that the hosts set, with their options.
+fn push_hosts<'a>(
+    file: &mut FileDraft<'_>,
+    subnet: &'a DhcpSubnet<'_>,
+    config: &DnsmasqConfig,
+    warnings: &mut Vec<String>,
+) -> Vec<(String, &'a DhcpOptions)> {
+    let mut tags: Vec<(String, &DhcpOptions)> = Vec::new();
+    for host in &subnet.hosts {
+        file.push(format_args!("{},{},", host.mac, host.address));
+        let values = &host.options.values;
+        if *values != subnet.options.values && config.has_host_tags {
+            let index = tags
+                .iter()
+                .position(|(_, known)| *known == values)
+                .unwrap_or_else(|| {
+                    tags.push((format!("{OWN_OPTIONS_TAG}-{}", host.address), values));
+                    tags.len() - 1
+                });
+            file.push(format_args!("set:{OWN_OPTIONS_TAG},set:{},", tags[index].0));
+        } else if *values != subnet.options.values {
+            warnings.push(format!(
+                "pool {}: its hosts get the gateway and options of pool {}; set host_tags = true, and let reload restart dnsmasq",
+                host.options.pool.name, subnet.options.pool.name
+            ));
+        }
         if let Some(name) = host.name {
-            hosts.push(format_args!("{name},"));
+            file.push(format_args!("{name},"));
         }
-        hosts.push(format_args!("{lease_seconds}\n"));
+        file.push(format_args!("{}\n", config.lease_seconds));
     }
-    for (prefix, subnet) in subnets {
-        // The operator's `dhcp-range` sets this tag. dnsmasq 2.90 aborts on SIGHUP once it has served a host that sets one.
-        let tag = format!("ipamd-{}-{}", prefix.first(), prefix.length());
-        let values = subnet.options;
-        // Without this option, even an empty one, dnsmasq names itself as the gateway.
-        let gateway = values.gateway.map(|address| format!(",{address}"));
-        let gateway = gateway.unwrap_or_default();
-        options.push(format_args!("tag:{tag},option:router{gateway}\n"));
-        if !values.name_servers.is_empty() {
-            let list = values.name_server_list();
-            options.push(format_args!("tag:{tag},option:dns-server,{list}\n"));
-        }
-        if let Some(domain) = values.domain {
-            options.push(format_args!("tag:{tag},option:domain-name,\"{domain}\"\n"));
+    tags
+}
+
+fn push_options(
+    file: &mut FileDraft<'_>,
+    tag: &str,
+    values: &DhcpOptions,
+    warnings: &mut Vec<String>,
+) {
+    // Without this option, even an empty one, dnsmasq names itself as the gateway.
+    if !values.contains_key(&OptionCode::Routers) {
+        file.push(format_args!("tag:{tag},option:router\n"));
+    }
+    for (code, value) in values {
+        let (name, quote) = match code {
+            OptionCode::Routers => ("router", ""),
+            OptionCode::NameServers => ("dns-server", ""),
+            OptionCode::Mtu => ("mtu", ""),
+            OptionCode::Domain => (code.name(), "\""),
+            OptionCode::Search | OptionCode::Routes => (code.name(), ""),
+        };
+        let line = format!(
+            "tag:{tag},option:{name},{quote}{}{quote}",
+            value.items().join(",")
+        );
+        if line.len() > LINE_BYTES_MAX {
+            warnings.push(format!(
+                "tag {tag}: {name} is left out: its line is too long for dnsmasq"
+            ));
+        } else {
+            file.push(format_args!("{line}\n"));
         }
     }
-    vec![options, hosts]
+}
+
+/// The addresses in the subnet's `dhcp-range` lines. They need not change with the claims in them, because dnsmasq leases no
+/// address of a `dhcp-host` to another client: a claim without a MAC address gets one with a client identifier that nobody has.
+fn needed_ranges(
+    prefix: Prefix,
+    subnet: &DhcpSubnet<'_>,
+    hosts: &mut FileDraft<'_>,
+    warnings: &mut Vec<String>,
+) -> Vec<String> {
+    let mut blocked = subnet.blocked_addresses(subnet.whole_ranges.iter().map(|(it, _)| *it));
+    blocked.retain(|it| ![prefix.first(), prefix.last()].contains(it));
+    for address in &blocked {
+        hosts.push(format_args!("id:ipamd-{address},{address}\n"));
+    }
+    let mut ranges = Vec::new();
+    for (range, options) in
+        subnet.ranges_with(subnet.hosts.iter().map(|host| host.address).chain(blocked))
+    {
+        ranges.push(format!("{},{}", range.first, range.last));
+        if options.values != subnet.options.values {
+            warnings.push(format!(
+                "pool {}: the clients of its range get the options of pool {}",
+                options.pool.name, subnet.options.pool.name
+            ));
+        }
+    }
+    if ranges.is_empty() {
+        ranges.push(format!("{},static", prefix.first()));
+    }
+    ranges
+}
+
+/// All addresses that were ever published in a dynamic range.
+fn earlier_ranges(hosts: &str, served: &ServedDhcp) -> Vec<Range> {
+    let former = hosts.lines().filter_map(|it| {
+        it.strip_prefix(FORMER_RANGE_PREFIX)?
+            .split(',')
+            .next()?
+            .parse()
+            .ok()
+    });
+    Range::coalesce(
+        former
+            .map(Range::single)
+            .chain(served.ranges.iter().copied()),
+    )
+}
+
+/// A running dnsmasq may still have an earlier range, whose addresses ipamd gives to hosts again.
+fn push_former_ranges(
+    hosts: &mut FileDraft<'_>,
+    prefix: Prefix,
+    subnet: &DhcpSubnet<'_>,
+    earlier: &[Range],
+) {
+    let inside = earlier
+        .iter()
+        .filter_map(|it| it.intersection(prefix.into()));
+    let former = inside.flat_map(|it| it.without(subnet.whole_ranges.iter().map(|(it, _)| *it)));
+    for address in subnet.blocked_addresses(former) {
+        hosts.push(format_args!("{FORMER_RANGE_PREFIX}{address},{address}\n"));
+    }
+}
+
+/// For each subnet, those that it has replaced. A running dnsmasq still sets their tags.
+fn former_tags(previous: &str, subnets: &DhcpSubnets<'_>) -> BTreeMap<Prefix, Vec<Prefix>> {
+    let mut tags: BTreeMap<Prefix, Vec<Prefix>> = BTreeMap::new();
+    for former in subnets_with_option(previous, "router")
+        .into_iter()
+        .filter(|it| !subnets.contains_key(it))
+    {
+        let overlapping = subnets
+            .iter()
+            .rev()
+            .filter(|(prefix, _)| prefix.overlaps(former));
+        if let Some((prefix, _)) = overlapping.max_by_key(|(_, subnet)| subnet.hosts.len()) {
+            tags.entry(*prefix).or_default().push(former);
+        }
+    }
+    tags
+}
+
+fn read_served(hosts: &str, options: &str) -> ServedDhcp {
+    let hosts = generated_text(hosts)
+        .unwrap_or_default()
+        .lines()
+        .filter_map(|line| {
+            let (mac, rest) = line.split_once(',')?;
+            Some((rest.split(',').next()?.parse().ok()?, mac.to_owned()))
+        });
+    ServedDhcp {
+        // Only a former tag has a netmask.
+        subnets: &subnets_with_option(options, "router") - &subnets_with_option(options, "netmask"),
+        ranges: Range::coalesce(
+            options
+                .lines()
+                .filter_map(parse_needed_range)
+                .map(|(_, range)| range),
+        ),
+        hosts: hosts.collect(),
+    }
+}
+
+fn subnets_with_option(text: &str, name: &str) -> BTreeSet<Prefix> {
+    let option = format!(",option:{name}");
+    let lines = text.lines().filter(|line| line.contains(&option));
+    let tags = lines.filter_map(|line| line.strip_prefix("tag:ipamd-")?.split(',').next());
+    tags.filter_map(|tag| tag.replace('-', "/").parse().ok())
+        .collect()
+}
+
+/// The operator's `dhcp-range` sets this tag.
+fn subnet_tag(prefix: Prefix) -> String {
+    format!("ipamd-{}-{}", prefix.first(), prefix.length())
+}
+
+fn netmask(prefix: Prefix) -> Ipv4Addr {
+    Ipv4Addr::from_bits(!u32::MAX.unbounded_shr(prefix.length().into()))
 }

@@ -13,7 +13,9 @@ use ctl_core::output::note;
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::config;
+use crate::config::{self, OutputConfig};
+use crate::inventory::InventorySelection;
+use crate::migrate;
 use crate::mirror::InventoryMirror;
 use crate::publisher::Publisher;
 
@@ -28,10 +30,14 @@ const FORBIDDEN_EXIT_CODE: i32 = 3;
 pub enum Mode {
     /// Publishes the present state.
     Once,
-    /// Like `Once`, but removes any number of records, and replaces files that something else wrote.
+    /// Like `Once`, but removes anything, and replaces files that something else wrote.
     Forced,
     /// Publishes every change, and waits out outages.
     Follow,
+    /// Writes the static files from the original files.
+    WriteStatic,
+    /// Compares what would be published with the original files.
+    Compare,
 }
 
 /// Publishes the outputs of a configuration file.
@@ -41,6 +47,15 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
         source,
     })?;
     let outputs = config::load_publish_config(&config)?;
+    match mode {
+        Mode::WriteStatic => {
+            return run_migration(context, &outputs, migrate::write_static_files).await;
+        }
+        Mode::Compare => {
+            return run_migration(context, &outputs, migrate::compare_with_originals).await;
+        }
+        Mode::Once | Mode::Forced | Mode::Follow => {}
+    }
     let mut tenants: BTreeMap<&Name, Vec<Publisher<'_>>> = BTreeMap::new();
     for output in &outputs {
         let publisher = Publisher::new(output, &config, mode == Mode::Forced);
@@ -59,17 +74,58 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
             publisher.publish(mirror.inventory()).await;
         }
     }
-    let total = counted(outputs.len(), "output");
-    match tenants
-        .values()
-        .flatten()
-        .filter(|it| it.has_failed())
-        .count()
-    {
-        0 => note(&format!("{total} up to date")),
-        failed => return Err(CliError::Partial(format!("{failed} of {total} failed"))),
+    let failed = tenants.values().flatten().filter(|it| it.has_failed());
+    check_none_failed(failed.count(), &outputs)?;
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for output in &outputs {
+        *counts.entry(output.success_word()).or_default() += 1;
     }
+    let parts = counts
+        .iter()
+        .map(|(word, count)| format!("{} {word}", counted(*count, "output")));
+    note(&parts.collect::<Vec<_>>().join(", "));
     Ok(())
+}
+
+async fn run_migration(
+    context: &Context,
+    outputs: &[OutputConfig],
+    step: fn(&OutputConfig, &InventorySelection<'_>) -> Result<(), String>,
+) -> Result<(), CliError> {
+    let has_original =
+        |output: &OutputConfig| output.format.original_files().iter().any(Option::is_some);
+    if !outputs.iter().any(has_original) {
+        return Err(CliError::File(
+            "no zone and no [[kea]] table has an original_file".to_owned(),
+        ));
+    }
+    let mut failed = 0;
+    for output in outputs {
+        if !has_original(output) {
+            note(&format!("{} has no original_file", output.title));
+            continue;
+        }
+        let mut mirror = InventoryMirror::new(context.client.clone(), output.tenant.clone());
+        mirror.refresh().await?;
+        let selection = mirror.inventory().select(&output.space, &output.pools);
+        if let Err(reason) = selection.and_then(|selection| step(output, &selection)) {
+            format!("error: {}: {reason}", output.title)
+                .lines()
+                .for_each(note);
+            failed += 1;
+        }
+    }
+    check_none_failed(failed, outputs)
+}
+
+fn check_none_failed(failed: usize, outputs: &[OutputConfig]) -> Result<(), CliError> {
+    match failed {
+        0 => Ok(()),
+        _ => Err(CliError::Partial(format!(
+            "{failed} of {} failed",
+            counted(outputs.len(), "output")
+        ))),
+    }
 }
 
 async fn follow_tenant(
@@ -111,7 +167,7 @@ async fn publish_changes(
     loop {
         let is_probe = Instant::now() >= probe_at;
         for publisher in &mut *publishers {
-            if has_changed || (is_probe && publisher.needs_republish()) {
+            if has_changed || (is_probe && publisher.needs_republish(mirror.inventory())) {
                 publisher.publish(mirror.inventory()).await;
             }
         }

@@ -1,28 +1,26 @@
 //! The pools and hosts of a tenant, reduced to parsed values, and the part of them that an output selects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
-use std::net::Ipv4Addr;
 
 use allocator::command::Range;
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::Name;
-use allocator::prefix::Prefix;
+use allocator::prefix::{Address, Prefix};
 use api::address_range;
 use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
+use api::network_config::{Dns, Route};
 use api::pool_selector::{MatchOperator, PoolSelector};
 use api::views::{self, Claim, ResolvedCidr};
-
-use crate::names::parse_domain;
-
-/// The label that makes a reservation a dynamic range of DHCP. Its value is ignored.
-pub(crate) const DHCP_RANGE_LABEL: &str = "dhcp-range";
+use ctl_servers::DHCP_RANGE_LABEL;
 
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     pub(crate) pools: BTreeMap<String, InventoryPool>,
     pub(crate) hosts: BTreeMap<Name, InventoryHost>,
+    /// The pool and block of every claim. Events update it directly, so it is only for warnings.
+    pub(crate) claimed: BTreeMap<Name, (String, Prefix)>,
 }
 
 /// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go outside its ranges.
@@ -30,14 +28,14 @@ pub(crate) struct Inventory {
 pub(crate) struct InventoryPool {
     pub(crate) name: Name,
     pub(crate) cidrs: Vec<ResolvedCidr>,
-    dhcp_ranges: Vec<Range>,
+    pub(crate) dhcp_ranges: Vec<Range>,
     /// Its DHCP ranges without the claims and gateways in them.
     pub(crate) leasable_ranges: Vec<Range>,
     /// Its next hops and exclusions, which a labelled reservation may cover.
     pub(crate) never_leased: Vec<Range>,
-    pub(crate) name_servers: Vec<Ipv4Addr>,
-    /// Its domain for short names, or why that is invalid.
-    pub(crate) domain: Option<Result<String, String>>,
+    pub(crate) dns: Dns,
+    pub(crate) routes: Vec<Route>,
+    pub(crate) mtu: Option<u32>,
     pub(crate) space: Name,
     /// Its parent, if that is in the same tenant.
     parent: Option<String>,
@@ -60,6 +58,8 @@ pub(crate) struct InventoryHost {
     pub(crate) mac: Option<Result<String, String>>,
     pub(crate) has_range_label: bool,
     pub(crate) is_reservation: bool,
+    /// When it last moved, was renamed or returned.
+    pub(crate) reallocated_at_ms: Option<u64>,
     allocated_at_ms: u64,
     generation: u64,
     grace_seconds: Option<u32>,
@@ -74,6 +74,9 @@ pub(crate) type HostWithPool<'a> = (&'a InventoryHost, &'a InventoryPool);
 pub(crate) struct InventorySelection<'a> {
     pub(crate) pools: Vec<&'a InventoryPool>,
     pub(crate) hosts: Vec<HostWithPool<'a>>,
+    /// The other pools of the space.
+    pub(crate) unselected_pools: Vec<&'a InventoryPool>,
+    pub(crate) unselected_hosts: Vec<HostWithPool<'a>>,
 }
 
 impl Inventory {
@@ -83,10 +86,9 @@ impl Inventory {
         space: &Name,
         selector: &PoolSelector,
     ) -> Result<InventorySelection<'_>, String> {
-        let is_selected = |pool: &&InventoryPool| {
-            pool.space == *space && self.pool_matches_selector(pool, selector)
-        };
-        let pools: Vec<&InventoryPool> = self.pools.values().filter(is_selected).collect();
+        let in_space = self.pools.values().filter(|pool| pool.space == *space);
+        let (pools, unselected_pools): (Vec<_>, Vec<_>) =
+            in_space.partition(|pool| self.pool_matches_selector(pool, selector));
         if pools.is_empty() {
             return Err(format!("no pool of the space {space} is selected"));
         }
@@ -96,6 +98,15 @@ impl Inventory {
                 pool.name
             ));
         }
+        Ok(InventorySelection {
+            hosts: self.hosts_in(&pools),
+            unselected_hosts: self.hosts_in(&unselected_pools),
+            pools,
+            unselected_pools,
+        })
+    }
+
+    fn hosts_in<'a>(&'a self, pools: &[&'a InventoryPool]) -> Vec<HostWithPool<'a>> {
         let placed = self.hosts.values().filter_map(|host| {
             let index = pools.binary_search_by(|pool| pool.name.as_str().cmp(&host.pool));
             Some((host, pools[index.ok()?]))
@@ -104,7 +115,7 @@ impl Inventory {
         // Claims are read one after the other, so the last and the next holder of a block can meet here.
         hosts.sort_by_cached_key(|(host, _)| (host.block, u64::MAX - host.generation));
         hosts.dedup_by_key(|(host, _)| host.block);
-        Ok(InventorySelection { pools, hosts })
+        hosts
     }
 
     /// A pool also has the labels of its ancestors, so that hosts stay selected when a child pool takes them in.
@@ -136,6 +147,58 @@ impl Inventory {
         pool.is_some_and(|pool| pool.dhcp_ranges.iter().any(|it| it.overlaps(block)))
     }
 
+    /// Those of the addresses that a pool of the space could give to a new claim.
+    pub(crate) fn unclaimed(&self, space: &Name, addresses: &[Address]) -> BTreeSet<Address> {
+        let all: BTreeSet<Address> = addresses.iter().copied().collect();
+        let pools = self.pools.values().filter(|pool| pool.space == *space);
+        let cidrs = pools.clone().flat_map(|pool| &pool.cidrs);
+        let inside = cidrs
+            .clone()
+            .flat_map(|it| all.range(it.cidr.0.first()..=it.cidr.0.last()));
+        let mut free: BTreeSet<Address> = inside.copied().collect();
+        let special = cidrs.flat_map(|it| {
+            [it.subnet.0.first(), it.subnet.0.last()]
+                .into_iter()
+                .chain(it.gateway)
+        });
+        let reserved = pools.flat_map(|pool| &pool.never_leased);
+        let claimed = self
+            .claimed
+            .values()
+            .filter(|(pool, _)| self.pools.get(pool).is_some_and(|it| it.space == *space));
+        for held in special
+            .map(Range::single)
+            .chain(reserved.copied())
+            .chain(claimed.map(|(_, block)| (*block).into()))
+        {
+            if free.is_empty() {
+                break;
+            }
+            free.extract_if(held.first..=held.last, |_| true)
+                .for_each(drop);
+        }
+        free
+    }
+
+    pub(crate) fn note_claimed(&mut self, claim: &Claim) {
+        let status = &claim.status;
+        self.claimed.insert(
+            claim.name.clone(),
+            (status.pool.name.clone(), status.allocated_cidr.0),
+        );
+    }
+
+    /// A claim that moves has its new block by then.
+    pub(crate) fn note_released(&mut self, claim: &Claim) {
+        if self
+            .claimed
+            .get(&claim.name)
+            .is_some_and(|(_, block)| *block == claim.status.allocated_cidr.0)
+        {
+            self.claimed.remove(&claim.name);
+        }
+    }
+
     /// Whether each host lies in the pool that it names. Otherwise the plan changed between two reads.
     pub(crate) fn is_consistent(&self) -> bool {
         self.hosts.values().all(|host| {
@@ -148,8 +211,6 @@ impl Inventory {
 impl InventoryPool {
     pub(crate) fn new(pool: views::Pool) -> Self {
         let (status, parent) = (pool.status, pool.parent);
-        let dns = status.dns.unwrap_or_default();
-        let name_servers = dns.nameservers.iter().flatten();
         let parse_ranges = |all: &[String]| all.iter().filter_map(|it| address_range(it)).collect();
         let next_hops = status
             .routes
@@ -167,8 +228,9 @@ impl InventoryPool {
                 .chain(excluded)
                 .filter_map(|it| address_range(it))
                 .collect(),
-            name_servers: name_servers.filter_map(|text| text.parse().ok()).collect(),
-            domain: dns.domain.as_deref().map(parse_domain),
+            dns: status.dns.unwrap_or_default(),
+            routes: status.routes.unwrap_or_default(),
+            mtu: status.mtu,
             space: status.space,
             parent: parent.filter(|it| it.tenant.is_none()).map(|it| it.name),
             labels: pool.labels.0,
@@ -201,6 +263,8 @@ impl InventoryHost {
             mac: mac.map(|text| parse_mac(text)),
             has_range_label,
             is_reservation: claim.purpose == Some(ClaimPurpose::Reservation),
+            reallocated_at_ms: (status.allocated_at != status.first_allocated_at)
+                .then_some(status.allocated_at.0),
             allocated_at_ms: status.first_allocated_at.0,
             generation: status.generation,
             grace_seconds: claim.grace_seconds,
@@ -208,9 +272,19 @@ impl InventoryHost {
         })
     }
 
-    /// Of two duplicates, the one with the lower rank stays.
+    /// The older claim has the lower rank.
     pub(crate) fn age_rank(&self) -> (u64, u64) {
         (self.allocated_at_ms, self.generation)
+    }
+
+    /// What a warning about a duplicate calls it.
+    pub(crate) fn describe_for(&self, duplicate: &Self) -> String {
+        let kind = if self.age_rank() < duplicate.age_rank() {
+            "older"
+        } else {
+            "published"
+        };
+        format!("the {kind} claim {}", self.claim)
     }
 
     /// The valid value of one of its labels, if the claim is a single address. Otherwise adds a warning.
@@ -234,26 +308,25 @@ impl InventoryHost {
     }
 }
 
-/// A warning for each pool that can give a host's address to another host while clients still use it for `seconds`.
+/// A warning for each pool that can give a host's address to another host while clients still use it. Each host has the seconds of `what`.
 pub(crate) fn short_grace_warnings<'a>(
-    hosts: impl Iterator<Item = HostWithPool<'a>>,
+    hosts: impl Iterator<Item = (&'a InventoryHost, &'a InventoryPool, u32)>,
     what: &str,
-    seconds: u32,
 ) -> Vec<String> {
-    let mut shortest: BTreeMap<&Name, u32> = BTreeMap::new();
+    let mut shortest: BTreeMap<&Name, (u32, u32)> = BTreeMap::new();
     // A reservation never has a grace period, so no setting would help it.
-    for (host, pool) in hosts.filter(|(host, _)| !host.is_reservation) {
+    for (host, pool, seconds) in hosts.filter(|(host, ..)| !host.is_reservation) {
         let grace = host.grace_seconds.unwrap_or(pool.grace_seconds);
         let kept = match host.reclaim_policy.unwrap_or(pool.reclaim_policy) {
             ReclaimPolicy::Delete => grace,
             ReclaimPolicy::Retain => grace.max(pool.retention_seconds_max),
         };
         if kept < seconds {
-            let least = shortest.entry(&pool.name).or_insert(kept);
-            *least = kept.min(*least);
+            let least = shortest.entry(&pool.name).or_insert((kept, seconds));
+            *least = (kept.min(least.0), seconds.max(least.1));
         }
     }
-    let warning = |(pool, kept)| {
+    let warning = |(pool, (kept, seconds))| {
         format!("pool {pool}: a grace period of {kept} s is shorter than the {what} of {seconds} s")
     };
     shortest.into_iter().map(warning).collect()

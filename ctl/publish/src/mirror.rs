@@ -166,6 +166,11 @@ impl InventoryMirror {
         // Such a claim changes its pool's leasable ranges without an event of the pool.
         if let Some(WatchObject::Claim(claim)) = &event.object {
             self.stale.pools |= self.inventory.is_in_dhcp_range(claim);
+            match event.kind {
+                Type::Allocated | Type::Returned => self.inventory.note_claimed(claim),
+                Type::Released | Type::Expired => self.inventory.note_released(claim),
+                _ => {}
+            }
         }
         match (event.kind, event.object) {
             (
@@ -200,12 +205,16 @@ impl InventoryMirror {
         (self.seen_revision, self.resume_revision, self.watch) = (revision, revision, None);
         self.pools_revision = None;
         self.inventory.hosts.clear();
+        self.inventory.claimed.clear();
         let mut filter = Filter::new().limit(LIMIT_MAX);
         loop {
             let page = self.client.claim_list(&self.tenant, &filter).await?.body;
             let hosts = page.items.iter().filter_map(InventoryHost::new);
             let entries = hosts.map(|host| (host.claim.clone(), host));
             self.inventory.hosts.extend(entries);
+            for claim in &page.items {
+                self.inventory.note_claimed(claim);
+            }
             match page.next_page_token {
                 Some(token) => filter = filter.page_token(token),
                 None => return Ok(()),
@@ -251,6 +260,7 @@ impl InventoryMirror {
         let Inventory {
             pools: known,
             hosts,
+            ..
         } = &self.inventory;
         let mut new = pools.iter().filter(|(name, _)| !known.contains_key(*name));
         new.any(|(name, pool)| {

@@ -66,6 +66,8 @@ class Cluster:
             if node not in self.nodes:
                 flags = ["--node-id", str(node), "--data-dir", str(self.home / f"node-{node}"), "--cluster", self.members]
                 flags += ["--listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + 1}"]
+                # By default a sync of 200 ms starts an election, which would fail a request of the test.
+                flags += ["--profile", "slow-disk"]
                 self.nodes[node] = Process(self.home / f"node-{node}.log", "ipamd", "serve", *flags)
         for node in self.ports:
             until(lambda node=node: self.get(node, "readyz") is not None)

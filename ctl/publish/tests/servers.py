@@ -14,6 +14,8 @@ from harness import EXAMPLES, Process, Tenant, run, until
 
 PRIMARY, SECONDARY = 5301, 5302
 DHCP_SERVERS = ("kea", "dnsmasq")
+# Since 2.6.3, Kea refuses files outside these directories, and a socket in a directory whose mode is not 0750.
+KEA_DIRECTORIES = {"KEA_DHCP_DATA_DIR": "var/lib/kea", "KEA_LOG_FILE_DIR": "var/log/kea", "KEA_CONTROL_SOCKET_DIR": "run/kea"}
 
 
 class Servers:
@@ -21,8 +23,12 @@ class Servers:
         self.tenant, self.home = tenant, tenant.home
         self.processes: dict[str, Process] = {}
         self.namespaces: list[str] = []
-        for directory in ("etc/bind", "etc/kea", "var/lib/bind", "var/lib/kea", "var/lib/ipamd-publish", "bin", "secondary"):
+        for directory in ("etc/bind", "etc/kea", "var/lib/bind", "var/lib/ipamd-publish", "bin", "secondary"):
             (self.home / directory).mkdir(parents=True)
+        for variable, directory in KEA_DIRECTORIES.items():
+            (self.home / directory).mkdir(mode=0o750, parents=True)
+            # Kea's checker needs them too, whichever publisher runs it.
+            os.environ[variable] = str(self.home / directory)
         for path in ("publish.toml", "etc/kea/kea-dhcp4.conf", "etc/dnsmasq.conf"):
             self.copy_example(path)
         for name in ("example.org.static", "reverse.static", "named.conf.local"):
@@ -35,7 +41,8 @@ class Servers:
 
     def copy_example(self, path: str) -> None:
         text = (EXAMPLES / Path(path).name).read_text()
-        text = re.sub(r"(?<=[\"=])/(etc|var)/", rf"{self.home}/\1/", text).replace("/usr/share/ipamd/publish", str(EXAMPLES))
+        text = re.sub(r"(?<=[\"=])/(etc|run|var)/", rf"{self.home}/\1/", text).replace("/usr/share/ipamd/publish", str(EXAMPLES))
+        text = text.replace('"127.0.0.1"', f'"127.0.0.1:{PRIMARY}"')
         (self.home / path).write_text(text.replace('"acme"', f'"{self.tenant.name}"'))
 
     def write_script(self, name: str, line: str) -> None:
@@ -98,6 +105,8 @@ class Servers:
         (self.home / f"{name}.pid").write_text(f"{self.processes[name].child.pid}\n")
 
     def stop(self) -> None:
+        for variable in KEA_DIRECTORIES:
+            del os.environ[variable]
         for name, process in self.processes.items():
             process.kill()
             print(f"--- {name}\n{process.printed()[-3000:]}")

@@ -86,7 +86,7 @@ def test_static_records_win_over_claims(tenant: Tenant) -> None:
 def test_short_grace_period_is_warned_of(tenant: Tenant) -> None:
     configure_dns(tenant, f'check = []\n[[kea]]\ntenant = "{tenant.name}"\nfile = "kea.json"\ncheck = []')
     tenant.claim("web", "10.20.0.10", "web.example.org", "02:00:00:00:00:10")
-    assert "warning" not in tenant.publish()
+    assert "grace period" not in tenant.publish()
     tenant.ctl("pool", "edit", "lan", "--grace=60")
     printed = tenant.publish()
     assert "pool lan: a grace period of 60 s is shorter than the TTL of 300 s" in printed
@@ -135,7 +135,7 @@ def test_removal_of_most_records_needs_force_even_in_steps(tenant: Tenant) -> No
     assert len(records(tenant)) >= 5
     tenant.publish("--force")
     assert records(tenant) == ["h19 10.20.0.19"]
-    follower.wait_for("is up to date again")
+    follower.wait_for("is written again")
     tenant.ctl("claim", "release", "h19", "--yes")
     until(lambda: records(tenant), [])
 
@@ -214,7 +214,7 @@ def test_kea_subnet_keeps_its_id_and_may_repeat_a_mac_address_of_another(tenant:
     tenant.pool("earlier", "10.19.0.0/24")
     tenant.claim("roaming", "10.19.0.10", mac="02-00-00-00-00-10", pool="earlier")
     tenant.ctl("pool", "rename", "lan", "office")
-    assert "warning" not in tenant.publish()
+    assert "left out" not in tenant.publish()
     earlier, after = subnets(tenant)
     assert after == before
     assert earlier["reservations"] == [{"hw-address": "02:00:00:00:00:10", "ip-address": "10.19.0.10"}]
@@ -286,3 +286,22 @@ def test_a_range_is_divided_among_its_ipv4_subnets(tenant: Tenant) -> None:
     tenant.pool("six", "2001:db8::/64", dhcpRanges=["2001:db8::100/120"])
     assert "pool six: the range 2001:db8::100/120 is left out" in tenant.publish()
     assert dynamic_ranges(tenant) == ["1.200 - 1.254", "2.1 - 2.50"]
+
+
+def test_a_follower_warns_of_static_entries_that_lose_their_claims(tenant: Tenant) -> None:
+    kea = f'[[kea]]\ntenant = "{tenant.name}"\nfile = "kea.json"\nstatic_file = "kea.static"\ncheck = []'
+    configure_dns(tenant, f"check = []\n{kea}", STATIC + "alias A 10.20.0.30\ngw A 10.20.0.1\nfar A 192.0.2.1\n")
+    own = [{"client-id": "01:02", "ip-address": "10.20.0.100"}, {"hw-address": "02:00:00:00:00:10", "boot-file-name": "x"}]
+    (tenant.home / "kea.static").write_text(json.dumps([{"subnet": "10.20.0.0/24", "reservations": own}]))
+    tenant.ctl("pool", "edit", "lan", "--dhcp-range=10.20.0.100-10.20.0.109")
+    tenant.claim("unlabelled", "10.20.0.30")
+    tenant.claim("in-range", "10.20.0.100", inDhcpRange=True)
+    tenant.claim("web", "10.20.0.10", mac="02:00:00:00:00:10")
+    assert "static" not in tenant.publish().replace(str(tenant.home), "")
+    follower = tenant.follow()
+    follower.wait_for("following")
+    tenant.ctl("claim", "release", "unlabelled", "in-range", "--yes")
+    tenant.ctl("claim", "edit", "web", "--mac=02:00:00:00:00:11")
+    follower.wait_for("a static file uses 10.20.0.30, but no claim has it")
+    follower.wait_for("a static file uses 10.20.0.100, but no claim has it")
+    follower.wait_for("the static reservation of 02:00:00:00:00:10 no longer applies to 10.20.0.10")

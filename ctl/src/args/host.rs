@@ -39,11 +39,6 @@ impl HostFlags {
         }
         Ok(labels)
     }
-
-    /// Whether `--mac` sets an address.
-    pub(crate) fn sets_mac(&self) -> bool {
-        matches!(self.mac, Some(OptionalLabel(Some(_))))
-    }
 }
 
 fn parse_label_or_none(

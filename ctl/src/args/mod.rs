@@ -41,7 +41,7 @@ pub(crate) use events::{
     ArchiveArguments, ChangeLogArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments,
 };
 pub(crate) use help::with_help;
-pub(crate) use host::HostFlags;
+use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
 pub(crate) use manifests::{ApplyArguments, ManifestFlags};
 pub(crate) use owner::{CascadeDeleteFlags, OwnerCommand, OwnerRelease};

@@ -37,7 +37,8 @@ pub(super) async fn run_claim_command(
             }
             let answer = answer?;
             context.created("claim", &answer, create.dry_run)?;
-            super::edit::warn_of_same_mac(context, &create.host, &answer.body).await
+            let is_set = |key: &str| document.labels.0.contains_key(key);
+            super::edit::warn_of_repeated_labels(context, &answer.body, is_set).await
         }
         ClaimCommand::Log(asked) => super::change_log::print_claim_log(context, &asked).await,
         ClaimCommand::Restore(asked) => super::restore::run_claim_restore(context, &asked).await,

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use allocator::name::Name;
 use api::fields::PoolCidr;
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::plural::counted;
 use api::views::{Claim, Pool};
 use client::Answer;
@@ -21,8 +22,7 @@ use serde_json::{Map, Value, json};
 use super::editor::EditorDraft;
 use super::selection::{require_no_failures, select_and_confirm};
 use crate::args::{
-    ClaimEdit, ClassEdit, HostFlags, PoolEdit, TenantEdit, insert_if_some, metadata_patch,
-    pool_patch,
+    ClaimEdit, ClassEdit, PoolEdit, TenantEdit, insert_if_some, metadata_patch, pool_patch,
 };
 
 pub(super) async fn tenant_edit(
@@ -142,12 +142,7 @@ pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<()
     insert_if_some(&mut patch, "router", edit.router);
     insert_if_some(&mut patch, "inDhcpRange", edit.in_dhcp_range);
     insert_if_some(&mut patch, "manager", edit.manager.as_ref().map(|it| &it.0));
-    let is_stated = |key: &str| {
-        patch
-            .get("labels")
-            .is_some_and(|all| all.get(key).is_some())
-    };
-    for (key, value) in edit.host.labels(is_stated)? {
+    for (key, value) in edit.host.labels(|key| patches_label(&patch, key))? {
         patch.entry("labels").or_insert(Value::Null)[key] = value.into();
     }
     if let Some(selector) = &edit.selector {
@@ -160,17 +155,22 @@ pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<()
         .expect("clap requires a name or a selector");
     let dry_run = edit.confirm.dry_run;
     let (client, tenant) = (context.writer(dry_run), context.tenant()?);
-    let answer = if edit.about.editor {
+    let (answer, labels_before) = if edit.about.editor {
         require_no_field_flags(&patch)?;
         let shown = context.client.claim_show(tenant, name).await?.body;
         let send = |patch| async move { client.claim_edit(tenant, name, &patch).await };
-        edit_in_editor(Kind::Claim, name, &shown, dry_run, send).await?
+        let answer = edit_in_editor(Kind::Claim, name, &shown, dry_run, send).await?;
+        (answer, Some(shown.labels))
     } else {
         require_changes(&patch)?;
-        client.claim_edit(tenant, name, &patch).await?
+        (client.claim_edit(tenant, name, &patch).await?, None)
     };
     print_edit_result(context, "claim", &answer, dry_run)?;
-    warn_of_same_mac(context, &edit.host, &answer.body).await
+    let is_set = |key: &str| match &labels_before {
+        Some(before) => before.0.get(key) != answer.body.labels.0.get(key),
+        None => patches_label(&patch, key),
+    };
+    warn_of_repeated_labels(context, &answer.body, is_set).await
 }
 
 /// Edits each claim that matches, if it still has the revision that was listed. Stops if the cluster becomes unavailable.
@@ -203,13 +203,15 @@ async fn claim_edit_by_selector(
     }
     progress.end();
     context.output.list(&edited, None)?;
-    if !edited.is_empty() {
+    if let Some(first) = edited.first() {
         let done = if flags.dry_run.dry_run {
             "would be updated (dry run)"
         } else {
             "updated"
         };
         output::note(&format!("{} {done}", counted(edited.len(), "claim")));
+        // All of them got the same value, and each check scans the whole state.
+        warn_of_repeated_labels(context, first, |key| patches_label(patch, key)).await?;
     }
     for (name, failure) in failed_names.iter().zip(&failures) {
         // The node's message does not name the claim. A failure to write to stderr cannot be reported.
@@ -222,19 +224,23 @@ async fn claim_edit_by_selector(
     require_no_failures(&failures, untried, claims.len())
 }
 
-/// Warns if `--mac` has given the claim an address that is already in its subnet.
-pub(super) async fn warn_of_same_mac(
+fn patches_label(patch: &Map<String, Value>, key: &str) -> bool {
+    patch.get("labels").and_then(|all| all.get(key)).is_some()
+}
+
+/// Warns if the claim got a DNS name or MAC address that is in use. `is_set` tells whether the command has set a label.
+pub(super) async fn warn_of_repeated_labels(
     context: &Context,
-    flags: &HostFlags,
     claim: &Claim,
+    is_set: impl Fn(&str) -> bool,
 ) -> Result<(), CliError> {
-    if flags.sets_mac()
-        && let Some(warning) = context
-            .client
-            .same_mac_warning(context.tenant()?, claim)
-            .await
-    {
-        output::note(&format!("warning: {warning}"));
+    let (client, tenant) = (&context.client, context.tenant()?);
+    for key in [DNS_NAME_LABEL, MAC_LABEL] {
+        if is_set(key)
+            && let Some(warning) = client.repeated_label_warning(tenant, claim, key).await
+        {
+            output::note(&format!("warning: {warning}"));
+        }
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
 use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
-use api::host_labels::{MAC_LABEL, macs_in_label};
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
 use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
@@ -37,6 +37,7 @@ pub(super) struct ClaimSummary {
     pub(super) host: Option<String>,
     /// The normalized MAC addresses of its label `mac`.
     pub(super) macs: Vec<String>,
+    pub(super) dns_name: Option<String>,
 }
 
 /// The pools and claims of a tenant.
@@ -178,6 +179,7 @@ impl ClaimSummary {
             },
             is_from_backup: claim.status.revision < restore_revision,
             macs: labelled_macs(&claim.labels),
+            dns_name: labelled_dns_name(&claim.labels),
             host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),
         }
     }
@@ -203,6 +205,11 @@ pub(super) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
 pub(super) fn labelled_macs(labels: &Labels) -> Vec<String> {
     let label = labels.0.get(MAC_LABEL);
     label.map(|it| macs_in_label(it)).unwrap_or_default()
+}
+
+/// The normalized label `dns-name`.
+pub(super) fn labelled_dns_name(labels: &Labels) -> Option<String> {
+    parse_dns_name(labels.0.get(DNS_NAME_LABEL)?).ok()
 }
 
 /// The marker by which a Terraform resource recognizes the object with these annotations.

@@ -44,11 +44,13 @@ async fn edit_by_selector_reports_refused_claim_and_continues() {
 
 #[tokio::test]
 async fn edit_by_selector_stops_when_cluster_becomes_unavailable() {
-    let node = start_node_refusing_claim_b(&Problem::no_leader()).await;
-    let line = "claim edit -l app=web --ttl 1h --yes -o name --timeout 1s";
-    let outcome = run_as_acme(&node, line).await;
-    assert_eq!((outcome.code, outcome.stdout.as_str()), (8, "a\n"));
-    outcome.assert_stderr("1 of 3 were not tried");
+    for problem in [Problem::no_leader(), Problem::outcome_unknown()] {
+        let node = start_node_refusing_claim_b(&problem).await;
+        let line = "claim edit -l app=web --ttl 1h --yes -o name --timeout 1s";
+        let outcome = run_as_acme(&node, line).await;
+        assert_eq!((outcome.code, outcome.stdout.as_str()), (8, "a\n"));
+        outcome.assert_stderr("1 of 3 were not tried");
+    }
 }
 
 #[tokio::test]

@@ -9,10 +9,10 @@ use super::{claim_json, run_as_acme};
 
 const MAC: &str = "02:00:5e:aa:00:01";
 
-/// A node on which the claim `web` has the MAC address, and a search gets this answer.
+/// A node on which the claim `web` has a DNS name and the MAC address, and a search gets this answer.
 async fn start_node_with_search(status: u16, answer: Value) -> MockNode {
     let mut web = claim_json("web", 1);
-    web["labels"] = json!({ "mac": MAC });
+    web["labels"] = json!({ "dns-name": "web.example.org", "mac": MAC });
     let mut elsewhere = lan_pool("10.0.0.0/24");
     elsewhere["status"]["space"] = json!("blue");
     MockNode::start([
@@ -112,6 +112,32 @@ async fn duplicate_mac_warning_lists_only_claims_in_same_subnet_and_space() {
         outcome.assert_stderr(&format!(
             "warning: the MAC address {MAC} is already used in 10.0.0.0/24 by twin, cousin\n"
         ));
+    }
+}
+
+#[tokio::test]
+async fn duplicate_dns_name_warning_lists_only_claims_in_same_family_and_space() {
+    let hits = [
+        ("web", "p", "10.0.0.7/32", "web.example.org"),
+        ("twin", "sibling", "10.0.1.8/32", "Web.Example.org."),
+        ("other-family", "sibling", "fd00::8/128", "web.example.org"),
+        ("other-space", "elsewhere", "10.0.0.8/32", "web.example.org"),
+        ("longer", "p", "10.0.0.9/32", "a.web.example.org"),
+    ]
+    .map(|(name, pool, cidr, value)| {
+        json!({ "kind": "Claim", "tenant": "acme", "name": name, "pool": pool, "cidrs": [cidr], "labels": { "dns-name": value } })
+    });
+    let node = start_node_with_search(200, list_response(&hits)).await;
+    let warning = "warning: the DNS name web.example.org is already used by twin\n";
+    for (line, warns) in [
+        ("create web --pool p --label dns-name=web.example.org", true),
+        ("edit web --dns-name web.example.org", true),
+        ("edit web --label dns-name=web.example.org", true),
+        ("edit web --label a=b", false),
+    ] {
+        let outcome = run_as_acme(&node, &format!("claim {line}")).await;
+        assert_eq!(outcome.code, 0, "{}", outcome.stderr);
+        assert_eq!(outcome.stderr.contains(warning), warns, "{line}");
     }
 }
 

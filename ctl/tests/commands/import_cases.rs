@@ -10,6 +10,7 @@ pub(crate) fn lan_pool(cidr: &str) -> Value {
     let mut pool = super::edits::pool_json();
     (pool["name"], pool["cidrs"]) = (json!("lan"), json!([cidr]));
     pool["status"]["allocatedCIDRs"] = json!([cidr]);
+    pool["status"]["formerAddresses"] = json!([]);
     pool
 }
 
@@ -22,6 +23,7 @@ pub(crate) async fn start_mock_node(pools: &[Value]) -> MockNode {
     let results = vec![json!({ "status": 201 }); 100];
     MockNode::start([
         ("GET /v1/tenants/acme/pools?*", 200, list_response(pools)),
+        ("GET /v1/tenants/acme/claims?*", 200, list_response(&[])),
         (
             "GET /v1/tenants/acme/allocations?*",
             200,
@@ -91,14 +93,14 @@ const IMPORT_CASES: &[(&str, &str, &str, &str)] = &[
     (
         "kea-option-space.conf",
         "10.79.0.0/24",
-        "10.79.0.128/26",
-        r#""gateway":"10.79.0.1""#,
+        "",
+        r#"would get gateway "10.79.0.1""#,
     ),
     (
         "kea-pool-cidr.conf",
         "10.79.0.0/24",
-        "10.79.0.32/29",
-        "1 pool",
+        "",
+        r#"dhcpRanges ["10.79.0.32-10.79.0.39"]"#,
     ),
     (
         "kea-dns-host.conf",
@@ -145,8 +147,8 @@ const IMPORT_CASES: &[(&str, &str, &str, &str)] = &[
     (
         "kea-comments.conf",
         "10.79.0.0/24",
-        "10.79.0.128/26",
-        "1 pool, 1 claim",
+        "",
+        r#"dhcpRanges ["10.79.0.128-10.79.0.191"]"#,
     ),
     ("inventory.yml", "", "10.82.0.11/32 10.82.0.12/32", "shop-2"),
 ];
@@ -235,7 +237,9 @@ async fn non_table_file_is_refused_with_hint_and_imports_as_free_text() {
         ("inventory.yml", "10.82.0.11/32 10.82.0.12/32", "shop-2"),
     ] {
         let (refused, _) = dry_run_import_files(file, "").await;
-        if file != "inventory.yml" {
+        if file == "zone.db" {
+            refused.assert_stderr("add --origin");
+        } else if !["inventory.yml", "dhcpd.conf"].contains(&file) {
             refused.assert_stderr("--from text");
             assert!(
                 refused.code == 1 && !refused.stderr.contains("--column"),

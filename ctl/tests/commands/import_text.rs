@@ -57,7 +57,7 @@ async fn text_import_takes_unambiguous_name_and_mac_from_line_or_element() {
         ),
         (
             "host a { hardware ethernet 02:00:00:00:00:05; fixed-address 10.82.0.5; option routers 10.82.0.1; }",
-            ".5 a 02:00:00:00:00:05, .1",
+            ".1, .5 a 02:00:00:00:00:05",
         ),
         (
             "Nmap scan report for a (10.82.0.5)\nHost is up.\n\nPORT STATE\n22/tcp open\nMAC Address: 02:00:00:00:00:05 (X)\nNmap scan report for 10.82.0.6",

@@ -15,6 +15,7 @@ use crate::session::invalid_attribute_error;
 struct HostAttribute {
     name: &'static str,
     label: &'static str,
+    noun: &'static str,
     parse: fn(&str) -> Result<String, String>,
     description: &'static str,
 }
@@ -23,12 +24,14 @@ const HOST_ATTRIBUTES: [HostAttribute; 2] = [
     HostAttribute {
         name: "dns_name",
         label: DNS_NAME_LABEL,
+        noun: "DNS name",
         parse: parse_dns_name,
         description: "The host's fully qualified name. It is stored as the label `dns-name`.",
     },
     HostAttribute {
         name: "mac",
         label: MAC_LABEL,
+        noun: "MAC address",
         parse: parse_mac,
         description: "The host's MAC address, in any usual notation. It is stored as the label `mac`.",
     },
@@ -104,20 +107,39 @@ pub(crate) fn copy_labels_to_attributes(state: &mut Value) {
     }
 }
 
-/// After an apply that has set `mac`: a warning if the subnet has that address twice.
-pub(crate) async fn same_mac_warning(
+/// After an apply that has set `dns_name` or `mac`: a warning for each value that another claim has too.
+pub(crate) async fn repeated_label_warnings(
     client: &client::Client,
     prior: &Value,
     state: &Value,
+) -> Vec<Diagnostic> {
+    let mut warnings = Vec::new();
+    for attribute in HOST_ATTRIBUTES {
+        let value = host_label_value(state, attribute.name);
+        if value.is_some() && value != host_label_value(prior, attribute.name) {
+            warnings.extend(repeated_label_warning(client, state, &attribute).await);
+        }
+    }
+    warnings
+}
+
+async fn repeated_label_warning(
+    client: &client::Client,
+    state: &Value,
+    attribute: &HostAttribute,
 ) -> Option<Diagnostic> {
-    host_label_value(state, "mac")
-        .filter(|mac| Some(mac) != host_label_value(prior, "mac").as_ref())?;
-    let name_at = |attribute: &str| Name::new(state[attribute].as_str()?).ok();
+    let (label, noun) = (attribute.label, attribute.noun);
+    let name_at = |field: &str| Name::new(state[field].as_str()?).ok();
     let (tenant, name) = (name_at("tenant")?, name_at("name")?);
     let problem = match client.claim_show(&tenant, &name).await {
-        Ok(claim) => client.same_mac_warning(&tenant, &claim.body).await?,
-        Err(error) => format!("could not check whether the MAC address is already used: {error}"),
+        Ok(claim) => {
+            client
+                .repeated_label_warning(&tenant, &claim.body, label)
+                .await?
+        }
+        Err(error) => format!("could not check whether the {noun} is already used: {error}"),
     };
+    let summary = format!("The {noun} may not be unique");
     let detail = format!("The claim {name} was saved, but {problem}.");
-    Some(Diagnostic::new("The MAC address may not be unique", detail).at_attribute("mac"))
+    Some(Diagnostic::new(summary, detail).at_attribute(attribute.name))
 }

@@ -424,8 +424,8 @@ impl Provider {
                 apply::update_resource(&session, kind, prior, planned, &mut outcome.state).await?;
         }
         if let Ok(client) = session.client() {
-            let warning = host::same_mac_warning(&client, prior, &outcome.state).await;
-            outcome.warnings.extend(warning);
+            let warnings = host::repeated_label_warnings(&client, prior, &outcome.state).await;
+            outcome.warnings.extend(warnings);
         }
         if let Some(id) = outcome.state["id"].as_str() {
             let mut run = lock_mutex(&self.run);

@@ -27,7 +27,10 @@ def test_the_console_parses_names_and_macs_as_ipamctl_does(visit: Visit, tenant:
 def test_a_host_is_checked_stored_shown_and_found(visit: Visit, cluster: Cluster, tenant: str) -> None:
     cluster.request("POST", f"tenants/{tenant}/pools", {"name": "hosts", "cidrs": ["10.1.0.0/24"], "parameters": {"vlan": "77"}})
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "old", "pool": "hosts", "labels": {"mac": "02005EAA0001"}})
-    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "far", "pool": "lan", "labels": {"mac": MAC}})
+    cluster.request("POST", f"tenants/{tenant}/pools", {"name": "six", "cidrs": ["fd00::/64"]})
+    labels = {"dns-name": "WEB.example.org.", "mac": MAC}
+    for name, pool in ("far", "lan"), ("other-family", "six"):
+        cluster.request("POST", f"tenants/{tenant}/claims", {"name": name, "pool": pool, "labels": labels})
     page = visit(f"{tenant}/pools/hosts", "user")
     press(page, "Claim")
     dialog = page.get_by_role("dialog")
@@ -36,7 +39,7 @@ def test_a_host_is_checked_stored_shown_and_found(visit: Visit, cluster: Cluster
     fill(dialog, DNS_name="Web.Example.org.", MAC_address="02:00")
     expect(dialog.get_by_label("MAC address")).to_have_accessible_description(re.compile("twelve"))
     fill(dialog, MAC_address="0200.5EAA.0001")
-    warning = f"The MAC address {MAC} is already used in 10.1.0.0/24 by old."
+    warning = f"The DNS name web.example.org is already used by far. The MAC address {MAC} is already used in 10.1.0.0/24 by old."
     expect(dialog).to_contain_text(warning)
     expect(dialog.locator(".command code")).to_contain_text(f"--dns-name web.example.org --mac {MAC}")
     press(dialog, "Claim")

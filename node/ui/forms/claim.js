@@ -15,7 +15,7 @@ import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { labelsEdit, labelsField, NAME, noteField, parseLabels, parseNumber, sizeOptions } from "./fields.js";
 import { createForm, openDialog, refusal } from "./form.js";
-import { hostEdit, hostFields, sameMacWarning, subnetWarning } from "./host.js";
+import { hostEdit, hostFields, repeatedLabelsWarning, subnetWarning } from "./host.js";
 import { offerUndo } from "./restore.js";
 
 /**
@@ -149,7 +149,7 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
       if (status === 200) throw refusal("name", `A claim with this name already holds ${cidr}.`);
       return [claim.purpose === "Reservation" ? "This reserves " : "You will get ", h("strong", { class: "address" }, cidr), "."];
     },
-    warn: async (claim) => [subnetWarning(claim), await sameMacWarning(tenant, claim)].filter(Boolean).join(" "),
+    warn: async (claim) => [subnetWarning(claim), await repeatedLabelsWarning(tenant, claim)].filter(Boolean).join(" "),
     done: (/** @type {Claim} */ claim, warning) => {
       const { name, purpose, status } = claim;
       onClaimed(claim);
@@ -214,7 +214,7 @@ export function editClaim(tenant, claim) {
         command: isEdited ? ipamctl(tenant, ["claim", "edit", claim.name], { description, ...host.flags, ...labels.flags }) : "",
       };
     },
-    warn: (edited) => sameMacWarning(tenant, edited),
+    warn: (edited) => repeatedLabelsWarning(tenant, edited),
     done: (_, warning) => toast(`Saved ${claim.name}. ${warning}`),
   });
 }

@@ -1,4 +1,4 @@
-// The fields of claim forms for a host's DNS name and MAC address, and the warning about a MAC address that is in use.
+// The fields of claim forms for a host's DNS name and MAC address, and the warning if either is in use.
 
 /** @import {Claim, Labels, Page, PoolRef, SearchHit} from "../types.js" */
 /** @import {Field, Values} from "./form.js" */
@@ -60,31 +60,45 @@ export function subnetWarning({ labels, status }) {
 }
 
 /**
- * A warning if other claims have this claim's MAC address in its subnet, or if that cannot be found out.
+ * A warning if other claims have this claim's DNS name in its family or its MAC address in its subnet, or if that is unknown.
  * @param {string} tenant
  * @param {Claim} claim It may be the result of a dry run.
  */
-export async function sameMacWarning(tenant, { name, labels, status }) {
-  const [mac] = macsInLabel(splitLabels(labels).mac);
-  if (!mac) return "";
+export async function repeatedLabelsWarning(tenant, claim) {
+  const warnings = await Promise.all(FIELDS.map(({ name }) => labelWarning(tenant, claim, name)));
+  return warnings.filter(Boolean).join(" ");
+}
+
+/**
+ * @param {string} tenant
+ * @param {Claim} claim
+ * @param {string} key
+ */
+async function labelWarning(tenant, { name, labels, status }, key) {
+  const isMac = key === "mac";
+  const normalized = (text = "") => (isMac ? macsInLabel(text) : [parseDnsName(text).value]);
+  const [value] = normalized(labels?.[key]);
+  if (!value) return "";
+  const used = isMac ? `MAC address ${value} is already used in ${status.subnet}` : `DNS name ${value} is already used`;
+  const subnet = ip.prefix(status.subnet);
   /** @param {PoolRef} [pool] */
   const spaceOf = (pool) => (typeof pool === "string" ? pools.byName.get(pool)?.status.space : undefined);
   const space = spaceOf(status.pool);
   try {
     /** @type {Page<SearchHit>} A label selector would miss labels in other notations. */
-    const { items } = await list(tenantPath(tenant, "search"), { q: mac }, HITS_MAX);
+    const { items } = await list(tenantPath(tenant, "search"), { q: value }, HITS_MAX);
     const others = items.filter(
       (hit) =>
         hit.kind === "Claim" &&
         hit.name !== name &&
-        hit.cidrs?.some((cidr) => ip.contains(ip.prefix(status.subnet), ip.prefix(cidr))) &&
-        macsInLabel(splitLabels(hit.labels).mac).includes(mac) &&
+        hit.cidrs?.some((cidr) => (isMac ? ip.contains(subnet, ip.prefix(cidr)) : subnet.bits === ip.prefix(cidr).bits)) &&
+        normalized(hit.labels?.[key]).includes(value) &&
         // The space of another tenant's pool is not known, so it counts as the same.
         (!space || space === (spaceOf(hit.pool) ?? space)),
     );
     const names = others.map((hit) => hit.name).join(", ");
-    return names && `The MAC address ${mac} is already used in ${status.subnet} by ${names}.`;
+    return names && `The ${used} by ${names}.`;
   } catch (error) {
-    return `Could not check whether the MAC address ${mac} is already used. ${problemOf(error).detail}`;
+    return `Could not check whether the ${used}. ${problemOf(error).detail}`;
   }
 }

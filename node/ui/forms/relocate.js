@@ -12,7 +12,7 @@ import { blockHref, go } from "../state/route.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { openDialog, refusal } from "./form.js";
-import { sameMacWarning } from "./host.js";
+import { repeatedLabelsWarning } from "./host.js";
 
 const MANIFESTS = "Update any manifest or playbook that names this claim.";
 
@@ -76,7 +76,7 @@ export function moveClaim(tenant, claim) {
       return [`${name} gets `, h("strong", { class: "address" }, ip.short(status.allocatedCIDR)), pool, gateway, "."];
     },
     details: () => h("p", { class: "muted after-move" }, oldBlockNotice(claim)),
-    warn: (moved) => sameMacWarning(tenant, moved),
+    warn: (moved) => repeatedLabelsWarning(tenant, moved),
     // A form without a target stays open.
     pin: () => (hasTarget ? {} : /** @type {any} */ (undefined)),
     done: (/** @type {Claim} */ { status }, warning) => {

@@ -44,8 +44,17 @@ impl ImportRun<'_> {
         Ok(())
     }
 
+    /// Sends the pending claims, and waits for all responses.
+    pub(super) async fn finish_batches(&mut self) -> Result<(), CliError> {
+        self.send_pending_batch().await?;
+        while !self.sent.is_empty() {
+            self.receive_batch_response().await?;
+        }
+        Ok(())
+    }
+
     /// Sends the pending claims as soon as another batch may be in flight.
-    pub(super) async fn send_pending_batch(&mut self) -> Result<(), CliError> {
+    async fn send_pending_batch(&mut self) -> Result<(), CliError> {
         let PendingBatch {
             locations, claims, ..
         } = std::mem::take(&mut self.batch);
@@ -72,7 +81,7 @@ impl ImportRun<'_> {
     }
 
     /// Waits for the response to one batch. If the whole batch failed, the import ends; it can safely be run again.
-    pub(super) async fn receive_batch_response(&mut self) -> Result<(), CliError> {
+    async fn receive_batch_response(&mut self) -> Result<(), CliError> {
         let Some(sent) = self.sent.join_next().await else {
             return Ok(());
         };

@@ -1,12 +1,14 @@
 //! Handles a row whose name or address already belongs to a claim: compares, updates or renames it.
 
+use std::collections::BTreeMap;
+
 use allocator::legacy::CLAIM_KEYS;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::Phase;
 use api::Problem;
 use api::diff::keep_legacy_keys;
-use api::host_labels::DNS_NAME_LABEL;
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label};
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::Claim;
@@ -16,6 +18,7 @@ use serde_json::{Map, Value};
 use super::run::{ImportRun, is_row_block_already_held};
 use crate::report::RowOutcome;
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix};
+use crate::servers::is_same_host;
 use crate::split;
 use crate::step::{ImportStep, RowRef, is_name_of_row};
 
@@ -71,6 +74,21 @@ impl ImportRun<'_> {
                 "it was released, and its block is allocated again",
             ));
         }
+        if let Some(existing) = self.find_same_host(location, problem).await?
+            && (claim.owner.is_none()
+                || claim.owner == existing.owner.as_ref().map(ToString::to_string))
+        {
+            let has_note = !location.is_from_text
+                && !claim.description.is_empty()
+                && claim.description != existing.description;
+            let note = has_note.then(|| ("description".to_owned(), claim.description.into()));
+            let mut labels = claim.labels.0;
+            // A text may show another machine at the address, so it only fills gaps.
+            labels.retain(|key, _| !location.is_from_text || !existing.labels.0.contains_key(key));
+            return self
+                .add_host_facts(location, &existing, &labels, Map::from_iter(note))
+                .await;
+        }
         if is_already_imported(location, problem)
             || (location.is_of_other_tenant && is_row_block_already_held(location, problem))
         {
@@ -84,6 +102,75 @@ impl ImportRun<'_> {
         }
         self.retry_under_pre_edit_name(location, claim, problem)
             .await
+    }
+
+    /// The claim that has the row's address, if another file has called the same host by its short or full name. With `--update`,
+    /// any name will do for a text.
+    async fn find_same_host(
+        &self,
+        location: &RowRef,
+        problem: &Problem,
+    ) -> Result<Option<Claim>, CliError> {
+        let held = problem.facts.get("held").filter(|it| {
+            location.is_from_sheet && it["cidr"] == location.cidr && it["phase"] != "Released"
+        });
+        let name = held.and_then(|it| it["claim"].as_str()).filter(|name| {
+            let is_other_form =
+                is_same_host(name, &location.name) != is_same_host(&location.name, name);
+            if location.is_from_text {
+                self.import.update
+            } else {
+                is_other_form && !location.kind.is_sighting()
+            }
+        });
+        let Some(name) = name.and_then(|it| Name::new(it).ok()) else {
+            return Ok(None);
+        };
+        Ok(self
+            .find_claim(&name)
+            .await?
+            .filter(|it| it.status.allocated_cidr.to_string() == location.cidr))
+    }
+
+    /// Gives a claim the labels that it lacks, with a `patch` of other fields. If it contradicts one, it may be another host, so
+    /// nothing changes without `--update`.
+    pub(super) async fn add_host_facts(
+        &mut self,
+        location: &RowRef,
+        existing: &Claim,
+        labels: &BTreeMap<String, String>,
+        mut patch: Map<String, Value>,
+    ) -> Result<(), CliError> {
+        let location = &RowRef {
+            name: existing.name.to_string(),
+            ..location.clone()
+        };
+        let mut contradicted = Vec::new();
+        if patch.contains_key("description") && !existing.description.is_empty() {
+            contradicted.push("description".to_owned());
+        }
+        for (key, value) in labels {
+            match existing.labels.0.get(key).filter(|it| !it.is_empty()) {
+                Some(own) if own.trim_end_matches('.').eq_ignore_ascii_case(value) => continue,
+                Some(own) if key == MAC_LABEL && macs_in_label(own) == macs_in_label(value) => {
+                    continue;
+                }
+                own => contradicted.extend(own.map(|own| format!("{key} ({own}, not {value})"))),
+            }
+            patch.entry("labels").or_insert(Value::Null)[key] = value.as_str().into();
+        }
+        if patch.is_empty() {
+            self.report.record_outcome(location, RowOutcome::Unchanged);
+            Ok(())
+        } else if contradicted.is_empty() || self.import.update {
+            self.edit_claim(location, existing, &patch).await
+        } else {
+            self.report.record_different(
+                location,
+                &contradicted.join(" and "),
+                &self.pipeline.progress,
+            )
+        }
     }
 
     /// The existing claim, if the row contradicts it only in fields that `--update` changes.
@@ -194,11 +281,12 @@ impl ImportRun<'_> {
     ) -> Result<(), CliError> {
         let mut patch = claim_merge_patch(location, request, existing);
         // A row whose only label comes from its name says nothing about the other labels.
-        if location.is_from_sheet
-            && request.labels.0.keys().eq([DNS_NAME_LABEL])
-            && let Some(Value::Object(labels)) = patch.get_mut("labels")
-        {
-            labels.retain(|key, _| key == DNS_NAME_LABEL);
+        let has_only_name = location.is_from_sheet && request.labels.0.keys().eq([DNS_NAME_LABEL]);
+        if let Some(Value::Object(labels)) = patch.get_mut("labels") {
+            labels.retain(|key, value| {
+                !value.is_null()
+                    || !(has_only_name || location.unknown_labels.contains(&key.as_str()))
+            });
             if labels.is_empty() {
                 patch.remove("labels");
             }
@@ -215,10 +303,18 @@ impl ImportRun<'_> {
                 &self.pipeline.progress,
             );
         }
-        let tenant = self.context.tenant()?.clone();
+        self.edit_claim(location, existing, &patch).await
+    }
+
+    async fn edit_claim(
+        &mut self,
+        location: &RowRef,
+        existing: &Claim,
+        patch: &Map<String, Value>,
+    ) -> Result<(), CliError> {
         match self
             .client
-            .claim_edit(&tenant, &existing.name, &patch)
+            .claim_edit(self.tenant, &existing.name, patch)
             .await
         {
             Ok(_) => self.report.record_outcome(location, RowOutcome::Changed),

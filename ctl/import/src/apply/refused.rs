@@ -23,7 +23,7 @@ use crate::pools::ImportPoolIndex;
 use crate::step::RowRef;
 
 /// The label of these reservations.
-const REFUSED_ROW_LABEL: &str = "ipamd/refused-row";
+pub(super) const REFUSED_ROW_LABEL: &str = "ipamd/refused-row";
 /// The beginning of their names.
 const REFUSED_ROW_NAME_PREFIX: &str = "refused-";
 const RESERVATIONS_PER_BATCH_MAX: usize = 500;

@@ -19,7 +19,7 @@ const DHCPD_LEASE_KEYWORDS: [&str; 5] = [
     "ia-pd",
 ];
 
-pub(super) fn looks_like_dhcpd_leases(head: &str) -> bool {
+pub(crate) fn looks_like_dhcpd_leases(head: &str) -> bool {
     let is_of_leases = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["lease", _, brace, ..] => brace.starts_with('{'),
         [first, _, ..] => DHCPD_LEASE_KEYWORDS.contains(&first),
@@ -54,11 +54,11 @@ pub(super) fn read_dhcpd_leases(
     for_each_line(source, |line, text| {
         for token in tokenize_line(text) {
             match token {
-                LeaseFileToken::Word(word) => words.push(word),
-                LeaseFileToken::Punctuation('{') => {
+                DhcpdToken::Word(word) => words.push(word),
+                DhcpdToken::Punctuation('{') => {
                     open.push(OpenLeaseDeclaration::new(line, take(&mut words)));
                 }
-                LeaseFileToken::Punctuation('}') => match open.pop() {
+                DhcpdToken::Punctuation('}') => match open.pop() {
                     None => {
                         return Err(invalid_line_error(line, "closes a block that is not open"));
                     }
@@ -70,7 +70,7 @@ pub(super) fn read_dhcpd_leases(
                     Some(block) if block.address.is_empty() => {}
                     Some(block) => block.append_lease_row(&mut leases),
                 },
-                LeaseFileToken::Punctuation(_) => {
+                DhcpdToken::Punctuation(_) => {
                     let statement = take(&mut words);
                     if matches!(
                         statement.first().map(String::as_str),
@@ -147,13 +147,13 @@ impl OpenLeaseDeclaration {
     }
 }
 
-enum LeaseFileToken {
+pub(crate) enum DhcpdToken {
     Word(String),
     Punctuation(char),
 }
 
 /// The words and signs of a line. A string in quotes is one word, whatever it contains.
-fn tokenize_line(line: &str) -> Vec<LeaseFileToken> {
+pub(crate) fn tokenize_line(line: &str) -> Vec<DhcpdToken> {
     let (mut tokens, mut word) = (Vec::new(), String::new());
     let mut characters = line.chars().chain([' ']);
     while let Some(character) = characters.next() {
@@ -164,14 +164,14 @@ fn tokenize_line(line: &str) -> Vec<LeaseFileToken> {
                     word.extend(characters.next());
                 }
             }
-            tokens.push(LeaseFileToken::Word(take(&mut word)));
+            tokens.push(DhcpdToken::Word(take(&mut word)));
         } else if character.is_whitespace() || "{};#".contains(character) {
             if !word.is_empty() {
-                tokens.push(LeaseFileToken::Word(take(&mut word)));
+                tokens.push(DhcpdToken::Word(take(&mut word)));
             }
             match character {
                 '#' => break,
-                '{' | '}' | ';' => tokens.push(LeaseFileToken::Punctuation(character)),
+                '{' | '}' | ';' => tokens.push(DhcpdToken::Punctuation(character)),
                 _ => {}
             }
         } else {

@@ -1,7 +1,7 @@
 //! Adapters that convert lease files, hosts files and cloud JSON into tables for import. They do not decide which addresses are in
 //! use.
 
-mod dhcpd;
+pub(super) mod dhcpd;
 pub(super) mod kea;
 mod lines;
 pub(super) mod objects;

@@ -17,6 +17,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::marks::{self, MarkSupport};
 use ctl_core::progress::Progress;
+use ctl_servers::source::Location;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -30,6 +31,7 @@ use crate::parsed_row::{
 };
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
+use crate::servers::ServerFacts;
 use crate::sheet::ImportTables;
 use crate::spaces::SpacePoolCache;
 use crate::step::{ImportStep, RowRef};
@@ -72,16 +74,44 @@ impl<'a> ImportPipeline<'a> {
     /// # Errors
     /// A file cannot be read, or a table has addresses that the import would leave free.
     pub async fn new(context: &'a Context, import: &'a Import) -> Result<Self, CliError> {
-        let inputs = ImportInputs::new(import, context.tenant()?).await?;
+        let mut inputs = ImportInputs::new(import, context.tenant()?).await?;
+        inputs.add_server_evidence(&[])?;
         Self::start(context, import, inputs, |_| {}).await
+    }
+
+    /// The same for `ipamctl import`, which applies the facts of server files itself. The steps only create their pools.
+    pub(crate) async fn with_server_facts(
+        context: &'a Context,
+        import: &'a Import,
+    ) -> Result<(Self, ServerFacts), CliError> {
+        let mut inputs = ImportInputs::new(import, context.tenant()?).await?;
+        let mut facts = std::mem::take(&mut inputs.tables.servers);
+        inputs.tables.grids.extend(facts.take_subnet_tables());
+        Ok((Self::start(context, import, inputs, |_| {}).await?, facts))
     }
 
     /// The same for the files of a recovery, in which a row with a name goes before a sighting.
     pub async fn for_recovery(
         context: &'a Context,
         import: &'a Import,
-        inputs: ImportInputs,
+        mut inputs: ImportInputs,
     ) -> Result<Self, CliError> {
+        let facts = &mut inputs.tables.servers;
+        let mut pools = Vec::new();
+        if !facts.is_empty() {
+            let spaces = SpacePoolCache::new(context, import);
+            let claims = spaces.list_claims().await?;
+            pools = spaces.list_pools().await?;
+            facts.compare_hosts_with_backup(&pools, &claims);
+            // An export restores the ranges and settings itself.
+            let is_exported = |row: &ParsedRow| matches!(row, ParsedRow::Pool(fields) if fields.contains_key("resolvedCidrs") && !fields.contains_key(TERRAFORM_ROW_FIELD));
+            if !inputs.leading_rows.iter().any(|(_, row)| is_exported(row)) {
+                facts
+                    .compare_subnets_with_backup(&pools, &claims)
+                    .map_err(CliError::File)?;
+            }
+        }
+        inputs.add_server_evidence(&pools)?;
         Self::start(context, import, inputs, ImportTables::prepare_for_recovery).await
     }
 
@@ -128,6 +158,16 @@ impl<'a> ImportPipeline<'a> {
         }
         pipeline.queue_classes_and_pools();
         Ok(pipeline)
+    }
+
+    /// The next step that is known without reading on. At first, those create the pools of the tables.
+    pub(crate) fn next_ready(&mut self) -> Option<ImportStep> {
+        self.ready_steps.pop_front()
+    }
+
+    /// Counts a row that follows all others.
+    pub(crate) fn next_row(&mut self, at: &Location) -> RowRef {
+        self.assign_row_number(RowRef::of(at), &ParsedRow::Claim(Map::new()))
     }
 
     /// The next step, if there is one.
@@ -339,7 +379,7 @@ impl<'a> ImportPipeline<'a> {
     }
 
     /// Finds the pool of a claim, and checks its fields.
-    async fn build_claim_step(
+    pub(crate) async fn build_claim_step(
         &mut self,
         location: RowRef,
         mut fields: Map<String, Value>,

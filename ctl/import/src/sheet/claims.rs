@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 
 use super::assignment::subtract_spans;
 use super::coverage::column_flag_field_name;
+use super::host_labels::row_macs;
 use super::{
     AddressEntry, AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index,
 };
@@ -86,6 +87,7 @@ impl ImportTables {
             let entry = &self.entries[at];
             let location = RowRef {
                 is_from_sheet: true,
+                unknown_labels: table.unknown_labels,
                 kind: self.entry_kind(entry, pools),
                 is_from_text: table.grid.origin == TableSource::FreeText,
                 is_implied: entry.role.is_implied_reservation(),
@@ -150,7 +152,22 @@ impl ImportTables {
         let [kept, skipped] = [first.row, second.row].map(|row| self.location(row));
         let span = second.span;
         if table.first_row != other_table.first_row {
-            return format!("{span} is also in {}, which is imported", kept.at());
+            let labels = [(table, one), (other_table, other)].map(|(table, row)| {
+                let cells = table.cells(row);
+                [
+                    table.row_dns_name(&cells),
+                    row_macs(&cells).map(|it| it.join(", ")),
+                ]
+            });
+            let mut text = format!("{span} is also in {}, which is imported", kept.at());
+            for pair in labels[0].iter().zip(&labels[1]) {
+                if let (Some(kept), Some(other)) = pair
+                    && kept != other
+                {
+                    text = format!("{text}; it has {kept}, not {other}");
+                }
+            }
+            return text;
         }
         let (one, other) = (table.cells(one), table.cells(other));
         let columns = table.columns.columns.iter().enumerate();
@@ -335,6 +352,7 @@ impl ImportTables {
         } else {
             fields = table.row_metadata_fields(row, false);
             table.set_host_labels(row, self.takes_row_dns_name_and_mac(entry), &mut fields);
+            self.shared_labels.apply(entry, &mut fields);
             annotate_original_name(&mut fields, table.row_name(row), &name);
         }
         fields.insert("name".to_owned(), name.into());

@@ -31,7 +31,9 @@ impl ImportTables {
             cells.with_meaning(&ColumnMeaning::Owner).next().is_some()
         };
         let is_host = entry.role.is_host();
-        if entry.role == AddressRole::Native {
+        if let Some(kind) = table.grid.row_kind {
+            kind
+        } else if entry.role == AddressRole::Native {
             RowKind::Holder
         } else if table.is_of_dhcp_leases() {
             RowKind::Lease

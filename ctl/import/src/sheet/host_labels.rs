@@ -8,13 +8,15 @@ use api::plural::counted;
 use serde_json::{Map, Value};
 
 use super::table::{ClassifiedTable, RowCells};
+use crate::grid::TableSource;
 use crate::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
 use crate::sanitize_names::add_annotation;
 
 /// The annotation that keeps a cell which is not the claim's DNS name.
-const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
+pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
 /// The annotation that keeps a cell which is not exactly the claim's MAC address.
 const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
+const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
 
 impl ClassifiedTable {
     /// Corrects the labels in the `fields` of a claim. `is_host`: the claim is for one of the host's own addresses.
@@ -53,6 +55,28 @@ impl ClassifiedTable {
         }
         if !labels.is_empty() {
             fields.insert("labels".to_owned(), labels.into());
+        }
+    }
+
+    /// The labels for which it has no column.
+    pub(super) fn find_unknown_labels(&self) -> &'static [&'static str] {
+        let has_column = |key| {
+            self.grid.origin != TableSource::FreeText
+                && self.columns.has_column_meaning(&label_column_meaning(key))
+        };
+        let has_names = self
+            .grid
+            .headings
+            .iter()
+            .any(|it| heading_has_any_word(it, DNS_NAME_WORDS));
+        match (
+            has_names || has_column(DNS_NAME_LABEL),
+            has_column(MAC_LABEL),
+        ) {
+            (true, true) => &[],
+            (true, false) => &[MAC_LABEL],
+            (false, true) => &[DNS_NAME_LABEL],
+            (false, false) => &[DNS_NAME_LABEL, MAC_LABEL],
         }
     }
 
@@ -120,14 +144,14 @@ impl ClassifiedTable {
     }
 
     /// The first qualified host name. A column that says that it has DNS names goes before other names.
-    fn row_dns_name(&self, cells: &RowCells<'_>) -> Option<String> {
+    pub(super) fn row_dns_name(&self, cells: &RowCells<'_>) -> Option<String> {
         let stated = label_column_meaning(DNS_NAME_LABEL);
         let names = cells.with_meaning(&stated);
         let names = names.chain(cells.with_meaning(&ColumnMeaning::Name));
         let valid = names.filter_map(|(column, cell)| Some((column, parse_dns_name(cell).ok()?)));
         let best = valid.min_by_key(|(column, _)| {
             let column = &self.columns.columns[*column];
-            column.meaning != stated && !heading_has_any_word(&column.heading, "dns fqdn dnsname")
+            column.meaning != stated && !heading_has_any_word(&column.heading, DNS_NAME_WORDS)
         });
         best.map(|(_, name)| name)
     }

@@ -102,6 +102,9 @@ impl ImportTables {
         pools: &ImportPoolIndex,
     ) -> bool {
         let (table, row) = self.locate_row(entry.row);
+        if let Some(kind) = table.grid.row_kind {
+            return kind.is_for_dhcp_clients();
+        }
         if table.is_of_dhcp_leases() {
             return true;
         }

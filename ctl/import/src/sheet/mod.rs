@@ -24,6 +24,7 @@ mod mentions;
 mod names;
 mod networks;
 mod pairs;
+mod shared_labels;
 mod sightings;
 mod status_words;
 mod table;
@@ -39,9 +40,11 @@ use assignment::AddressIntervalMap;
 use cells::{AddressRole, RowAddressSpan, RowSkipReason};
 pub(super) use claims::UnvalidatedRequest;
 pub(super) use coverage::AddressesLeftFree;
+use shared_labels::SharedLabels;
 use table::ClassifiedTable;
 
 use super::address::{self, AddressSpan};
+use super::evidence::RowKind;
 use super::formats::kea;
 use super::grid::{ImportTable, TableSource};
 use super::headings::{ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, heading_has_any_word};
@@ -96,6 +99,7 @@ pub(super) struct ImportTables {
     assigned: AddressIntervalMap,
     /// The addresses that rows list as unused.
     listed_free: AddressIntervalMap,
+    shared_labels: SharedLabels,
     /// The tables are the evidence of a recovery.
     is_for_recovery: bool,
     /// Messages about the whole import.
@@ -118,6 +122,7 @@ impl ImportTables {
             skipped_rows: BTreeMap::new(),
             assigned: AddressIntervalMap::default(),
             listed_free: AddressIntervalMap::default(),
+            shared_labels: SharedLabels::default(),
             is_for_recovery: false,
             notes: Vec::new(),
         };
@@ -200,6 +205,7 @@ impl ImportTables {
         self.choose_names();
         let queued = self.build_pool_requests(pools);
         self.assign_addresses(pools);
+        self.shared_labels = self.find_shared_labels();
         self.check_and_summarize_free_text(pools);
         queued
     }
@@ -360,9 +366,11 @@ impl ImportTables {
             self.locate_row(entry.row).0.grid.origin == TableSource::Objects
                 && !address::is_private_address(first)
         };
-        let is_text = self.locate_row(entry.row).0.grid.origin == TableSource::FreeText;
+        let grid = &self.locate_row(entry.row).0.grid;
+        let may_be_foreign =
+            grid.origin == TableSource::FreeText || grid.row_kind == Some(RowKind::Seen);
         match entry.role {
-            _ if is_text && pool_of(entry).is_none() => EntryDisposition::Outside,
+            _ if may_be_foreign && pool_of(entry).is_none() => EntryDisposition::Outside,
             AddressRole::Host
                 if (address::is_special_use_address(first) || is_public())
                     && pool_of(entry).is_none() =>

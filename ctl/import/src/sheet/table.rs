@@ -32,6 +32,7 @@ pub(super) struct ClassifiedTable {
     /// The number of its first row among those of all tables.
     pub(super) first_row: usize,
     pub(super) is_kea: bool,
+    pub(super) unknown_labels: &'static [&'static str],
     /// A heading suggests that a DHCP server wrote it.
     has_lease_heading: bool,
     /// Every row has the state `available`, which then cannot mean that a network is unused.
@@ -120,6 +121,7 @@ impl ClassifiedTable {
                 .iter()
                 .any(|it| headings::heading_has_any_word(it, "lease clientid addressstate")),
             is_all_available: false,
+            unknown_labels: &[],
             title_networks: Vec::new(),
             grid,
             columns,
@@ -130,6 +132,7 @@ impl ClassifiedTable {
             let state = table.cells(row).first_with_meaning(&ColumnMeaning::State);
             state.eq_ignore_ascii_case("available")
         });
+        table.unknown_labels = table.find_unknown_labels();
         Ok(table)
     }
 
@@ -160,7 +163,10 @@ impl ClassifiedTable {
 
     /// Whether its rows may be leases. Those of Windows come mixed with reservations.
     pub(super) fn may_have_leases(&self) -> bool {
-        self.is_lease_log() || self.has_lease_heading || self.grid.origin == TableSource::FreeText
+        self.is_lease_log()
+            || self.has_lease_heading
+            || self.grid.row_kind.is_some()
+            || self.grid.origin == TableSource::FreeText
     }
 
     /// Whether it has the leases of Kea, dhcpd or dnsmasq.

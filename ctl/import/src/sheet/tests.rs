@@ -21,6 +21,7 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
         columns: stated.to_vec(),
         encoding: None,
         sheets: Vec::new(),
+        origins: Vec::new(),
         bytes: Arc::default(),
     };
     let grids =

@@ -61,31 +61,36 @@ def move_to_labels(fields: Document) -> None:
             raise IpamdError(f"{option} is {text!r}, which is {error}{hint}") from error
 
 
-def same_mac_warning(client: Client, claim: Document) -> str | None:
-    """A warning if other claims have this claim's MAC address in its subnet, or if that cannot be found out."""
-    mac, subnet = claim["labels"]["mac"], ip_network(claim["status"]["subnet"])
+def repeated_label_warning(client: Client, claim: Document, label: str) -> str | None:
+    """A warning if other claims have this claim's mac in its subnet or its dns-name in its family, or if that is unknown."""
+    value, scope = claim["labels"][label], ip_network(claim["status"]["subnet"])
+    if label == "mac":
+        used = f"MAC address {value} is already used in {scope}"
+    else:
+        used, scope = f"DNS name {value} is already used", scope.supernet(new_prefix=0)
     try:
         # A label selector would miss labels in other notations.
         others = [
             hit["name"]
-            for hit in client.items("search", {"q": mac})
+            for hit in client.items("search", {"q": value})
             if hit["kind"] == "Claim"
             and hit["name"] != claim["name"]
-            and ip_network(hit["cidrs"][0]).network_address in subnet
-            and mac in _macs_in_label(hit["labels"].get("mac", ""))
+            and ip_network(hit["cidrs"][0]).network_address in scope
+            and value in _normalized_values(label, hit["labels"].get(label, ""))
             and _may_share_space(client, hit["pool"], claim["status"]["pool"])
         ]
     except IpamdError as error:
-        return f"Could not check whether the MAC address {mac} is already used in {subnet}: {error}"
-    return f"The MAC address {mac} is already used in {subnet} by {', '.join(others)}." if others else None
+        return f"Could not check whether the {used}: {error}"
+    return f"The {used} by {', '.join(others)}." if others else None
 
 
-def _macs_in_label(value: str) -> set[str]:
-    macs = set()
-    for word in value, *re.split(r"[,; \n]", value):
+def _normalized_values(label: str, text: str) -> set[str]:
+    parse, words = (parse_mac, re.split(r"[,; \n]", text)) if label == "mac" else (parse_dns_name, [])
+    values = set()
+    for word in text, *words:
         with suppress(ValueError):
-            macs.add(parse_mac(word))
-    return macs
+            values.add(parse(word))
+    return values
 
 
 def _may_share_space(client: Client, one: str | Document, other: str | Document) -> bool:

@@ -88,7 +88,7 @@ from ipaddress import ip_interface
 from typing import Any
 
 from ansible_collections.ipamd.ipam.plugins.module_utils.api import IpamdError
-from ansible_collections.ipamd.ipam.plugins.module_utils.host import move_to_labels, same_mac_warning
+from ansible_collections.ipamd.ipam.plugins.module_utils.host import move_to_labels, repeated_label_warning
 from ansible_collections.ipamd.ipam.plugins.module_utils.task import Task, is_cidr, run
 
 Document = dict[str, Any]
@@ -192,10 +192,11 @@ def check_match(task: Task, claim: Document) -> None:
     task.client.request("POST", task.collection, request, {"dryRun": "true"})
 
 
-def warn_of_same_mac(task: Task, claim: Document) -> None:
-    # In check mode, a claim from a pool that does not exist yet has no status.
-    if task.module.params["mac"] and "status" in claim and (warning := same_mac_warning(task.client, claim)):
-        task.module.warn(warning)
+def warn_of_repeated_labels(task: Task, claim: Document) -> None:
+    for option, label in ("dns_name", "dns-name"), ("mac", "mac"):
+        # In check mode, a claim from a pool that does not exist yet has no status.
+        if task.module.params[option] and "status" in claim and (warning := repeated_label_warning(task.client, claim, label)):
+            task.module.warn(warning)
 
 
 def results(status: Document) -> Document:
@@ -204,4 +205,4 @@ def results(status: Document) -> Document:
 
 
 if __name__ == "__main__":
-    run("claim", OPTIONS, edit, delete, results, prepare, warn_of_same_mac)
+    run("claim", OPTIONS, edit, delete, results, prepare, warn_of_repeated_labels)

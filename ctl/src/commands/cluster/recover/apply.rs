@@ -241,9 +241,10 @@ async fn inherit_claim_fields(
             CLAIM_KEYS.annotations,
         ),
     ] {
+        let is_host_label = |key: &String| [DNS_NAME_LABEL, MAC_LABEL].contains(&key.as_str());
         inherited.0.retain(|key, _| {
-            stated.is_empty()
-                || [DNS_NAME_LABEL, MAC_LABEL].contains(&key.as_str())
+            stated.0.keys().all(is_host_label)
+                || is_host_label(key)
                 || keys.iter().any(|(kept, _)| kept == key)
         });
         inherited.0.append(&mut stated.0);

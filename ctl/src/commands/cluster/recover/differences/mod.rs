@@ -22,7 +22,9 @@ use super::allocations::{Allocations, BlockUse};
 use super::report::{
     RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims,
 };
-use crate::commands::inventory::{ClaimSummary, Inventory, labelled_macs, terraform_marker};
+use crate::commands::inventory::{
+    ClaimSummary, Inventory, labelled_dns_name, labelled_macs, terraform_marker,
+};
 
 /// A recovery claim to send.
 #[derive(Debug)]
@@ -325,12 +327,17 @@ impl<'a> RecoveryDiff<'a> {
                 generation > held.generation
                     || (held.has_lease && claim.ttl_seconds.is_none() && claim.exported.is_none())
             });
+        // A sheet derives the label from a name with a domain, which says nothing new.
+        let dns_name =
+            labelled_dns_name(&claim.labels).filter(|it| !it.eq_ignore_ascii_case(&held.name));
+        let has_other_name = dns_name.is_some() && dns_name != held.dns_name && held.is_from_backup;
         let has_other_mac = sightings::macs_differ(&held.macs, &labelled_macs(&claim.labels));
         let has_other_marker = location.terraform.is_some()
             && terraform_marker(&claim.annotations)
                 .is_some_and(|it| Some(it) != held.marker.as_ref());
         (is_closed && is_newer)
-            || (!is_updated && ((is_closed && has_other_mac) || has_other_marker))
+            || (!is_updated
+                && ((is_closed && (has_other_mac || has_other_name)) || has_other_marker))
     }
 
     /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool

@@ -1,0 +1,102 @@
+//! Finds the claims that repeat another claim's DNS name or MAC address. Only one of them can be published.
+
+use allocator::name::Name;
+use api::fields::{Labels, PoolRef};
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
+use api::requests::query::LIMIT_MAX;
+use api::views::{Claim, FoundKind};
+
+use super::Filter;
+use crate::{Client, Error};
+
+impl Client {
+    /// [`Self::repeated_label_warning`] for the label `mac`.
+    pub async fn same_mac_warning(&self, tenant: &Name, claim: &Claim) -> Option<String> {
+        self.repeated_label_warning(tenant, claim, MAC_LABEL).await
+    }
+
+    /// A warning for the user if other claims of the tenant repeat this claim's label in its space, or if that cannot be found
+    /// out. The key `mac` is compared within the claim's subnet, and `dns-name` within its address family. Other keys and invalid
+    /// values get no warning. The claim may be the result of a dry run.
+    pub async fn repeated_label_warning(
+        &self,
+        tenant: &Name,
+        claim: &Claim,
+        key: &str,
+    ) -> Option<String> {
+        let value = normalized_values(&claim.labels, key).into_iter().next()?;
+        let subnet = claim.status.subnet.0;
+        let used = match key {
+            MAC_LABEL => format!("the MAC address {value} is already used in {subnet}"),
+            _ => format!("the DNS name {value} is already used"),
+        };
+        match self
+            .other_claims_with_label(tenant, claim, key, &value)
+            .await
+        {
+            Ok(others) if others.is_empty() => None,
+            Ok(others) => Some(format!("{used} by {}", others.join(", "))),
+            Err(error) => Some(format!("could not check whether {used}: {error}")),
+        }
+    }
+
+    /// It searches, because a label selector would miss labels in other notations.
+    async fn other_claims_with_label(
+        &self,
+        tenant: &Name,
+        claim: &Claim,
+        key: &str,
+        value: &String,
+    ) -> Result<Vec<String>, Error> {
+        let (mut others, mut filter) = (Vec::new(), Filter::new().limit(LIMIT_MAX));
+        loop {
+            let page = self.object_search(Some(tenant), value, &filter).await?.body;
+            for hit in page.items {
+                let subnet = claim.status.subnet.0;
+                if hit.kind == FoundKind::Claim
+                    && hit.name != claim.name
+                    && hit.cidrs.iter().any(|cidr| match key {
+                        MAC_LABEL => subnet.contains(cidr.0),
+                        _ => subnet.family() == cidr.0.family(),
+                    })
+                    && normalized_values(&hit.labels, key).contains(value)
+                    && let Some(pool) = &hit.pool
+                    && self
+                        .pools_may_share_space(tenant, pool, &claim.status.pool)
+                        .await?
+                {
+                    others.push(hit.name.to_string());
+                }
+            }
+            match page.next_page_token {
+                Some(token) => filter = filter.page_token(token),
+                None => return Ok(others),
+            }
+        }
+    }
+
+    /// The space of another tenant's pool may not be readable, so it counts as the same.
+    async fn pools_may_share_space(
+        &self,
+        tenant: &Name,
+        one: &PoolRef,
+        other: &PoolRef,
+    ) -> Result<bool, Error> {
+        let own = |pool: &PoolRef| Name::new(&pool.name).ok().filter(|_| pool.tenant.is_none());
+        let Some((one, other)) = own(one).zip(own(other)).filter(|(one, other)| one != other)
+        else {
+            return Ok(true);
+        };
+        let one = self.pool_show(tenant, &one).await?.body;
+        let other = self.pool_show(tenant, &other).await?.body;
+        Ok(one.status.space == other.status.space)
+    }
+}
+
+fn normalized_values(labels: &Labels, key: &str) -> Vec<String> {
+    match (key, labels.0.get(key)) {
+        (MAC_LABEL, Some(text)) => macs_in_label(text),
+        (DNS_NAME_LABEL, Some(text)) => parse_dns_name(text).into_iter().collect(),
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,131 @@
+//! Gives pools the dynamic ranges and options of a DHCP server's subnets.
+//!
+//! A pool gains what it lacks. A setting that it has, and that the file contradicts, changes only with `--update`.
+
+use std::collections::BTreeSet;
+
+use allocator::command::Range;
+use api::views::Pool;
+use ctl_core::failure::CliError;
+use serde_json::json;
+
+use super::run::ImportRun;
+use crate::address::AddressSpan;
+use crate::dhcp_ranges::supports_ranges_and_routers;
+use crate::report::RowOutcome;
+use crate::servers::{RANGES_FIELD, Setting, SubnetFact, differing_settings};
+use crate::step::{ImportStep, RowRef};
+
+impl ImportRun<'_> {
+    /// The pools exist by now, except in a dry run.
+    pub(super) async fn apply_subnet_facts(
+        &mut self,
+        subnets: &[SubnetFact],
+    ) -> Result<(), CliError> {
+        if subnets.is_empty() {
+            return Ok(());
+        }
+        let (mut pools, mut seen) = (self.pipeline.spaces.list_pools().await?, BTreeSet::new());
+        for (subnet, row) in subnets
+            .iter()
+            .zip(self.pipeline.sheets.row_count() - subnets.len()..)
+        {
+            let mut location = RowRef {
+                row,
+                ..RowRef::of(&subnet.at)
+            };
+            if let Some(gateway) = subnet
+                .gateway()
+                .filter(|it| !subnet.prefix.contains_address(*it))
+            {
+                self.print_note(&format!(
+                    "{}: not carried over: the router {gateway} is outside the subnet",
+                    subnet.at
+                ));
+            }
+            let Some(pool) = pools.iter_mut().find(|it| {
+                it.status
+                    .allocated_cidrs
+                    .iter()
+                    .any(|it| it.0 == subnet.prefix)
+            }) else {
+                for Setting { field, value, .. } in differing_settings(subnet, None) {
+                    self.print_dry_run_row(
+                        &location,
+                        &format!("{} would get {field} {value}", subnet.prefix),
+                    );
+                }
+                continue;
+            };
+            location.name = pool.name.to_string();
+            // A new pool has only what it inherits.
+            let is_new =
+                seen.insert(subnet.prefix) && self.report.outcome(row) == Some(RowOutcome::Created);
+            for setting in differing_settings(subnet, Some(pool)) {
+                if setting.field == RANGES_FIELD && !supports_ranges_and_routers(pool) {
+                    continue;
+                }
+                if setting.is_contradicted && !is_new && !self.import.update {
+                    self.report.record_different(
+                        &location,
+                        setting.field,
+                        &self.pipeline.progress,
+                    )?;
+                } else if self.edit_pool(&location, pool, &setting).await? {
+                    if !is_new {
+                        self.report.record_outcome(&location, RowOutcome::Changed);
+                    }
+                } else if setting.field == RANGES_FIELD {
+                    let blocks = subnet
+                        .ranges
+                        .iter()
+                        .flat_map(|&Range { first, last }| AddressSpan { first, last }.blocks());
+                    self.refused.extend(blocks.map(|it| RowRef {
+                        cidr: it.to_string(),
+                        ..location.clone()
+                    }));
+                }
+            }
+        }
+        if !self.import.dry_run.dry_run {
+            self.pipeline.invalidate_pools();
+        }
+        Ok(())
+    }
+
+    /// Each setting is an edit of its own, so that a refused one does not hold back the ranges. Returns whether it succeeded.
+    async fn edit_pool(
+        &mut self,
+        location: &RowRef,
+        pool: &mut Pool,
+        setting: &Setting,
+    ) -> Result<bool, CliError> {
+        let Setting { field, value, .. } = setting;
+        let patch = match field.strip_prefix("dns.") {
+            // A pool inherits `dns` as a whole.
+            Some(key) => {
+                let mut dns = json!(pool.status.dns);
+                dns[key] = value.clone();
+                json!({ "dns": dns })
+            }
+            None => json!({ *field: value }),
+        };
+        match self
+            .client
+            .pool_edit(self.tenant, &pool.name, &patch, None)
+            .await
+        {
+            Ok(answer) => *pool = answer.body,
+            Err(client::Error::Refused(problem)) => {
+                self.record_local_step(ImportStep::refused(location.clone(), &problem))?;
+                return Ok(false);
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.print_dry_run_row(
+            location,
+            &format!("pool {} would get {field} {value}", pool.name),
+        );
+        Ok(true)
+    }
+}

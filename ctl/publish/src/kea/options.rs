@@ -1,0 +1,140 @@
+//! Places each option in the subnet, or in the pools and reservations that need another value.
+//!
+//! Kea 2.2 cannot suppress a subnet's option for a host. So an option that some clients must not get is not in the subnet.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
+use ctl_servers::kea::{KeaSubnet, items, option_code, option_value};
+use serde_json::{Value, json};
+
+use crate::dhcp::DhcpSubnet;
+use crate::pool_options::PoolOptions;
+
+/// What the pools and reservations of a subnet inherit.
+#[derive(Debug)]
+pub(super) struct SubnetOptions<'a> {
+    scope: &'a KeaSubnet<'a>,
+    /// Those that are known to have ipamd's value.
+    inherited: DhcpOptions,
+}
+
+impl<'a> SubnetOptions<'a> {
+    /// Sets the options in the subnet's `entry`. A pool's setting overrides the static file.
+    pub(super) fn merge(
+        scope: &'a KeaSubnet<'a>,
+        subnet: &DhcpSubnet<'_>,
+        entry: &mut Value,
+        warnings: &mut Vec<String>,
+    ) -> Self {
+        let mut options = Self {
+            scope,
+            inherited: DhcpOptions::new(),
+        };
+        for code in OptionCode::ALL {
+            let (name, value, stated) = (
+                code.name(),
+                subnet.options.values.get(&code),
+                scope.option(code),
+            );
+            let lacking = subnet
+                .all_options()
+                .filter(|it| !it.values.contains_key(&code));
+            let lacking: BTreeSet<_> = lacking.map(|it| &it.pool.name).collect();
+            if let Some(value) = value.filter(|_| lacking.is_empty()) {
+                options.inherited.insert(code, value.clone());
+                if !stated.is_some_and(|it| agrees(it, code, value)) {
+                    if options.own_option(entry, code).is_some() {
+                        warnings.push(format!(
+                            "subnet {}: ipamd overrides {name} of the static file; remove it there",
+                            scope.prefix
+                        ));
+                    }
+                    let classes = items(&scope.global["client-classes"]).iter();
+                    for class in classes.filter(|it| options.own_option(it, code).is_some()) {
+                        warnings.push(format!("subnet {}: its {name} overrides that of the class {}, since it is not the global one", scope.prefix, class["name"]));
+                    }
+                    options.set(entry, code, value);
+                }
+            } else if stated.is_some() {
+                warnings.extend(lacking.iter().map(|pool| {
+                    format!("pool {pool}: its clients get {name} from the static file")
+                }));
+            }
+        }
+        options
+    }
+
+    /// Sets the options of a pool or a reservation. Its static ones stay, because ipamd has none for a single host or range.
+    pub(super) fn apply(
+        &self,
+        entry: &mut Value,
+        wanted: &PoolOptions<'_>,
+        warnings: &mut Vec<String>,
+    ) {
+        for (&code, value) in &wanted.values {
+            match self.own_option(entry, code) {
+                Some(own) if !agrees(own, code, value) => {
+                    let clients = entry.get("pool").unwrap_or(&entry["ip-address"]);
+                    warnings.push(format!(
+                        "pool {}: {clients} gets {} from the static file",
+                        wanted.pool.name,
+                        code.name()
+                    ));
+                }
+                None if self.inherited.get(&code) != Some(value) => self.set(entry, code, value),
+                _ => {}
+            }
+        }
+    }
+
+    fn own_option<'b>(&self, entry: &'b Value, code: OptionCode) -> Option<&'b Value> {
+        items(&entry["option-data"])
+            .iter()
+            .find(|it| option_code(it, self.scope.global) == Some(code))
+    }
+
+    fn set(&self, entry: &mut Value, code: OptionCode, value: &OptionValue) {
+        let mut option = option_entry(code, value);
+        if self
+            .scope
+            .option(code)
+            .is_some_and(|it| it["always-send"] == true)
+        {
+            option["always-send"] = true.into();
+        }
+        let others = items(&entry["option-data"])
+            .iter()
+            .filter(|it| option_code(it, self.scope.global) != Some(code));
+        entry["option-data"] = others.cloned().chain([option]).collect();
+    }
+}
+
+/// An entry of `option-data`.
+pub(crate) fn option_entry(code: OptionCode, value: &OptionValue) -> Value {
+    if code != OptionCode::Routes {
+        return json!({ "name": code.name(), "data": value.to_string() });
+    }
+    // Kea before 2.6 does not know this option.
+    let mut digits = String::new();
+    for byte in value.to_bytes() {
+        write!(digits, "{byte:02X}").expect("writing to memory");
+    }
+    json!({ "code": code as u8, "csv-format": false, "data": digits })
+}
+
+/// Whether a static entry gives clients the value. It may list further routers, or the routes in another order.
+pub(crate) fn agrees(entry: &Value, code: OptionCode, value: &OptionValue) -> bool {
+    match (&option_value(code, entry), value) {
+        (Some(OptionValue::Addresses(stated)), OptionValue::Addresses(wanted))
+            if code == OptionCode::Routers =>
+        {
+            stated.starts_with(wanted)
+        }
+        (Some(OptionValue::Routes(stated)), OptionValue::Routes(wanted)) => {
+            BTreeSet::from_iter(stated) == BTreeSet::from_iter(wanted)
+        }
+        (stated, _) => stated.as_ref() == Some(value),
+    }
+}

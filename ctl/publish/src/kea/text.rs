@@ -1,0 +1,97 @@
+//! The text of Kea's published file.
+
+use std::fmt::{self, Display, Formatter};
+
+use allocator::command::Range;
+use ctl_servers::kea::{parse_network, pool_range};
+use serde_json::{Value, json};
+
+use crate::draft::generated_text;
+use crate::served::ServedDhcp;
+
+/// These keys come first, because a line's beginning identifies its record.
+const FIRST_KEYS: [&str; 5] = ["subnet", "pool", "hw-address", "ip-address", "name"];
+/// These come last, and each of their items starts a line.
+const LIST_KEYS: [&str; 4] = ["pools", "reservations", "shared-networks", "subnet4"];
+
+/// Prints JSON with a line for each subnet, pool and reservation.
+pub(super) struct OneRecordPerLine<'a>(pub(super) &'a Value);
+
+impl Display for OneRecordPerLine<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Value::Array(list) => {
+                f.write_str("[")?;
+                for (index, item) in list.iter().enumerate() {
+                    write!(f, "{}\n{}", if index == 0 { "" } else { "," }, Self(item))?;
+                }
+                f.write_str("\n]")
+            }
+            Value::Object(object) => {
+                let mut members: Vec<_> = object.iter().collect();
+                members.sort_by_cached_key(|(key, _)| {
+                    let rank = FIRST_KEYS.iter().take_while(|it| it != key).count();
+                    (rank, LIST_KEYS.contains(&key.as_str()))
+                });
+                f.write_str("{")?;
+                for (index, (key, value)) in members.into_iter().enumerate() {
+                    write!(
+                        f,
+                        "{}{}: ",
+                        if index == 0 { "" } else { ", " },
+                        Value::from(key.as_str())
+                    )?;
+                    if key == "Dhcp4" || LIST_KEYS.contains(&key.as_str()) {
+                        Self(value).fmt(f)?;
+                    } else {
+                        value.fmt(f)?;
+                    }
+                }
+                f.write_str("}")
+            }
+            other => other.fmt(f),
+        }
+    }
+}
+
+/// The content of a published file; null for any other text.
+pub(crate) fn parse_published(text: &str) -> Value {
+    generated_text(text)
+        .and_then(|it| serde_json::from_str(it).ok())
+        .unwrap_or_default()
+}
+
+/// The addresses of a published file, from the beginnings of its lines. That is several times faster than parsing it.
+pub(super) fn read_served(text: &str) -> ServedDhcp {
+    let (mut served, mut hosts) = (ServedDhcp::default(), Vec::new());
+    for line in generated_text(text).unwrap_or_default().lines() {
+        let mut strings = line.split('"').skip(1).step_by(2);
+        match std::array::from_fn::<_, 4, _>(|_| strings.next().unwrap_or_default()) {
+            ["subnet", cidr, ..] => served.subnets.extend(parse_network(cidr)),
+            ["pool", range, ..] => served.ranges.extend(pool_range(&json!({ "pool": range }))),
+            ["hw-address", mac, "ip-address", address] => hosts.extend(
+                address
+                    .parse()
+                    .ok()
+                    .map(|it| (it, mac.to_ascii_lowercase())),
+            ),
+            _ => {}
+        }
+    }
+    ServedDhcp {
+        ranges: Range::coalesce(served.ranges),
+        hosts: hosts.into_iter().collect(),
+        ..served
+    }
+}
+
+/// Whether a copy of the configuration must not be readable for everybody.
+pub(crate) fn has_credentials(value: &Value) -> bool {
+    match value {
+        Value::Array(list) => list.iter().any(has_credentials),
+        Value::Object(object) => object.iter().any(|(key, value)| {
+            key.ends_with("password") || key.ends_with("secret") || has_credentials(value)
+        }),
+        _ => false,
+    }
+}

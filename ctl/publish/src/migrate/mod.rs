@@ -1,0 +1,119 @@
+//! Moves a server from its original files to published ones.
+//!
+//! A static file is the original without what ipamd publishes in the same way. The comparison does not rely on that: it parses the
+//! text that would be published.
+
+mod differences;
+mod dns;
+mod kea;
+mod static_file;
+
+use std::collections::BTreeSet;
+
+use api::plural::counted;
+use ctl_core::output::{self, note};
+use ctl_core::sanitize::printable;
+use ctl_servers::source::readable;
+
+use self::differences::{DifferenceKind, differences};
+use crate::config::{OutputConfig, ServerFormat};
+use crate::draft::read_file_or_empty;
+use crate::install::CandidateFile;
+use crate::inventory::InventorySelection;
+use crate::render::render_output;
+
+/// Writes the static files of the originals. None is written if one would replace the operator's work.
+pub(crate) fn write_static_files(
+    output: &OutputConfig,
+    selection: &InventorySelection<'_>,
+) -> Result<(), String> {
+    let files = match &output.format {
+        ServerFormat::Dns(zones) => dns::static_files(zones, selection)?,
+        ServerFormat::Kea(config) => Vec::from_iter(kea::static_file(config, selection)?),
+        ServerFormat::Dnsmasq(_) => Vec::new(),
+    };
+    let mut candidates = Vec::new();
+    for file in &files {
+        let (statics, originals) = (output.format.static_files(), output.format.original_files());
+        if statics
+            .iter()
+            .chain(originals.iter().flatten())
+            .filter(|it| **it == file.path)
+            .count()
+            > 1
+        {
+            return Err(format!(
+                "{} is named twice; each original needs a static_file of its own",
+                file.path.display()
+            ));
+        }
+        let existing = read_file_or_empty(file.path)?;
+        if !existing.is_empty() && existing != file.text {
+            return Err(format!(
+                "{} exists with other content; delete it first",
+                file.path.display()
+            ));
+        }
+        candidates.push(CandidateFile::write(
+            file.path,
+            &file.text,
+            file.access_from,
+        )?);
+    }
+    for (candidate, file) in candidates.iter().zip(&files) {
+        candidate.replace_file()?;
+        note(&format!("wrote {}: {}", file.path.display(), file.summary));
+        file.remarks.iter().for_each(|it| note(it));
+    }
+    Ok(())
+}
+
+/// Prints how the files that would be published differ from the originals. Fails if anything is lost or changed.
+pub(crate) fn compare_with_originals(
+    output: &OutputConfig,
+    selection: &InventorySelection<'_>,
+) -> Result<(), String> {
+    let mut warnings = Vec::new();
+    let draft = render_output(output, selection, &mut warnings)?;
+    for warning in BTreeSet::from_iter(warnings) {
+        note(&format!("warning: {}: {warning}", output.title));
+    }
+    let mut harmful = 0;
+    for (file, original) in draft.files.iter().zip(output.format.original_files()) {
+        let Some(original) = original else {
+            note(&format!("{} has no original_file", file.file.display()));
+            continue;
+        };
+        let [before, after] = match file.zone {
+            Some(_) => dns::records_before_and_after(original, file)?,
+            None => kea::records_before_and_after(original, file)?,
+        };
+        let found = differences(&before, &after);
+        for (kind, text) in &found {
+            let line = format!("{kind}: {}\n", printable(&readable(text)));
+            output::write(&line).map_err(|error| error.to_string())?;
+        }
+        let added = found
+            .iter()
+            .filter(|(kind, _)| *kind == DifferenceKind::Added)
+            .count();
+        let (compared, others) = (counted(before.len(), "record"), found.len() - added);
+        note(&format!(
+            "{}: {compared} compared, {others} lost or changed, {added} added",
+            original.display()
+        ));
+        if file.zone.is_none() && others > 0 && added > 0 {
+            note(
+                "hint: a pool is published without routers, network and broadcast addresses, and claims that Kea would lease to others",
+            );
+        }
+        harmful += others;
+    }
+    match harmful {
+        0 => Ok(()),
+        _ => Err(format!(
+            "{} would be lost or changed",
+            counted(harmful, "record")
+        )),
+    }
+}

@@ -1,0 +1,77 @@
+//! Protects published records: resolves duplicate DNS names and MAC addresses, and detects unintended removals.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use allocator::command::Range;
+use allocator::prefix::{Address, Prefix};
+
+use crate::inventory::{InventoryHost, InventorySelection};
+
+/// The addresses in the files of a DHCP server.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct ServedDhcp {
+    pub(crate) subnets: BTreeSet<Prefix>,
+    /// The dynamic ranges, in order. No two touch.
+    pub(crate) ranges: Vec<Range>,
+    /// The MAC address of each fixed host.
+    pub(crate) hosts: BTreeMap<Address, String>,
+}
+
+/// Which of two claims gets a name or MAC address that is served with these addresses.
+pub(crate) fn rightful_holder<'a>(
+    rivals: [&'a InventoryHost; 2],
+    served: &[Address],
+) -> &'a InventoryHost {
+    std::cmp::min_by_key(rivals[0], rivals[1], |host| {
+        // If neither has a served address, the holder may have moved since.
+        let moved_at = host.reallocated_at_ms.filter(|_| !served.is_empty());
+        (
+            !served.contains(&host.block.first()),
+            Reverse(moved_at),
+            host.age_rank(),
+        )
+    })
+}
+
+impl ServedDhcp {
+    /// The subnets, ranges and hosts that `next` lacks, although ipamd still has them.
+    pub(crate) fn vanishing(&self, next: &Self, selection: &InventorySelection<'_>) -> Vec<String> {
+        let hosts = || {
+            selection
+                .hosts
+                .iter()
+                .chain(&selection.unselected_hosts)
+                .map(|(host, _)| *host)
+        };
+        let pools = || selection.pools.iter().chain(&selection.unselected_pools);
+        let labelled = hosts().filter(|it| it.has_range_label && it.is_reservation);
+        let mut ranges: Vec<Range> = labelled.map(|host| host.block.into()).collect();
+        let mut subnets = BTreeSet::new();
+        for pool in pools() {
+            ranges.extend(&pool.leasable_ranges);
+            // A pool that was divided into subnets still exists, but has no clients of its own.
+            let is_replaced = |subnet: &Prefix| {
+                pool.leasable_ranges.is_empty()
+                    && next.subnets.iter().any(|it| it.overlaps(*subnet))
+            };
+            subnets.extend(pool.cidrs.iter().map(|it| it.subnet.0).filter(|it| {
+                self.subnets.contains(it) && !next.subnets.contains(it) && !is_replaced(it)
+            }));
+        }
+        ranges.retain(|range| self.leases_from(*range) && !next.leases_from(*range));
+        let hosts = hosts().filter(|host| {
+            let is_in = |served: &Self| matches!(&host.mac, Some(Ok(mac)) if served.hosts.get(&host.block.first()) == Some(mac));
+            host.block.is_single() && !is_in(next) && is_in(self)
+        });
+        (subnets.iter().map(|it| format!("subnet {it}")))
+            .chain(ranges.iter().map(|it| format!("range {it}")))
+            .chain(hosts.map(|it| format!("claim {}", it.claim)))
+            .collect()
+    }
+
+    fn leases_from(&self, range: Range) -> bool {
+        let index = self.ranges.partition_point(|it| it.last < range.first);
+        self.ranges.get(index).is_some_and(|it| it.overlaps(range))
+    }
+}

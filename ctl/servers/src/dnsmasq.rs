@@ -1,0 +1,19 @@
+//! Reads back what `ipamctl publish` wrote for dnsmasq.
+
+use allocator::command::Range;
+use allocator::prefix::Prefix;
+
+/// Starts the placeholder host of an address that has left a dynamic range.
+pub const FORMER_RANGE_PREFIX: &str = "id:ipamd-former-";
+
+/// The subnet and the dynamic range in a `# needs:` line of the options file.
+pub fn parse_needed_range(line: &str) -> Option<(Prefix, Range)> {
+    let mut fields = line
+        .strip_prefix("# needs: dhcp-range=set:ipamd-")?
+        .split(',');
+    let subnet = fields.next()?.replace('-', "/").parse().ok()?;
+    Some((
+        subnet,
+        api::address_range(&format!("{}-{}", fields.next()?, fields.next()?))?,
+    ))
+}

@@ -16,18 +16,18 @@ use anyhow::{Context, Result};
 use api::views::Pool;
 use client::Filter;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::ipamd::{self, ReloadingClient};
-use crate::kubernetes::{self, KubernetesClient, Node};
+use crate::kubernetes::{self, KubernetesClient, Node, Objects, Watched, warn_on_node};
 use crate::log::{self, LoggedProblems};
 use crate::netlink::{self, Route};
 use crate::routing::RoutingSnapshot;
 
 /// How often the pool is checked for new blocks: one small read.
 const POOL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the Nodes are listed to notice a changed address.
-const NODE_LIST_INTERVAL: Duration = Duration::from_mins(1);
+/// Every host has a watch of the Nodes, so it is renewed as rarely as kube-rs allows.
+const WATCH_RENEWAL_SECONDS: u32 = 290;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AgentArguments {
@@ -59,8 +59,7 @@ struct RouteAgent<'a> {
     connection: ReloadingClient,
     /// The pools as last read.
     pools: BTreeMap<&'a Name, PoolWithBlocks>,
-    nodes: BTreeMap<String, Node>,
-    nodes_due: Instant,
+    nodes: Objects<Node>,
 }
 
 struct PoolWithBlocks {
@@ -89,16 +88,16 @@ pub(crate) async fn run_route_agent(arguments: &AgentArguments) -> Result<()> {
         kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
         connection: ReloadingClient::default(),
         pools: BTreeMap::new(),
-        nodes: BTreeMap::new(),
-        nodes_due: Instant::now(),
+        nodes: Objects::default(),
     };
+    let nodes = Watched::start(&agent.kubernetes, WATCH_RENEWAL_SECONDS)?;
     let (mut failures, mut route_problems) = (LoggedProblems::default(), LoggedProblems::default());
     loop {
         let mut results = Vec::new();
         for pool in &arguments.pool {
             results.push(agent.read_blocks(pool).await);
         }
-        results.push(agent.read_nodes().await);
+        agent.nodes = nodes.last_seen().unwrap_or_default();
         if results.iter().all(Result::is_ok) {
             results.push(agent.report_lost_blocks().await);
         }
@@ -111,8 +110,7 @@ pub(crate) async fn run_route_agent(arguments: &AgentArguments) -> Result<()> {
         }
         // One event is enough to draw attention to the log.
         if let Some(problem) = route_problems.replace_and_return_new(problems).first() {
-            let (kubernetes, node) = (&agent.kubernetes, &arguments.node);
-            kubernetes.warn_on_node(node, "RouteFailed", problem).await;
+            warn_on_node(&agent.kubernetes, &arguments.node, "RouteFailed", problem).await;
         }
         sleep(POOL_POLL_INTERVAL).await;
     }
@@ -137,28 +135,7 @@ impl<'a> RouteAgent<'a> {
             Some((cidr.0, block.owner.as_ref()?.to_string()))
         };
         let blocks: BTreeMap<Prefix, String> = blocks.iter().filter_map(with_owner).collect();
-        // A new Node, or one that has gained an address of this family since the last list.
-        let is_ipv4 = blocks.keys().all(|block| block.first().is_ipv4());
-        let has_address = |node: &Node| {
-            node.internal_addresses()
-                .any(|one| one.is_ipv4() == is_ipv4)
-        };
-        if !blocks
-            .values()
-            .all(|one| self.nodes.get(one).is_some_and(has_address))
-        {
-            self.nodes_due = Instant::now();
-        }
         self.pools.insert(name, PoolWithBlocks { pool, blocks });
-        Ok(())
-    }
-
-    async fn read_nodes(&mut self) -> Result<()> {
-        if Instant::now() >= self.nodes_due {
-            let nodes = self.kubernetes.nodes().await?.into_iter();
-            self.nodes = nodes.map(|one| (one.metadata.name.clone(), one)).collect();
-            self.nodes_due = Instant::now() + NODE_LIST_INTERVAL;
-        }
         Ok(())
     }
 
@@ -204,7 +181,7 @@ impl<'a> RouteAgent<'a> {
         let blocks = self.pools.values().flat_map(|known| &known.blocks);
         let blocks = blocks.filter(|(_, owner)| *owner == node);
         let now = SavedHostBlocks {
-            node_uid: own.metadata.uid.clone(),
+            node_uid: own.uid.clone(),
             blocks: blocks.map(|(block, _)| block.to_string()).collect(),
         };
         // Only the report depends on this file, so a missing or torn one counts as empty.
@@ -222,9 +199,7 @@ impl<'a> RouteAgent<'a> {
                 lost.join(", ")
             );
             log::log_to_stderr(&format!("warning: {message}"));
-            self.kubernetes
-                .warn_on_node(node, "BlocksLost", &message)
-                .await;
+            warn_on_node(&self.kubernetes, node, "BlocksLost", &message).await;
         }
         Ok(())
     }

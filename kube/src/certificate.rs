@@ -4,21 +4,23 @@
 //! 2. A certificate that the operator supplied is never changed.
 //! 3. A renewal needs only the Kubernetes API, so it also works when the certificate has expired.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::kubernetes::{self, KubernetesClient, secret_value};
+use crate::kubernetes::{self, KubernetesClient, new_object, secret_value};
 use crate::log::{self, LoggedProblems};
 
 /// The annotation that lists the names in a certificate issued here.
@@ -77,7 +79,7 @@ pub(crate) async fn ensure_certificate(
     names: &[String],
     lifetime: CertificateLifetime,
 ) -> Result<()> {
-    let tls = kubernetes.get("secrets", TLS_SECRET).await?;
+    let tls = kubernetes.get::<Secret>(TLS_SECRET).await?;
     let covers = |issued: Vec<String>| names.iter().all(|name| issued.contains(name));
     if tls
         .as_ref()
@@ -89,7 +91,7 @@ pub(crate) async fn ensure_certificate(
 }
 
 async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifetime) -> Result<()> {
-    let tls = kubernetes.get("secrets", TLS_SECRET).await?;
+    let tls = kubernetes.get::<Secret>(TLS_SECRET).await?;
     let tls = tls.context("Secret ipamd-tls is missing; `helm upgrade` creates it")?;
     let Some(names) = issued_certificate_names(&tls) else {
         return Ok(());
@@ -99,7 +101,7 @@ async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifeti
     if times.all(|time| verify_certificate_at(&tls, UnixTime::since_unix_epoch(time)).is_ok()) {
         return Ok(());
     }
-    let ca = kubernetes.get("secrets", CA_SECRET).await?;
+    let ca = kubernetes.get::<Secret>(CA_SECRET).await?;
     ensure!(
         ca.and_then(|ca| secret_value(&ca, "ca.crt")) == secret_value(&tls, "ca.crt"),
         "it is due, but Secret {CA_SECRET} does not have its CA"
@@ -108,12 +110,12 @@ async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifeti
 }
 
 /// `None` if the operator supplied the certificate.
-fn issued_certificate_names(tls: &Value) -> Option<Vec<String>> {
-    let names = tls["metadata"]["annotations"][CERTIFICATE_NAMES_ANNOTATION].as_str()?;
+fn issued_certificate_names(tls: &Secret) -> Option<Vec<String>> {
+    let names = tls.annotations().get(CERTIFICATE_NAMES_ANNOTATION)?;
     Some(names.split(',').map(str::to_owned).collect())
 }
 
-fn verify_certificate_at(tls: &Value, time: UnixTime) -> Result<()> {
+fn verify_certificate_at(tls: &Secret, time: UnixTime) -> Result<()> {
     let read =
         |key| CertificateDer::from_pem_slice(secret_value(tls, key).unwrap_or_default().as_bytes());
     let mut roots = RootCertStore::empty();
@@ -128,14 +130,14 @@ fn verify_certificate_at(tls: &Value, time: UnixTime) -> Result<()> {
 
 async fn issue_certificate(
     kubernetes: &KubernetesClient,
-    tls: Option<Value>,
+    tls: Option<Secret>,
     names: &[String],
     lifetime: CertificateLifetime,
 ) -> Result<()> {
     let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
     let directory = directory.path();
     let ca_files = ["ca.crt", "ca.key"];
-    if let Some(ca) = kubernetes.get("secrets", CA_SECRET).await? {
+    if let Some(ca) = kubernetes.get::<Secret>(CA_SECRET).await? {
         for file in ca_files {
             let text = secret_value(&ca, file);
             let text = text.with_context(|| format!("Secret {CA_SECRET} has no {file}"))?;
@@ -148,21 +150,22 @@ async fn issue_certificate(
             names.join(", ")
         );
         run_ipamd_cert(directory, ["ca", "."].map(String::from))?;
-        let mut ca = kubernetes::empty_kube_object(CA_SECRET);
-        ca["stringData"] = read_files_as_json(directory, &ca_files)?;
-        kubernetes.save("secrets", &ca).await?;
+        let mut ca: Secret = new_object(CA_SECRET);
+        ca.string_data = Some(read_files(directory, &ca_files)?);
+        kubernetes.save(&ca).await?;
         log::log_to_stderr(&format!("created Secret {CA_SECRET}"));
     }
 
     let command = ["node", ".", "node", &lifetime.to_cli_flag()].map(String::from);
     let hosts = names.iter().map(|name| format!("--host={name}"));
     run_ipamd_cert(directory, command.into_iter().chain(hosts))?;
-    let mut tls = tls.unwrap_or_else(|| kubernetes::empty_kube_object(TLS_SECRET));
-    tls["type"] = "kubernetes.io/tls".into();
-    tls["metadata"]["annotations"][CERTIFICATE_NAMES_ANNOTATION] = names.join(",").into();
-    tls["stringData"] =
-        read_files_as_json(&directory.join("node"), &["ca.crt", "tls.crt", "tls.key"])?;
-    kubernetes.save("secrets", &tls).await?;
+    let mut tls = tls.unwrap_or_else(|| new_object(TLS_SECRET));
+    tls.type_ = Some("kubernetes.io/tls".to_owned());
+    tls.annotations_mut()
+        .insert(CERTIFICATE_NAMES_ANNOTATION.to_owned(), names.join(","));
+    let files = ["ca.crt", "tls.crt", "tls.key"];
+    tls.string_data = Some(read_files(&directory.join("node"), &files)?);
+    kubernetes.save(&tls).await?;
     log::log_to_stderr(&format!("issued the certificate in Secret {TLS_SECRET}"));
     Ok(())
 }
@@ -179,10 +182,12 @@ fn run_ipamd_cert(directory: &Path, arguments: impl IntoIterator<Item = String>)
     Ok(())
 }
 
-fn read_files_as_json(directory: &Path, names: &[&str]) -> Result<Value> {
-    let mut data = json!({});
-    for name in names {
-        data[name] = fs::read_to_string(directory.join(name))?.into();
-    }
-    Ok(data)
+fn read_files(directory: &Path, names: &[&str]) -> Result<BTreeMap<String, String>> {
+    let read = |name: &&str| {
+        Ok((
+            (*name).to_owned(),
+            fs::read_to_string(directory.join(name))?,
+        ))
+    };
+    names.iter().map(read).collect()
 }

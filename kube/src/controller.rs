@@ -15,13 +15,18 @@ use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimRelease, RecoveryReport};
 use api::views::{Claim, TenantRecovery};
 use client::{Client, Filter};
+use k8s_openapi::api::core::v1::ConfigMap;
 use tokio::time::{Instant, sleep};
 
 use crate::deleted_nodes::{self, DeletedNodes};
+use crate::differences::DifferenceTracker;
 use crate::ipamd::{self, ReloadingClient};
-use crate::kubernetes::{self, KubernetesClient, Node, PodSightings};
+use crate::kubernetes::{
+    self, KubernetesClient, Node, NodeWarnings, Objects, Pod, PodSightings, Warning, Watched,
+    config_value,
+};
 use crate::log::{self, LoggedProblems};
-use crate::pod_audit::{AuditedPool, DifferenceTracker, PodAudit};
+use crate::pod_audit::{AuditedCluster, AuditedPool, PodAudit};
 use crate::reinstalled_hosts::{self, NodeBoots};
 use crate::{gateways, roll_call};
 
@@ -29,6 +34,7 @@ use crate::{gateways, roll_call};
 const KNOWN_NODES_CONFIG_MAP: &str = "ipam-cni-nodes";
 /// Time for the agents to answer a roll call, or to try again, before an event names their hosts.
 const AGENT_WAIT: Duration = Duration::from_secs(30);
+const WATCH_RENEWAL_SECONDS: u32 = 30;
 /// The maximum number of operations in a batch.
 const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
@@ -55,11 +61,13 @@ pub(crate) struct ControllerArguments {
 struct Controller<'a> {
     arguments: &'a ControllerArguments,
     kubernetes: KubernetesClient,
+    nodes: Watched<Node>,
+    /// Watched only if there are audits.
+    pods: Option<Watched<Pod>>,
     connection: ReloadingClient,
     deleted: DeletedNodes,
     audits: Vec<PodAudit>,
-    /// The warnings that have an event, by reason: the Node, and the message.
-    warnings: BTreeMap<&'static str, BTreeSet<(String, String)>>,
+    warnings: NodeWarnings,
     conflict_events_due: Instant,
     /// The Nodes that have not answered the roll call.
     silent: DifferenceTracker<String>,
@@ -72,9 +80,16 @@ type Leftover = ((String, Option<&'static str>), u64, Name);
 
 pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()> {
     let grace = Duration::from_secs(arguments.grace_seconds.into());
+    let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
+    let pods = arguments
+        .pod_pools
+        .first()
+        .map(|_| Watched::start(&kubernetes, WATCH_RENEWAL_SECONDS));
     let mut controller = Controller {
         arguments,
-        kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
+        nodes: Watched::start(&kubernetes, WATCH_RENEWAL_SECONDS)?,
+        pods: pods.transpose()?,
+        kubernetes,
         connection: ReloadingClient::default(),
         deleted: DeletedNodes::new(grace),
         audits: arguments
@@ -83,7 +98,7 @@ pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()
             .cloned()
             .map(PodAudit::new)
             .collect(),
-        warnings: BTreeMap::new(),
+        warnings: NodeWarnings::default(),
         conflict_events_due: Instant::now(),
         silent: DifferenceTracker::new(AGENT_WAIT),
         leftovers: DifferenceTracker::new(grace),
@@ -112,10 +127,10 @@ pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()
 
 impl Controller<'_> {
     /// Returns the Nodes that exist.
-    async fn release_deleted_nodes(&mut self) -> Result<Vec<Node>> {
-        let nodes = self.kubernetes.nodes().await?;
+    async fn release_deleted_nodes(&mut self) -> Result<Objects<Node>> {
+        let nodes = self.nodes.current().await?;
         self.sync_node_labels(&nodes).await?;
-        let present = node_names(&nodes);
+        let present: BTreeSet<String> = nodes.keys().cloned().collect();
         let known = self.update_known_nodes(|known| known.extend(present.clone()));
         let missing = self.deleted.track_missing(&known.await?, &present)?;
         if missing.is_empty() {
@@ -139,6 +154,9 @@ impl Controller<'_> {
             }
         }
         for (node, fence) in self.deleted.take_due(now) {
+            if self.kubernetes.node(&node).await?.is_some() {
+                continue;
+            }
             let candidates = list_host_and_sticky_claims(&client, &ipamd.tenant, &node).await?;
             let Some(claims) = deleted_nodes::claims_to_release(&node, fence, candidates) else {
                 log::log_to_stderr(&format!(
@@ -162,7 +180,7 @@ impl Controller<'_> {
         Ok(nodes)
     }
 
-    async fn compare_hosts(&mut self, nodes: &[Node]) -> Result<()> {
+    async fn compare_hosts(&mut self, nodes: &Objects<Node>) -> Result<()> {
         let tenant = &self.arguments.ipamd.tenant;
         let client = &self.connection.client(&self.arguments.ipamd)?.clone();
         let boots = self.update_boots(client, nodes).await?;
@@ -173,9 +191,7 @@ impl Controller<'_> {
             self.conflict_events_due = Instant::now() + AGENT_WAIT;
         }
         let awaited = roll_call::awaited_nodes(&reports, nodes);
-        let has_conflicts = self
-            .audit_pods(client, &reports, &node_names(nodes), &awaited)
-            .await?;
+        let has_conflicts = self.audit_pods(client, &reports, nodes, &awaited).await?;
         let silent = self
             .silent
             .persistent_differences(awaited.iter().cloned().collect(), Instant::now());
@@ -216,7 +232,7 @@ impl Controller<'_> {
         &mut self,
         client: &Client,
         reports: &TenantRecovery,
-        nodes: &BTreeSet<String>,
+        nodes: &Objects<Node>,
         awaited: &BTreeSet<String>,
     ) -> Result<bool> {
         let tenant = &self.arguments.ipamd.tenant;
@@ -224,7 +240,7 @@ impl Controller<'_> {
         for host in reports
             .hosts
             .iter()
-            .filter(|host| nodes.contains(host.node.as_str()))
+            .filter(|host| nodes.contains_key(host.node.as_str()))
         {
             has_conflicts |= host.conflict_count > 0;
             conflicts.extend(
@@ -234,11 +250,18 @@ impl Controller<'_> {
             );
         }
         let mut own = Vec::new();
-        for audit in self.audits.iter_mut().filter(|_| !reports.active) {
-            let compared =
-                audit.run_if_due(&self.kubernetes, client, tenant, nodes, reports, awaited);
-            compared.await?;
-            own.extend(audit.conflicts.iter().cloned());
+        if let Some(pods) = self.pods.as_ref().filter(|_| !reports.active) {
+            let kubernetes = &self.kubernetes;
+            let cluster = AuditedCluster {
+                kubernetes,
+                nodes,
+                pods,
+            };
+            for audit in &mut self.audits {
+                let compared = audit.run_if_due(cluster, client, tenant, reports, awaited);
+                compared.await?;
+                own.extend(audit.conflicts.iter().cloned());
+            }
         }
         own.retain(|(node, _)| conflicts.iter().all(|(reported, _)| reported != node));
         let messages = own.iter().map(|(_, message)| message.clone()).collect();
@@ -316,28 +339,28 @@ impl Controller<'_> {
         Ok(())
     }
 
-    /// Logs the warnings that are new, and records them on their Nodes.
+    /// Replaces the warnings of a reason. Each is a Node and a message.
     async fn warn(&mut self, reason: &'static str, warnings: BTreeSet<(String, String)>) {
-        let before = self.warnings.entry(reason).or_default();
-        for (node, message) in warnings.difference(before) {
-            log::log_to_stderr(&format!("warning: {reason} on {node}: {message}"));
-            self.kubernetes.warn_on_node(node, reason, message).await;
-        }
-        *before = warnings;
+        let warnings = warnings
+            .into_iter()
+            .map(|(node, message)| Warning { node, message });
+        self.warnings
+            .replace(&self.kubernetes, reason, warnings.collect())
+            .await;
     }
 
     /// Records the boots of the known Nodes. If the tenant is not the one that they were recorded for, ipamd has lost its data.
-    async fn update_boots(&self, client: &Client, nodes: &[Node]) -> Result<NodeBoots> {
+    async fn update_boots(&self, client: &Client, nodes: &Objects<Node>) -> Result<NodeBoots> {
         let tenant = client.tenant_show(&self.arguments.ipamd.tenant).await?;
         let revision = tenant
             .revision
             .context("ipamd's response has no revision")?;
         let before = self
             .kubernetes
-            .get("configmaps", KNOWN_NODES_CONFIG_MAP)
+            .get::<ConfigMap>(KNOWN_NODES_CONFIG_MAP)
             .await?;
         let before = before.context("the record of the Nodes was deleted")?;
-        let text = |key: &str| before["data"][key].as_str().unwrap_or_default();
+        let text = |key: &str| config_value(&before, key).unwrap_or_default();
         let mut boots: NodeBoots = serde_json::from_str(text("boots")).unwrap_or_default();
         let created_at = tenant.body.status.created_at.to_string();
         if !["", created_at.as_str()].contains(&text("tenantCreatedAt")) {
@@ -346,29 +369,30 @@ impl Controller<'_> {
         }
         let known: BTreeSet<&str> = text("nodes").split_whitespace().collect();
         boots.retain(|node, _| known.contains(node.as_str()));
-        reinstalled_hosts::record_boots(&mut boots, nodes, revision);
+        reinstalled_hosts::record_boots(&mut boots, nodes.values(), revision);
         let mut map = before.clone();
-        map["data"]["boots"] = serde_json::to_string(&boots)?.into();
-        map["data"]["tenantCreatedAt"] = created_at.into();
+        let data = map.data.get_or_insert_default();
+        data.insert("boots".to_owned(), serde_json::to_string(&boots)?);
+        data.insert("tenantCreatedAt".to_owned(), created_at);
         if map != before {
-            self.kubernetes.save("configmaps", &map).await?;
+            self.kubernetes.save(&map).await?;
         }
         Ok(boots)
     }
 
     /// Keeps the label on exactly the Nodes with these addresses. A Node that registers again has lost its labels.
-    async fn sync_node_labels(&self, nodes: &[Node]) -> Result<()> {
+    async fn sync_node_labels(&self, nodes: &Objects<Node>) -> Result<()> {
         let Some(label) = &self.arguments.label else {
             return Ok(());
         };
-        for node in nodes {
+        for node in nodes.values() {
             // A Node that has just registered may have no address yet.
-            let Some(address) = node.internal_addresses().next() else {
+            let Some(address) = node.internal_addresses.first() else {
                 continue;
             };
-            let is_host = self.arguments.hosts.contains(&address);
-            if is_host != node.metadata.labels.contains_key(label) {
-                let name = &node.metadata.name;
+            let is_host = self.arguments.hosts.contains(address);
+            if is_host != node.label_keys.contains(label) {
+                let name = &node.name;
                 self.kubernetes.set_node_label(name, label, is_host).await?;
                 log::log_to_stderr(&format!("Node {name}: {label}={is_host}"));
             }
@@ -381,25 +405,19 @@ impl Controller<'_> {
         &self,
         change: impl FnOnce(&mut BTreeSet<String>),
     ) -> Result<BTreeSet<String>> {
-        let map = self
-            .kubernetes
-            .get("configmaps", KNOWN_NODES_CONFIG_MAP)
-            .await?;
-        let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(KNOWN_NODES_CONFIG_MAP));
-        let before = map["data"]["nodes"].as_str().unwrap_or_default();
+        let mut map: ConfigMap = self.kubernetes.get_or_new(KNOWN_NODES_CONFIG_MAP).await?;
+        let before = config_value(&map, "nodes").unwrap_or_default();
         let mut known: BTreeSet<String> = before.split_whitespace().map(str::to_owned).collect();
         change(&mut known);
         let text = known.iter().cloned().collect::<Vec<_>>().join("\n");
         if text != before {
-            map["data"]["nodes"] = text.into();
-            self.kubernetes.save("configmaps", &map).await?;
+            map.data
+                .get_or_insert_default()
+                .insert("nodes".to_owned(), text);
+            self.kubernetes.save(&map).await?;
         }
         Ok(known)
     }
-}
-
-fn node_names(nodes: &[Node]) -> BTreeSet<String> {
-    nodes.iter().map(|one| one.metadata.name.clone()).collect()
 }
 
 /// The claims that a host may hold: those that it owns, and sticky addresses, which are owned by their pod.

@@ -1,6 +1,6 @@
 //! Decides when the addresses of a deleted Kubernetes node are released, and which. It does no I/O.
 //!
-//! 1. A Node must be absent from every list for the whole grace period. A restart or a failed read starts the period again.
+//! 1. A Node must be absent for the whole grace period. A restart or a failed read starts the period again.
 //! 2. The revision at the start of the period is a fence. A host with a newer claim is alive, and loses nothing.
 //! 3. Only claims that carry the CNI plugin's labels are released.
 //! 4. At most [`NODE_RELEASES_PER_ROUND_MAX`] nodes are released in a round.

@@ -10,7 +10,7 @@ use api::problem::Code;
 use api::views::{Claim, Pool};
 use client::{Client, Consistency, Filter, Options, Trust};
 
-use crate::kubernetes::read_trimmed_file;
+use crate::files::read_trimmed_file;
 
 /// The name of the pod network in its CNI configuration.
 pub(crate) const POD_NETWORK_NAME: &str = "podnet";

@@ -6,6 +6,8 @@ mod agent;
 mod certificate;
 mod controller;
 mod deleted_nodes;
+mod differences;
+mod files;
 mod gateways;
 mod ipamd;
 mod kubernetes;

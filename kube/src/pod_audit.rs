@@ -21,8 +21,9 @@ use api::views::{Allocation, Claim, Pool, TenantRecovery};
 use client::{Client, Filter};
 use tokio::time::Instant;
 
+use crate::differences::DifferenceTracker;
 use crate::ipamd::{self, POD_NETWORK_NAME};
-use crate::kubernetes::{KubernetesClient, PodAddress};
+use crate::kubernetes::{KubernetesClient, Node, Objects, Pod, PodAddress, Watched, warn_on_node};
 use crate::log::{self, LoggedProblems};
 use crate::pod_pool;
 
@@ -37,6 +38,15 @@ const OPEN_POOL_AUDIT_INTERVAL: Duration = Duration::from_mins(1);
 pub(crate) struct AuditedPool {
     name: Name,
     block_length: u8,
+}
+
+/// What the audit reads from Kubernetes.
+#[derive(Clone, Copy)]
+pub(crate) struct AuditedCluster<'a> {
+    pub(crate) kubernetes: &'a KubernetesClient,
+    /// The pods of any other Node have ended.
+    pub(crate) nodes: &'a Objects<Node>,
+    pub(crate) pods: &'a Watched<Pod>,
 }
 
 /// The audit of one pool.
@@ -64,10 +74,6 @@ struct PodClaim {
     is_adopted: bool,
 }
 
-/// When each current difference was first seen, and the grace period.
-#[derive(Debug)]
-pub(crate) struct DifferenceTracker<T>(BTreeMap<T, Instant>, Duration);
-
 impl AuditedPool {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let (name, length) = text.split_once('=').context("expected NAME=LENGTH")?;
@@ -94,13 +100,12 @@ impl PodAudit {
         self.closed_since.is_some()
     }
 
-    /// Compares if the pool is closed, or a comparison is due. Pods of Nodes that are not in `nodes` have ended.
+    /// Compares if the pool is closed, or a comparison is due.
     pub(crate) async fn run_if_due(
         &mut self,
-        kubernetes: &KubernetesClient,
+        cluster: AuditedCluster<'_>,
         client: &Client,
         tenant: &Name,
-        nodes: &BTreeSet<String>,
         reports: &TenantRecovery,
         awaited: &BTreeSet<String>,
     ) -> Result<()> {
@@ -120,8 +125,14 @@ impl PodAudit {
         if !pool.is_closed() && now < self.next_run_at {
             return Ok(());
         }
-        let mut pods = kubernetes.pod_addresses().await?;
-        pods.retain(|pod| is_in_pool(&pool, pod.address) && nodes.contains(&pod.node));
+        // A watch that lags must not open the pool.
+        let pods = if pool.is_closed() {
+            cluster.pods.listed().await?
+        } else {
+            cluster.pods.current().await?
+        };
+        let mut pods: Vec<PodAddress> = pods.values().flat_map(Pod::addresses).collect();
+        pods.retain(|pod| is_in_pool(&pool, pod.address) && cluster.nodes.contains_key(&pod.node));
         let mut gateways = reports.hosts.iter().flat_map(|host| &host.details.gateways);
         let is_gateway_known = gateways.any(|one| one.pool == pool.name)
             || pods.iter().all(|pod| !awaited.contains(&pod.node));
@@ -153,7 +164,7 @@ impl PodAudit {
         });
         self.logged_wait_reasons.replace_and_return_new(waiting);
         let unheld = self.unclaimed.persistent_differences(unheld, now);
-        self.claim_pod_addresses(kubernetes, client, tenant, &unheld)
+        self.claim_pod_addresses(cluster.kubernetes, client, tenant, &unheld)
             .await?;
         if is_complete && self.closed_since.is_some_and(|at| now - at >= delay) {
             client.pool_open(tenant, &pool.name).await?;
@@ -189,7 +200,7 @@ impl PodAudit {
                 "the agent on {node} is silent about {count} of its pods' addresses, so they were claimed from the API server's Pod IPs"
             );
             log::log_to_stderr(&format!("warning: {message}"));
-            kubernetes.warn_on_node(node, "AgentSilent", &message).await;
+            warn_on_node(kubernetes, node, "AgentSilent", &message).await;
         }
         Ok(())
     }
@@ -254,23 +265,6 @@ impl PodClaim {
     }
 }
 
-impl<T: Ord + Clone> DifferenceTracker<T> {
-    pub(crate) fn new(grace: Duration) -> Self {
-        Self(BTreeMap::new(), grace)
-    }
-
-    /// Records the current differences, and returns those that have lasted for the grace period.
-    pub(crate) fn persistent_differences(&mut self, current: Vec<T>, now: Instant) -> Vec<T> {
-        let with_time = |one: T| {
-            let since = self.0.get(&one).copied().unwrap_or(now);
-            (one, since)
-        };
-        self.0 = current.into_iter().map(with_time).collect();
-        let lasting = self.0.iter().filter(|(_, at)| now - **at >= self.1);
-        lasting.map(|(one, _)| one.clone()).collect()
-    }
-}
-
 fn is_in_pool(pool: &Pool, address: IpAddr) -> bool {
     let mut cidrs = pool.status.allocated_cidrs.iter();
     cidrs.any(|cidr| cidr.0.contains_address(address))
@@ -319,22 +313,5 @@ mod tests {
         let (unheld, obsolete) = diff_pods_and_claims(pods, &claims);
         assert_eq!(unheld, [pod(1, "twin"), pod(2, "moved")]);
         assert_eq!(obsolete, [(Name::new("moved").unwrap(), 7)]);
-    }
-
-    #[test]
-    fn audit_reports_only_differences_that_persist_without_interruption() {
-        let (mut seen, start) = (
-            DifferenceTracker::new(DIFFERENCE_GRACE_PERIOD),
-            Instant::now(),
-        );
-        assert!(seen.persistent_differences(vec![1, 2], start).is_empty());
-        assert!(
-            seen.persistent_differences(vec![1], start + DIFFERENCE_GRACE_PERIOD / 2)
-                .is_empty()
-        );
-        assert_eq!(
-            seen.persistent_differences(vec![1, 2], start + DIFFERENCE_GRACE_PERIOD),
-            [1]
-        );
     }
 }

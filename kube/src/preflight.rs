@@ -9,11 +9,13 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use anyhow::{Context, Result, ensure};
 use client::Client;
-use serde_json::{Value, json};
+use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, Service};
+use kube::ResourceExt;
 
 use crate::ipamd;
-use crate::kubernetes::{KubernetesClient, Node, secret_value};
-use crate::setup::{TENANT_CREATED_CONFIG_MAP, plan_pools};
+use crate::kubernetes::{KubernetesClient, config_value, secret_value};
+use crate::setup::{TENANT_CREATED_CONFIG_MAP, plan_pools, recorded_tenant};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PreflightFlags {
@@ -46,26 +48,26 @@ impl Preflight<'_> {
         if flags.approve.is_none() {
             return Ok(());
         }
-        let stateful_set = kubernetes.get("statefulsets", "ipamd").await?;
-        let daemon_set = kubernetes.get("daemonsets", "ipamd").await?;
-        let other = if hosts.is_empty() {
-            &daemon_set
+        let stateful_set = kubernetes.get::<StatefulSet>("ipamd").await?;
+        let daemon_set = kubernetes.get::<DaemonSet>("ipamd").await?;
+        let has_other = if hosts.is_empty() {
+            daemon_set.is_some()
         } else {
-            &stateful_set
+            stateful_set.is_some()
         };
         ensure!(
-            other.is_none(),
+            !has_other,
             "podNetwork.enabled cannot be changed in an existing installation: ipamd would start again without its data"
         );
         if let Some(tenant) = &flags.tenant {
             self.check_agents(tenant).await?;
         }
         if let (Some(set), Some(replicas)) = (stateful_set, flags.replicas) {
-            let installed = set["spec"]["replicas"].as_u64().unwrap_or_default();
+            let installed = u64::try_from(set.spec.replicas.unwrap_or_default())?;
             let checked = self.check_members(installed, replicas).await;
             checked
                 .with_context(|| format!("replicas cannot go from {installed} to {replicas}"))?;
-        } else if let Some(members) = kubernetes.get("configmaps", "ipamd-members").await? {
+        } else if let Some(members) = kubernetes.get("ipamd-members").await? {
             self.check_hosts(&members, hosts).await?;
             self.check_ranges(&members, cidrs).await?;
         }
@@ -75,17 +77,18 @@ impl Preflight<'_> {
     /// A first installation has no Service yet, and needs no approval.
     pub(crate) async fn approve(&self) -> Result<()> {
         if let Some(values) = &self.flags.approve
-            && let Some(mut service) = self.kubernetes.get("services", "ipamd").await?
+            && let Some(mut service) = self.kubernetes.get::<Service>("ipamd").await?
         {
-            service["metadata"]["annotations"]["ipamd/approved-values"] = json!(values);
-            self.kubernetes.save("services", &service).await?;
+            service
+                .annotations_mut()
+                .insert("ipamd/approved-values".to_owned(), values.clone());
+            self.kubernetes.save(&service).await?;
         }
         Ok(())
     }
 
     async fn check_agents(&self, tenant: &Name) -> Result<()> {
-        let record = self.kubernetes.get("configmaps", TENANT_CREATED_CONFIG_MAP);
-        if let Some(recorded) = record.await?.unwrap_or_default()["data"]["tenant"].as_str() {
+        if let Some(recorded) = recorded_tenant(self.kubernetes).await? {
             ensure!(
                 recorded == tenant.as_str(),
                 "cni.tenant is {tenant}, but this cluster uses the tenant {recorded}. If no pod uses its addresses, delete ConfigMap {TENANT_CREATED_CONFIG_MAP}"
@@ -95,8 +98,8 @@ impl Preflight<'_> {
             &self.kubernetes.namespace,
             "pod-security.kubernetes.io/enforce",
         );
-        let namespace = self.kubernetes.get("namespaces", name).await?;
-        if let Some(level) = namespace.unwrap_or_default()["metadata"]["labels"][label].as_str() {
+        let namespace = self.kubernetes.get_namespace(name).await?;
+        if let Some(level) = namespace.labels().get(label) {
             ensure!(
                 level == "privileged",
                 "the agent needs the host's network and directories, which the Pod Security level {level} forbids: kubectl label namespace {name} --overwrite {label}=privileged"
@@ -105,15 +108,15 @@ impl Preflight<'_> {
         Ok(())
     }
 
-    async fn check_hosts(&self, members: &Value, hosts: &[IpAddr]) -> Result<()> {
-        if let Some(installed) = members["metadata"]["annotations"]["ipamd/data-dir"].as_str() {
+    async fn check_hosts(&self, members: &ConfigMap, hosts: &[IpAddr]) -> Result<()> {
+        if let Some(installed) = members.annotations().get("ipamd/data-dir") {
             ensure!(
-                self.flags.data_dir.as_deref() == Some(installed),
+                self.flags.data_dir.as_ref() == Some(installed),
                 "podNetwork.dataDir cannot be changed from {installed}: ipamd would start again without its data"
             );
         }
-        let files = &members["data"];
-        let id_of = |host: &IpAddr| files[format!("{host}.toml").replace(':', "-")].as_str();
+        let id_of =
+            |host: &IpAddr| config_value(members, &format!("{host}.toml").replace(':', "-"));
         let mut kept = 0;
         for (id, host) in (1..).zip(hosts) {
             let Some(before) = id_of(host) else { continue };
@@ -123,14 +126,14 @@ impl Preflight<'_> {
             );
             kept += 1;
         }
-        let installed = files.as_object().map_or(0, serde_json::Map::len);
+        let installed = members.data.iter().flatten().count();
         let checked = self.check_members(installed as u64, hosts.len() as u64);
         checked
             .await
             .context("podNetwork.hosts cannot be shortened")?;
         // A majority is replaced only if it is lost, before a restore.
         let nodes = self.kubernetes.nodes().await?;
-        let mut addresses = nodes.iter().flat_map(Node::internal_addresses);
+        let mut addresses = nodes.into_iter().flat_map(|node| node.internal_addresses);
         if let Some(host) = addresses.find(|one| id_of(one).is_some() && !hosts.contains(one)) {
             ensure!(
                 2 * kept > installed.min(hosts.len()),
@@ -157,16 +160,15 @@ impl Preflight<'_> {
         Ok(())
     }
 
-    async fn check_ranges(&self, members: &Value, cidrs: &[Prefix]) -> Result<()> {
-        let installed = members["metadata"]["annotations"]["ipamd/pod-cidr"].as_str();
-        let installed = installed.unwrap_or_default().split(',');
+    async fn check_ranges(&self, members: &ConfigMap, cidrs: &[Prefix]) -> Result<()> {
+        let installed = members.annotations().get("ipamd/pod-cidr");
+        let installed = installed.map_or("", String::as_str).split(',');
         let installed: Vec<Prefix> = installed.flat_map(str::parse).collect();
         let Some(tenant) = self.flags.tenant.as_ref().filter(|_| installed != cidrs) else {
             return Ok(());
         };
         // Without this record, no pool was created yet, and ipamd may never have started.
-        let record = self.kubernetes.get("configmaps", TENANT_CREATED_CONFIG_MAP);
-        if record.await?.is_some() {
+        if recorded_tenant(self.kubernetes).await?.is_some() {
             let (client, pool) = (self.client().await?, ipamd::parse_name("pods")?);
             plan_pools(self.kubernetes, &client, tenant, &pool, cidrs, &[]).await?;
         }
@@ -176,7 +178,7 @@ impl Preflight<'_> {
     /// The hook cannot mount these Secrets, since it creates them.
     async fn client(&self) -> Result<Client> {
         let read = async |name: &str, key: &str| {
-            let secret = self.kubernetes.get("secrets", name).await?;
+            let secret = self.kubernetes.get(name).await?;
             let value = secret.and_then(|secret| secret_value(&secret, key));
             value.with_context(|| format!("cannot ask ipamd without {key} in Secret {name}"))
         };

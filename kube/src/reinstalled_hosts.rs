@@ -17,10 +17,14 @@ use crate::kubernetes::{Node, PodSightings};
 /// By Node: its UID and boot ID, and ipamd's revision when they were last seen to change, or 0.
 pub(crate) type NodeBoots = BTreeMap<String, (String, u64)>;
 
-pub(crate) fn record_boots(boots: &mut NodeBoots, nodes: &[Node], revision: u64) {
+pub(crate) fn record_boots<'a>(
+    boots: &mut NodeBoots,
+    nodes: impl IntoIterator<Item = &'a Node>,
+    revision: u64,
+) {
     for node in nodes {
-        let now = node.uid_and_boot_id();
-        let known = boots.entry(node.metadata.name.clone());
+        let now = format!("{}/{}", node.uid, node.boot_id);
+        let known = boots.entry(node.name.clone());
         let known = known.or_insert_with(|| (now.clone(), 0));
         if known.0 != now {
             *known = (now, revision);
@@ -82,8 +86,6 @@ pub(crate) fn judge_claims<'a>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::deleted_nodes::tests::sample_claim;
 
@@ -97,12 +99,13 @@ mod tests {
             (4, "u", "c", 3),
             (5, "v", "c", 5),
         ] {
-            let node = json!({"metadata": {"name": "n", "uid": uid}, "status": {"nodeInfo": {"bootID": boot}}});
-            record_boots(
-                &mut boots,
-                &[serde_json::from_value(node).unwrap()],
-                revision,
-            );
+            let node = Node {
+                name: "n".to_owned(),
+                uid: uid.to_owned(),
+                boot_id: boot.to_owned(),
+                ..Node::default()
+            };
+            record_boots(&mut boots, [&node], revision);
             assert_eq!(boots["n"].1, fence);
         }
     }

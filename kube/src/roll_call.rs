@@ -3,7 +3,7 @@
 //! 1. It waits for every Node, however long: nothing else knows the addresses of a secondary network.
 //! 2. A first installation does not wait for a Node that is down. It is the first if every host that has answered says so.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
 use api::views::TenantRecovery;
@@ -11,31 +11,38 @@ use api::views::TenantRecovery;
 use crate::kubernetes::Node;
 
 /// The Nodes that have yet to answer. None unless a roll call runs.
-pub(crate) fn awaited_nodes(reports: &TenantRecovery, nodes: &[Node]) -> BTreeSet<String> {
-    let report = |node: &Node| reports.report_of(&node.metadata.name);
-    let mut answers = nodes.iter().filter_map(report).peekable();
+pub(crate) fn awaited_nodes(
+    reports: &TenantRecovery,
+    nodes: &BTreeMap<String, Node>,
+) -> BTreeSet<String> {
+    let report = |node: &Node| reports.report_of(&node.name);
+    let mut answers = nodes.values().filter_map(report).peekable();
     let is_first = answers.peek().is_some() && answers.all(|one| one.details.first_install);
     nodes
-        .iter()
+        .values()
         .filter(|node| reports.has_roll_call() && report(node).is_none())
-        .filter(|node| !is_first || node.is_ready())
-        .map(|node| node.metadata.name.clone())
+        .filter(|node| !is_first || node.is_ready)
+        .map(|node| node.name.clone())
         .filter(|name| Name::new(name).is_ok())
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
+    use serde_json::json;
 
     use super::*;
 
     #[test]
     fn only_a_first_installation_leaves_out_a_node_that_is_down() {
-        let nodes = [("a", "True"), ("b", "True"), ("down", "Unknown")].map(|(name, ready)| {
-            let status = json!({"conditions": [{"type": "Ready", "status": ready}]});
-            from_value(json!({"metadata": {"name": name, "uid": name}, "status": status})).unwrap()
-        });
+        let nodes = BTreeMap::from(["a", "b", "down"].map(|name| {
+            let node = Node {
+                name: name.to_owned(),
+                is_ready: name != "down",
+                ..Node::default()
+            };
+            (name.to_owned(), node)
+        }));
         for (answers, expected) in [
             (&[][..], "a b down"),
             (&[("a", true)], "b"),

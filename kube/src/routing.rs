@@ -65,21 +65,19 @@ impl RoutingSnapshot<'_> {
         self.blocks.iter().filter(|(block, owner)| {
             let node = self.nodes.get(*owner).filter(|_| self.enabled);
             // A Node that has just registered has no address at all.
-            node.is_some_and(|node| node.internal_addresses().next().is_some())
+            node.is_some_and(|node| !node.internal_addresses.is_empty())
                 && self.gateway_to(**block, owner).is_none()
         })
     }
 
     fn gateway_to(&self, block: Prefix, node: &str) -> Option<IpAddr> {
-        let mut addresses = self.nodes.get(node)?.internal_addresses();
+        let mut addresses = self.nodes.get(node)?.internal_addresses.iter().copied();
         addresses.find(|address| address.is_ipv4() == block.first().is_ipv4())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     const ROUTE_TO_PEER: &str = "10.0.2.0/24 via 192.0.2.2";
@@ -88,12 +86,11 @@ mod tests {
     /// The changes on the host `own`. The pool has blocks of `own`, of `peer`, and of a Node that was deleted.
     fn route_changes(installed: &[&str], adjust: fn(&mut RoutingSnapshot<'_>)) -> Vec<String> {
         let node = |(name, address): (&str, &str)| {
-            let node = json!({"metadata": {"name": name, "uid": name}, "status": {"addresses": [
-                {"type": "ExternalIP", "address": "198.51.100.1"},
-                {"type": "InternalIP", "address": "2001:db8::1"},
-                {"type": "InternalIP", "address": address},
-            ]}});
-            (name.to_owned(), serde_json::from_value(node).unwrap())
+            let node = Node {
+                internal_addresses: vec!["2001:db8::1".parse().unwrap(), address.parse().unwrap()],
+                ..Node::default()
+            };
+            (name.to_owned(), node)
         };
         let blocks = [
             ("10.0.1.0/24", "own"),

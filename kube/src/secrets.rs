@@ -6,10 +6,11 @@ use std::net::IpAddr;
 
 use allocator::prefix::Prefix;
 use anyhow::{Context, Result, bail, ensure};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
 use serde_json::json;
 
 use crate::certificate::{CertificateLifetime, ensure_certificate};
-use crate::kubernetes::{self, KubernetesClient, Node, https_origin};
+use crate::kubernetes::{self, KubernetesClient, config_value, https_origin, new_object};
 use crate::preflight::{Preflight, PreflightFlags};
 use crate::{ipamd, log};
 
@@ -59,7 +60,7 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
         copy_front_proxy_config(&kubernetes).await?;
     }
     let token_name = "ipamd-first-token";
-    let has_token = kubernetes.get("secrets", token_name).await?.is_some();
+    let has_token = kubernetes.get::<Secret>(token_name).await?.is_some();
     // Later a host may be away, and an upgrade must still be possible.
     if !has_token && !arguments.hosts.is_empty() {
         require_hosts_are_nodes(&kubernetes, &arguments.hosts).await?;
@@ -68,8 +69,8 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
         let nodes = kubernetes.nodes().await?;
         let api_server = arguments.kubernetes.api_host.parse().ok();
         let mut addresses = nodes
-            .iter()
-            .flat_map(Node::internal_addresses)
+            .into_iter()
+            .flat_map(|node| node.internal_addresses)
             .chain(api_server);
         if let Some(address) = addresses.find(|one| cidr.contains_address(*one)) {
             bail!("the pod network's range {cidr} contains {address}, a Node or a Service");
@@ -91,9 +92,9 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     }
     if !has_token {
         let (high, low): (u128, u128) = rand::random();
-        let mut secret = kubernetes::empty_kube_object(token_name);
-        secret["stringData"] = json!({"token": format!("{high:032x}{low:032x}")});
-        kubernetes.save("secrets", &secret).await?;
+        let mut secret = new_object::<Secret>(token_name);
+        secret.string_data = Some([("token".to_owned(), format!("{high:032x}{low:032x}"))].into());
+        kubernetes.save(&secret).await?;
         log::log_to_stderr(&format!("created Secret {token_name}"));
     }
     preflight.approve().await
@@ -108,24 +109,20 @@ fn parse_canonical_address(text: &str) -> Result<IpAddr> {
 
 /// A pod can mount only the config maps of its own namespace.
 async fn copy_front_proxy_config(kubernetes: &KubernetesClient) -> Result<()> {
-    let data = kubernetes.front_proxy_config().await?;
-    let ca = data["requestheader-client-ca-file"].as_str().context(
+    let config = kubernetes.front_proxy_config().await?.unwrap_or_default();
+    let ca = config_value(&config, "requestheader-client-ca-file").context(
         "aggregatedApi needs the aggregation layer, but this API server has no --requestheader-client-ca-file",
     )?;
-    let names = data["requestheader-allowed-names"]
-        .as_str()
-        .unwrap_or("null");
+    let names = config_value(&config, "requestheader-allowed-names").unwrap_or("null");
     let names: Option<Vec<String>> =
         serde_json::from_str(names).context("reading requestheader-allowed-names")?;
     // Kubernetes accepts any name if it lists none.
     let names = names
         .filter(|names| !names.is_empty())
         .map_or_else(|| "*".to_owned(), |names| names.join(","));
-    let name = "ipamd-front-proxy";
-    let map = kubernetes.get("configmaps", name).await?;
-    let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(name));
-    map["data"] = json!({"ca.crt": ca, "names": names});
-    kubernetes.save("configmaps", &map).await.map(drop)
+    let mut map: ConfigMap = kubernetes.get_or_new("ipamd-front-proxy").await?;
+    map.data = Some([("ca.crt".into(), ca.into()), ("names".into(), names)].into());
+    kubernetes.save(&map).await.map(drop)
 }
 
 async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]) -> Result<()> {
@@ -133,7 +130,7 @@ async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]
     // A pod learns only the first address of its host.
     let addresses: Vec<IpAddr> = nodes
         .iter()
-        .filter_map(|node| node.internal_addresses().next())
+        .filter_map(|node| node.internal_addresses.first().copied())
         .collect();
     if let Some(host) = hosts.iter().find(|host| !addresses.contains(host)) {
         bail!(
@@ -150,25 +147,28 @@ async fn ensure_hosts_service(
 ) -> Result<String> {
     let name = "ipamd-hosts";
     let wanted = arguments.service_address.map(|one| one.to_string());
-    let service = if let Some(service) = kubernetes.get("services", name).await? {
+    let service = if let Some(service) = kubernetes.get(name).await? {
         service
     } else {
-        let mut service = kubernetes::empty_kube_object(name);
-        service["spec"] = json!({
+        let mut service = new_object::<Service>(name);
+        service.spec = serde_json::from_value(json!({
             "clusterIP": wanted,
             "selector": {"app.kubernetes.io/name": "ipamd"},
             "ports": [{"name": "http", "port": HTTP_PORT, "targetPort": "http"}],
-        });
-        kubernetes.save("services", &service).await?
+        }))?;
+        kubernetes.save(&service).await?
     };
-    let address = service["spec"]["clusterIP"].as_str().unwrap_or_default();
+    let address = service
+        .spec
+        .and_then(|spec| spec.cluster_ip)
+        .unwrap_or_default();
     ensure!(
         wanted.is_none_or(|wanted| wanted == address),
         "Service {name} has the address {address}; delete it to give it another one"
     );
-    let map = kubernetes.get("configmaps", name).await?;
-    let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(name));
-    map["data"] = json!({"IPAM_CNI_ENDPOINTS": https_origin(address, HTTP_PORT)});
-    kubernetes.save("configmaps", &map).await?;
-    Ok(address.to_owned())
+    let mut map: ConfigMap = kubernetes.get_or_new(name).await?;
+    let url = https_origin(&address, HTTP_PORT);
+    map.data = Some([("IPAM_CNI_ENDPOINTS".to_owned(), url)].into());
+    kubernetes.save(&map).await?;
+    Ok(address)
 }

@@ -11,11 +11,12 @@ use api::problem::Code;
 use api::requests::{BindingCreate, TenantCreate, TokenCreate};
 use api::views::RoleRequest;
 use client::Client;
-use serde_json::json;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use tokio::time::{Instant, sleep};
 
+use crate::files::read_trimmed_file;
 use crate::ipamd::{self, ReloadingClient, ignore_error_code, parse_prefix};
-use crate::kubernetes::{self, KubernetesClient, secret_value};
+use crate::kubernetes::{self, KubernetesClient, config_value, new_object, secret_value};
 use crate::log::{self, LoggedProblems};
 use crate::pod_pool::{PodPool, PodPoolChange};
 
@@ -188,7 +189,7 @@ async fn set_up_aggregation(
         ..BindingCreate::default()
     };
     save_binding(client, &binding).await?;
-    let ca = kubernetes::read_trimmed_file(&arguments.ipamd.ca)?;
+    let ca = read_trimmed_file(&arguments.ipamd.ca)?;
     kubernetes
         .set_api_service_ca(&format!("{VERSION}.{MILO}"), &ca)
         .await
@@ -201,18 +202,15 @@ async fn ensure_tenant(
     client: &Client,
 ) -> Result<()> {
     let tenant = &arguments.ipamd.tenant;
-    let Some(record) = kubernetes
-        .get("configmaps", TENANT_CREATED_CONFIG_MAP)
-        .await?
-    else {
+    let Some(recorded) = recorded_tenant(kubernetes).await? else {
         let request = TenantCreate {
             name: tenant.to_string(),
             ..TenantCreate::default()
         };
         ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists)?;
-        let mut record = kubernetes::empty_kube_object(TENANT_CREATED_CONFIG_MAP);
-        record["data"] = json!({"tenant": tenant.as_str()});
-        return kubernetes.save("configmaps", &record).await.map(drop);
+        let mut record = new_object::<ConfigMap>(TENANT_CREATED_CONFIG_MAP);
+        record.data = Some([("tenant".to_owned(), tenant.to_string())].into());
+        return kubernetes.save(&record).await.map(drop);
     };
     let condition = if arguments.pool.is_some() && !arguments.make_pools {
         "To start again with only the addresses of running pods"
@@ -220,7 +218,6 @@ async fn ensure_tenant(
         "If no pod uses its addresses"
     };
     let remedy = format!("{condition}, delete ConfigMap {TENANT_CREATED_CONFIG_MAP}");
-    let recorded = record["data"]["tenant"].as_str().unwrap_or_default();
     ensure!(
         recorded == tenant.as_str(),
         "cni.tenant is {tenant}, but this cluster uses the tenant {recorded}. {remedy}"
@@ -231,6 +228,12 @@ async fn ensure_tenant(
         "ipamd has lost the tenant {tenant}: restore a backup. {remedy}"
     );
     Ok(())
+}
+
+/// The tenant that an earlier run has created for the CNI plugin.
+pub(crate) async fn recorded_tenant(kubernetes: &KubernetesClient) -> Result<Option<String>> {
+    let record = kubernetes.get(TENANT_CREATED_CONFIG_MAP).await?;
+    Ok(record.map(|map| config_value(&map, "tenant").unwrap_or_default().to_owned()))
 }
 
 /// Changes no pool unless each change passes a dry run.
@@ -309,8 +312,7 @@ async fn ensure_token(
     role: &str,
 ) -> Result<()> {
     let name = format!("ipamd-{purpose}");
-    let secret = kubernetes.get("secrets", &name).await?;
-    let mut secret = secret.unwrap_or_else(|| kubernetes::empty_kube_object(&name));
+    let mut secret: Secret = kubernetes.get_or_new(&name).await?;
     if let Some(token) = secret_value(&secret, "token") {
         let bearer = arguments.ipamd.client_with_token(token.trim().to_owned())?;
         if ignore_error_code(bearer.whoami_show().await, Code::Unauthenticated)?.is_some() {
@@ -328,8 +330,9 @@ async fn ensure_token(
         ..TokenCreate::default()
     };
     let token = client.token_create(&request).await?.body.token;
-    secret["stringData"] = json!({"token": token.context("ipamd returned no token")?});
-    kubernetes.save("secrets", &secret).await?;
+    let token = token.context("ipamd returned no token")?;
+    secret.string_data = Some([("token".to_owned(), token)].into());
+    kubernetes.save(&secret).await?;
     log::log_to_stderr(&format!("wrote a new token to Secret {name}"));
     Ok(())
 }

@@ -51,7 +51,7 @@ pub(crate) async fn run_volume_command(command: &VolumeCommand) -> Result<()> {
         }
         VolumeCommand::SetAside { .. } => {}
         VolumeCommand::AcceptToken { data_dir, token } => {
-            let token = crate::kubernetes::read_trimmed_file(token)?;
+            let token = crate::files::read_trimmed_file(token)?;
             let path = data_dir.join("new-admin-token");
             let mut options = File::options();
             let file = options

@@ -350,5 +350,6 @@ async fn expect_one_refusal_logged(log: impl Fn() -> String, reason: &str) -> Re
         matches!(lines[..], [line] if line.contains(reason)),
         "{log}"
     );
+    ensure!(!log.contains("rustls::"), "rustls logs it too: {log}");
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -87,6 +87,13 @@ impl Log {
             filter: filter.to_owned(),
             source,
         })?;
+        // rustls logs each failed handshake if any crate of the build enables its feature `logging`, as kube-rs does. The node
+        // logs those itself, at a limited rate.
+        let targets = if targets.iter().any(|(target, _)| target == "rustls") {
+            targets
+        } else {
+            targets.with_target("rustls", LevelFilter::OFF)
+        };
         let (lines_out, worker): (NonBlocking, _) = NonBlockingBuilder::default()
             .thread_name("log")
             .finish(BufferedStderr(BufWriter::new(io::stderr())));

@@ -53,7 +53,7 @@ evict pods that work, so `statusFails` is empty.
 
 {{- if include "ipamd.hasCni" . }}
 {{- $pods := .Values.podNetwork }}
-{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list]" "resources: [events], verbs: [create]") list $pods.enabled }}
+{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list, watch]" "resources: [events], verbs: [create]") list $pods.enabled }}
 {{- include "ipamd.account" (dict "name" "ipamd-agent" "namespace" .Release.Namespace "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: v1

@@ -2,9 +2,9 @@
 {{- $rules := list
   "resources: [configmaps], verbs: [create]"
   "resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]" }}
-{{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, patch" "list" .Values.podNetwork.enabled)) }}
+{{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, watch, patch" "list, watch" .Values.podNetwork.enabled)) }}
 {{- $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}
-{{- $clusterRules = append $clusterRules "resources: [pods], verbs: [list]" }}
+{{- $clusterRules = append $clusterRules "resources: [pods], verbs: [list, watch]" }}
 {{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: apps/v1

@@ -1,0 +1,273 @@
+//! The connection to the API server, and the single requests that this binary sends.
+//!
+//! kube-rs reloads the token and the CA, and retries after 429, 503 and 504, no sooner than `Retry-After` allows.
+
+use std::fmt::Debug;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::{self as core, ConfigMap, Namespace, Secret};
+use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Config, Resource, ResourceExt};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::objects::{LIST_PAGE_SIZE, Node, Pod, PodAddress, PodSightings, Summary};
+use crate::files::read_trimmed_file;
+
+/// How long the API server may be silent during a request.
+const REQUEST_SILENCE_MAX: Duration = Duration::from_secs(20);
+
+/// The flags for connecting to the API server. The defaults work inside a pod.
+#[derive(Debug, clap::Args)]
+#[group(id = "kubernetes")]
+pub(crate) struct ApiServerFlags {
+    /// Host of the Kubernetes API server
+    #[arg(long, value_name = "HOST", env = "KUBERNETES_SERVICE_HOST")]
+    pub(crate) api_host: String,
+    /// Port of the Kubernetes API server
+    #[arg(long, value_name = "PORT", env = "KUBERNETES_SERVICE_PORT")]
+    api_port: u16,
+    /// Directory with the service account's token, ca.crt and namespace
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = "/var/run/secrets/kubernetes.io/serviceaccount"
+    )]
+    service_account: PathBuf,
+}
+
+/// A client that acts as the pod's service account.
+#[derive(Clone)]
+pub(crate) struct KubernetesClient {
+    pub(super) client: kube::Client,
+    config: Config,
+    token_file: PathBuf,
+    pub(crate) namespace: String,
+}
+
+/// A kind whose objects lie in a namespace.
+pub(crate) trait Namespaced:
+    Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+    + Clone
+    + Debug
+    + Serialize
+    + DeserializeOwned
+{
+}
+
+impl<K> Namespaced for K where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + Debug
+        + Serialize
+        + DeserializeOwned
+{
+}
+
+impl KubernetesClient {
+    pub(crate) fn new(arguments: &ApiServerFlags) -> Result<Self> {
+        #[expect(deprecated, reason = "the same TLS provider as in ipam-client")]
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let file = |name: &str| arguments.service_account.join(name);
+        let origin = https_origin(&arguments.api_host, arguments.api_port);
+        let mut config = Config::new(origin.parse().context("--api-host is not a host")?);
+        let ca = read_trimmed_file(&file("ca.crt"))?;
+        let ca = CertificateDer::pem_slice_iter(ca.as_bytes()).map(|one| Ok(one?.to_vec()));
+        config.root_cert = Some(ca.collect::<Result<_>>()?);
+        config.root_cert_file = Some(file("ca.crt"));
+        let (token_file, token) = (file("token"), read_trimmed_file(&file("token"))?);
+        // kube-rs sends the file as it is. One that ends with a newline was not written by a kubelet, so nothing renews it.
+        if fs::read_to_string(&token_file)? == token {
+            config.auth_info.token_file = Some(token_file.display().to_string());
+        } else {
+            config.auth_info.token = Some(token.into());
+        }
+        config.connect_timeout = Some(Duration::from_secs(3));
+        config.reset_reader_on_write = true;
+        Ok(Self {
+            client: connect(&config, REQUEST_SILENCE_MAX)?,
+            config,
+            token_file,
+            namespace: read_trimmed_file(&file("namespace"))?,
+        })
+    }
+
+    /// A client for watches that the API server ends after this time.
+    pub(super) fn for_watches(&self, duration: Duration) -> Result<kube::Client> {
+        connect(&self.config, duration + REQUEST_SILENCE_MAX)
+    }
+
+    /// The issuer of this cluster's service account tokens.
+    pub(crate) fn issuer(&self) -> Result<String> {
+        let token = read_trimmed_file(&self.token_file)?;
+        let issuer = || {
+            let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+            let claims: Value = serde_json::from_slice(&claims).ok()?;
+            Some(claims["iss"].as_str()?.to_owned())
+        };
+        issuer().context("the service account's token names no issuer")
+    }
+
+    /// All Nodes, by a consistent read: one that is not listed did not exist at that moment.
+    pub(crate) async fn nodes(&self) -> Result<Vec<Node>> {
+        self.summaries().await
+    }
+
+    /// One Node, by a consistent read. It is a list, so that it needs no further permission.
+    pub(crate) async fn node(&self, name: &str) -> Result<Option<Node>> {
+        let (mut found, selector) = (None, format!("metadata.name={name}"));
+        self.list(&selector, |node| found = Some(Node::of(node)))
+            .await?;
+        Ok(found)
+    }
+
+    /// The addresses of all pods, by a consistent read.
+    pub(crate) async fn pod_addresses(&self) -> Result<Vec<PodAddress>> {
+        let pods: Vec<Pod> = self.summaries().await?;
+        Ok(pods.iter().flat_map(Pod::addresses).collect())
+    }
+
+    pub(crate) async fn pod_sightings(&self) -> Result<PodSightings> {
+        let mut seen = PodSightings::default();
+        self.list(Pod::FIELD_SELECTOR, |pod| seen.add(pod)).await?;
+        Ok(seen)
+    }
+
+    pub(super) async fn summaries<T: Summary>(&self) -> Result<Vec<T>> {
+        let mut summaries = Vec::new();
+        self.list(T::FIELD_SELECTOR, |object| summaries.push(T::of(object)))
+            .await?;
+        Ok(summaries)
+    }
+
+    async fn list<K>(&self, selector: &str, mut visit: impl FnMut(K)) -> Result<()>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+    {
+        let api = Api::<K>::all(self.client.clone());
+        let mut parameters = ListParams::default().fields(selector).limit(LIST_PAGE_SIZE);
+        loop {
+            let page = api.list(&parameters).await.map_err(describe_api_error)?;
+            page.items.into_iter().for_each(&mut visit);
+            parameters.continue_token = page.metadata.continue_.filter(|it| !it.is_empty());
+            if parameters.continue_token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sets a label to `true`, or removes it.
+    pub(crate) async fn set_node_label(&self, node: &str, label: &str, set: bool) -> Result<()> {
+        let change = json!({"metadata": {"labels": {label: set.then_some("true")}}});
+        let patched = self.patch::<core::Node>(node, change).await;
+        patched.map(drop).map_err(describe_api_error)
+    }
+
+    /// Sets the CA with which the API server verifies an aggregated API.
+    pub(crate) async fn set_api_service_ca(&self, name: &str, ca: &str) -> Result<()> {
+        let change = json!({"spec": {"caBundle": STANDARD.encode(ca)}});
+        let patched = self.patch::<APIService>(name, change).await;
+        patched.map(drop).map_err(describe_api_error)
+    }
+
+    /// A merge patch of an object without a namespace.
+    async fn patch<K>(&self, name: &str, change: Value) -> kube::Result<K>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+    {
+        let api = Api::all(self.client.clone());
+        api.patch(name, &PatchParams::default(), &Patch::Merge(change))
+            .await
+    }
+
+    /// The config map in which the API server describes its front proxy.
+    pub(crate) async fn front_proxy_config(&self) -> Result<Option<ConfigMap>> {
+        let api = Api::namespaced(self.client.clone(), "kube-system");
+        let map = api.get_opt("extension-apiserver-authentication").await;
+        map.map_err(describe_api_error)
+    }
+
+    pub(crate) async fn get_namespace(&self, name: &str) -> Result<Namespace> {
+        let namespace = Api::all(self.client.clone()).get(name).await;
+        namespace.map_err(describe_api_error)
+    }
+
+    /// An object in this namespace.
+    pub(crate) async fn get<K: Namespaced>(&self, name: &str) -> Result<Option<K>> {
+        let api = Api::namespaced(self.client.clone(), &self.namespace);
+        api.get_opt(name).await.map_err(describe_api_error)
+    }
+
+    /// An object in this namespace, or else a new one for [`Self::save`].
+    pub(crate) async fn get_or_new<K: Namespaced + Default>(&self, name: &str) -> Result<K> {
+        Ok(self.get(name).await?.unwrap_or_else(|| new_object(name)))
+    }
+
+    /// Creates an object, or updates one that [`Self::get`] returned. Fails if another client wrote it in between.
+    pub(crate) async fn save<K: Namespaced>(&self, object: &K) -> Result<K> {
+        let api = Api::namespaced(self.client.clone(), &self.namespace);
+        let parameters = PostParams::default();
+        let saved = match object.resource_version() {
+            None => api.create(&parameters, object).await,
+            Some(_) => api.replace(&object.name_any(), &parameters, object).await,
+        };
+        saved.map_err(describe_api_error)
+    }
+}
+
+fn connect(config: &Config, silence_max: Duration) -> Result<kube::Client> {
+    let mut config = config.clone();
+    config.read_timeout = Some(silence_max);
+    config.try_into().context("cannot use the service account")
+}
+
+/// kube-rs repeats each cause at every level of its errors, so only the last one is shown.
+pub(super) fn describe_api_error(error: impl Into<anyhow::Error>) -> anyhow::Error {
+    let error = error.into();
+    let cause = error.root_cause();
+    match cause.downcast_ref::<Box<kube::core::Status>>() {
+        Some(status) => anyhow!(
+            "the Kubernetes API answered {}: {}",
+            status.code,
+            status.message
+        ),
+        None => anyhow!("cannot reach the Kubernetes API: {cause}"),
+    }
+}
+
+/// A new object without content.
+pub(crate) fn new_object<K: Resource + Default>(name: &str) -> K {
+    let mut object = K::default();
+    object.meta_mut().name = Some(name.to_owned());
+    let label = ("app.kubernetes.io/managed-by".into(), "ipam-kube".into());
+    object.meta_mut().labels = Some([label].into());
+    object
+}
+
+/// The value of a key of a Secret.
+pub(crate) fn secret_value(secret: &Secret, key: &str) -> Option<String> {
+    String::from_utf8(secret.data.as_ref()?.get(key)?.0.clone()).ok()
+}
+
+/// The value of a key of a `ConfigMap`.
+pub(crate) fn config_value<'a>(map: &'a ConfigMap, key: &str) -> Option<&'a str> {
+    map.data.as_ref()?.get(key).map(String::as_str)
+}
+
+pub(crate) fn https_origin(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("https://[{host}]:{port}")
+    } else {
+        format!("https://{host}:{port}")
+    }
+}

@@ -1,0 +1,157 @@
+//! A copy of the objects of one kind, which a watch keeps up to date.
+//!
+//! 1. The copy may lag. Confirm with a consistent read before you free anything because of it.
+//! 2. After an error the objects are listed again, with a backoff. kube-rs would resume the watch silently, so nothing would
+//!    show that the copy is current again.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::TryStreamExt;
+use kube::runtime::utils::Backoff;
+use kube::runtime::watcher::{self, DefaultBackoff, Event, watcher};
+use kube::{Api, Resource};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use super::client::{KubernetesClient, describe_api_error};
+use super::objects::{LIST_PAGE_SIZE, Summary};
+use crate::log::log_to_stderr;
+
+/// A watch that has lasted this long has worked, so its failure starts a new backoff.
+const STABLE_WATCH_MIN: Duration = Duration::from_mins(1);
+
+/// Objects by their [`Summary::key`].
+pub(crate) type Objects<T> = Arc<BTreeMap<String, T>>;
+
+/// The watch ends when this is dropped.
+pub(crate) struct Watched<T> {
+    kubernetes: KubernetesClient,
+    cache: watch::Receiver<Cache<T>>,
+    task: JoinHandle<()>,
+}
+
+struct Cache<T> {
+    /// `None` before the first list.
+    objects: Option<Objects<T>>,
+    /// The watch has not failed since the last list.
+    is_live: bool,
+}
+
+impl<T: Summary> Watched<T> {
+    /// The watch is renewed, without a list, every `renewal_seconds`. That is how long a dead connection can go unnoticed.
+    pub(crate) fn start(kubernetes: &KubernetesClient, renewal_seconds: u32) -> Result<Self> {
+        let client = kubernetes.for_watches(Duration::from_secs(renewal_seconds.into()))?;
+        let config = watcher::Config::default()
+            .fields(T::FIELD_SELECTOR)
+            .page_size(LIST_PAGE_SIZE)
+            .timeout(renewal_seconds);
+        let (sender, cache) = watch::channel(Cache {
+            objects: None,
+            is_live: false,
+        });
+        Ok(Self {
+            kubernetes: kubernetes.clone(),
+            cache,
+            task: tokio::spawn(watch_forever(Api::all(client), config, sender)),
+        })
+    }
+
+    /// The objects as last seen, even if the watch has failed since.
+    pub(crate) fn last_seen(&self) -> Option<Objects<T>> {
+        self.cache.borrow().objects.clone()
+    }
+
+    /// The copy, or a new list while the watch is not running.
+    pub(crate) async fn current(&self) -> Result<Objects<T>> {
+        let is_live = self.cache.borrow().is_live;
+        match self.last_seen().filter(|_| is_live) {
+            Some(objects) => Ok(objects),
+            None => self.listed().await,
+        }
+    }
+
+    /// A new list, by a consistent read.
+    pub(crate) async fn listed(&self) -> Result<Objects<T>> {
+        Ok(by_key(self.kubernetes.summaries().await?))
+    }
+}
+
+impl<T> Drop for Watched<T> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn watch_forever<T: Summary>(
+    api: Api<T::Object>,
+    config: watcher::Config,
+    cache: watch::Sender<Cache<T>>,
+) {
+    let (mut backoff, mut logged) = (DefaultBackoff::default(), String::new());
+    loop {
+        let started = Instant::now();
+        let failure = list_and_watch(api.clone(), config.clone(), &cache).await;
+        cache.send_if_modified(|cache| mem::take(&mut cache.is_live));
+        if started.elapsed() >= STABLE_WATCH_MIN {
+            backoff.reset();
+            logged.clear();
+        }
+        let problem = failure.err().map(describe_api_error);
+        if let Some(problem) = problem.map(|it| it.to_string()).filter(|it| *it != logged) {
+            let kind = T::Object::plural(&());
+            log_to_stderr(&format!("warning: cannot watch {kind}: {problem}"));
+            logged = problem;
+        }
+        sleep(backoff.next().unwrap_or(STABLE_WATCH_MIN)).await;
+    }
+}
+
+async fn list_and_watch<T: Summary>(
+    api: Api<T::Object>,
+    config: watcher::Config,
+    cache: &watch::Sender<Cache<T>>,
+) -> Result<(), watcher::Error> {
+    let (mut events, mut listed) = (pin!(watcher(api, config)), Vec::new());
+    while let Some(event) = events.try_next().await? {
+        match event {
+            Event::Init => listed.clear(),
+            Event::InitApply(object) => listed.push(T::of(object)),
+            Event::InitDone => drop(cache.send_replace(Cache {
+                objects: Some(by_key(mem::take(&mut listed))),
+                is_live: true,
+            })),
+            Event::Apply(object) => {
+                let new = T::of(object);
+                update(cache, new.key(), Some(&new));
+            }
+            Event::Delete(object) => update(cache, T::of(object).key(), None),
+        }
+    }
+    Ok(())
+}
+
+/// Most events, such as a Node's heartbeats, change nothing in a summary, and wake nobody.
+fn update<T: Summary>(cache: &watch::Sender<Cache<T>>, key: &str, new: Option<&T>) {
+    cache.send_if_modified(|cache| {
+        let objects = cache.objects.get_or_insert_default();
+        if objects.get(key) == new {
+            return false;
+        }
+        match new {
+            Some(new) => Arc::make_mut(objects).insert(key.to_owned(), new.clone()),
+            None => Arc::make_mut(objects).remove(key),
+        };
+        true
+    });
+}
+
+fn by_key<T: Summary>(summaries: Vec<T>) -> Objects<T> {
+    let pairs = summaries.into_iter().map(|one| (one.key().to_owned(), one));
+    Arc::new(pairs.collect())
+}

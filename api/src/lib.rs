@@ -17,6 +17,7 @@ pub mod host_labels;
 mod json;
 pub mod kube;
 pub mod network_config;
+pub mod node_cidrs;
 pub mod openapi;
 mod parse;
 mod patch;

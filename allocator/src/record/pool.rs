@@ -129,6 +129,9 @@ pub(crate) struct Content {
     /// Since when the pool has been empty, by the log clock. Set only for a pool that is deleted when it stays empty.
     #[serde(with = "crate::versioned::v3")]
     pub(crate) empty_since_ms: Option<u64>,
+    /// Wall time of `revision`.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) changed_at_ms: Option<u64>,
 }
 
 impl Pool {

@@ -78,6 +78,7 @@ impl State {
             children: len_to_u64(index.usage.child_pools.len()),
             claims: index.usage.claims,
             content_revision: content.map_or(pool.revision, |content| content.revision),
+            content_changed_at_ms: content.and_then(|content| content.changed_at_ms),
             leasable_ranges: self.leasable_ranges(id),
             ..self.pool_view_without_usage(pool)
         }
@@ -101,6 +102,7 @@ impl State {
             closed_since_ms: pool.closed_since_ms(),
             revision: pool.revision,
             content_revision: pool.revision,
+            content_changed_at_ms: None,
             created_at_ms: pool.created_at_ms,
             updated_at_ms: pool.updated_at_ms,
             alias_of: Vec::new(),

@@ -13,6 +13,9 @@ use super::prefix::{Family, Prefix};
 use super::range::Range;
 use super::selector::PoolSelector;
 
+/// Maximum number of ranges in [`ClaimSpec::within`].
+pub const RANGES_PER_CLAIM_MAX: usize = 16;
+
 /// How a claim chooses its pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimFrom {

@@ -22,7 +22,7 @@ use super::settings::SettingsEdit;
 pub use super::claim::{
     AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimGrow, ClaimHandover, ClaimMove, ClaimRelease,
     ClaimRename, ClaimRenew, ClaimSpec, ClassChoice, ExportedMarks, ExportedStatus, NodeBlock,
-    Placement,
+    Placement, RANGES_PER_CLAIM_MAX,
 };
 pub use super::former::{FormerAddresses, FormerUse};
 pub use super::manager::Manager;

@@ -7,15 +7,22 @@ use serde::{Deserialize, Serialize};
 pub enum Manager {
     /// The CNI plugin.
     Cni,
-    /// The Kubernetes API, or `ipam-kube`.
+    /// The Kubernetes API, or `ipam-kube controller`.
     Kubernetes,
     /// The Terraform provider.
     Terraform,
+    /// `ipam-kube node-cidrs`. The first segment of the owner is the name of its Kubernetes cluster.
+    NodeCidrs,
 }
 
 impl Manager {
     /// All of them.
-    pub const ALL: [Self; 3] = [Self::Cni, Self::Kubernetes, Self::Terraform];
+    pub const ALL: [Self; 4] = [
+        Self::Cni,
+        Self::Kubernetes,
+        Self::Terraform,
+        Self::NodeCidrs,
+    ];
 
     /// Its name in the API.
     pub fn as_str(self) -> &'static str {
@@ -23,6 +30,7 @@ impl Manager {
             Self::Cni => "CNI",
             Self::Kubernetes => "Kubernetes",
             Self::Terraform => "Terraform",
+            Self::NodeCidrs => "NodeCIDRs",
         }
     }
 }

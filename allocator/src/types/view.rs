@@ -210,6 +210,9 @@ pub struct PoolView {
     /// The parts of its DHCP ranges that a server may lease: no holder has them, and they are no gateway or unusable address.
     #[serde(with = "crate::versioned::v6")]
     pub leasable_ranges: Vec<Range>,
+    /// The time of `content_revision`, if that is from state version 6 or later.
+    #[serde(with = "crate::versioned::v6")]
+    pub content_changed_at_ms: Option<u64>,
 }
 
 /// One CIDR of a pool, with the subnet and gateway for its holders.

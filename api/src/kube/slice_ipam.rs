@@ -1,5 +1,7 @@
 //! `KubeSlice`'s `SliceIpam`: a read-only view of a pool that is divided into subnets of one size, with its claims.
 
+use std::ops::RangeInclusive;
+
 use allocator::count::Count;
 use allocator::name::{Name, Owner};
 use allocator::prefix::Family;
@@ -12,6 +14,8 @@ use super::metadata::{self, KubeMetadataFields, format_kube_timestamp};
 
 /// Maximum number of subnets in an object, which is `KubeSlice`'s limit of clusters.
 pub const SUBNETS_MAX: usize = 4_096;
+/// The prefix lengths that `KubeSlice` allows for the subnet of a cluster.
+pub const SUBNET_SIZES: RangeInclusive<u8> = 16..=30;
 /// The prefix of the namespace of a project.
 const KUBESLICE_NAMESPACE_PREFIX: &str = "kubeslice-";
 
@@ -63,6 +67,11 @@ pub static KIND: Kind = Kind {
             FieldShape::Integer,
             "The number of all subnets.",
         ),
+        SchemaField(
+            "lastUpdated",
+            FieldShape::Text,
+            "When the slice or one of its subnets last changed.",
+        ),
     ],
     columns: &[
         TableColumn::new("Slice", "/spec/sliceName"),
@@ -92,7 +101,7 @@ pub fn is_slice(view: &PoolView) -> bool {
         && view.cidrs.len() == 1
         && view.min_prefix_length == view.max_prefix_length
         && view.default_prefix_length == Some(view.max_prefix_length)
-        && (16..=30).contains(&view.max_prefix_length)
+        && SUBNET_SIZES.contains(&view.max_prefix_length)
 }
 
 /// A slice with its allocations, as a `SliceIpam`.
@@ -107,6 +116,7 @@ pub fn object(view: &PoolView, allocations: &[AllocationView]) -> Value {
         "allocatedSubnets": allocations.iter().map(|one| subnet_allocation_json(view, one)).collect::<Vec<Value>>(),
         "availableSubnets": view.blocks.and_then(|blocks| number(blocks.available)),
         "totalSubnets": view.blocks.and_then(|blocks| number(blocks.total)),
+        "lastUpdated": format_kube_timestamp(last_change_ms(view, allocations)),
     });
     let namespace = namespace(&view.spec.tenant);
     let source = KubeMetadataFields {
@@ -114,6 +124,15 @@ pub fn object(view: &PoolView, allocations: &[AllocationView]) -> Value {
         ..ip_pool::pool_metadata_fields(view)
     };
     metadata::build_kube_object(&KIND, source, &view.spec.labels, spec, status)
+}
+
+/// Before state version 6, a pool did not record when its allocations changed, so their own times have to do.
+fn last_change_ms(view: &PoolView, allocations: &[AllocationView]) -> u64 {
+    let times = allocations
+        .iter()
+        .map(|one| one.released_at_ms.unwrap_or(one.allocated_at_ms));
+    let content = view.content_changed_at_ms.or_else(|| times.max());
+    view.updated_at_ms.max(content.unwrap_or(0))
 }
 
 fn subnet_allocation_json(slice: &PoolView, allocation: &AllocationView) -> Value {

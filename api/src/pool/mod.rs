@@ -38,7 +38,7 @@ resource! {
         /// parent of the same tenant accepts it even against its policy. Only for a new pool.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub resolved_cidrs: Vec<ResolvedCidr>,
-        /// The program that manages it: `CNI`, `Kubernetes` or `Terraform`. In an edit, `null` removes the manager.
+        /// The program that manages it: `CNI`, `Kubernetes`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub manager: Option<String>,
         /// `status.formerAddresses` of an exported pool. In an edit they replace the pool's own.

@@ -142,7 +142,7 @@ pub(crate) struct PoolCreate {
     /// Free a block after it has been kept for this long under the policy Retain
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) max_retention: Option<u32>,
-    /// The program that manages it: CNI, Kubernetes or Terraform
+    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform
     #[arg(long, value_parser = parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]
@@ -263,7 +263,7 @@ pub(crate) struct PoolEdit {
     /// Free a block after it has been kept for this long under the policy Retain; none: never. Applies to later releases
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) max_retention: Option<OptionalLimit>,
-    /// The program that manages it: CNI, Kubernetes or Terraform; none also removes that program's label or annotation
+    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform; none also removes that program's label or annotation
     #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
     pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]

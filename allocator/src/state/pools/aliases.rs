@@ -239,5 +239,6 @@ fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
     one.closed_since_ms = one.closed_since_ms.or(other.closed_since_ms);
     one.revision = one.revision.max(other.revision);
     one.content_revision = one.content_revision.max(other.content_revision);
+    one.content_changed_at_ms = one.content_changed_at_ms.max(other.content_changed_at_ms);
     one
 }

@@ -10,10 +10,9 @@ use crate::record::{Pool, PoolId};
 use crate::state::State;
 use crate::state::layout::shortest_prefix_length;
 use crate::state::validation::{format_block_list, invalid_field_rejection};
-use crate::types::{ClaimSpec, Family, Name, Prefix, Range, Rejection, address_number};
-
-/// Maximum number of ranges per claim.
-const RANGES_PER_CLAIM_MAX: usize = 16;
+use crate::types::{
+    ClaimSpec, Family, Name, Prefix, RANGES_PER_CLAIM_MAX, Range, Rejection, address_number,
+};
 
 /// Validates the fields that need no state.
 pub(crate) fn validate_claim_constraints(spec: &ClaimSpec) -> Result<(), Rejection> {

@@ -181,6 +181,9 @@ impl State {
             cursor,
             empty_since_ms: is_due_for_deletion
                 .then(|| since_ms.unwrap_or(self.meta.clock.now_ms())),
+            changed_at_ms: self
+                .is_rule_active(VersionedRule::PoolContentIsDated)
+                .then_some(wall_ms),
         };
         if before != Some(content) {
             self.set_pool_status(pool, before, Some(content));

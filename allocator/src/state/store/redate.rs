@@ -249,6 +249,9 @@ impl TimestampCorrector<'_> {
     fn correct_pool_status(&self, mut content: Content) -> Content {
         content.exhausted_since_ms = self.correct_optional_time(content.exhausted_since_ms);
         content.out_of_policy_since_ms = self.correct_optional_time(content.out_of_policy_since_ms);
+        content.changed_at_ms = content
+            .changed_at_ms
+            .map(|at_ms| self.correct_time_at_revision(at_ms, Some(content.revision)));
         content
     }
 

@@ -150,6 +150,7 @@ pub(crate) fn sample_root_pool() -> PoolView {
         },
         revision: 4,
         content_revision: 9,
+        content_changed_at_ms: None,
         created_at_ms: 1_772_366_400_000,
         updated_at_ms: 1_772_366_400_000,
         former_addresses: None,

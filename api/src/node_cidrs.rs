@@ -1,0 +1,10 @@
+//! The claims and pools of the pod CIDRs that `ipam-kube node-cidrs` gives to Kubernetes Nodes.
+
+use allocator::command::Manager;
+use allocator::name::Owner;
+
+/// The Kubernetes cluster of a claim or pool with this manager and owner, if it is for the pod CIDRs of Nodes.
+pub fn node_cidr_cluster(manager: Option<Manager>, owner: Option<&Owner>) -> Option<&str> {
+    let owner = owner.filter(|_| manager == Some(Manager::NodeCidrs))?;
+    owner.as_str().split('/').next()
+}

@@ -27,6 +27,7 @@ mod import;
 mod import_export;
 mod ipamctl_help;
 mod issuers;
+mod kubeslice;
 mod marks;
 mod members;
 mod memory;

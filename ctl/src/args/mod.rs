@@ -464,7 +464,7 @@ pub(crate) struct ClaimCreate {
     /// Record a fixed host at --cidr in a DHCP range; this confirms that no other client leases the address
     #[arg(long, requires = "cidr", conflicts_with = "reservation")]
     pub(crate) in_dhcp_range: bool,
-    /// The program that manages it: CNI, Kubernetes or Terraform
+    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform
     #[arg(long, value_parser = manager::parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]

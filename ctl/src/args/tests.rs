@@ -85,7 +85,7 @@ fn conflicting_arguments_are_rejected() {
         apply -f a.yaml b.yaml -f c |
         plan -f - --prune -l app=web |
         apply | MissingRequiredArgument
-        apply -f a --prune | MissingRequiredArgument
+        apply -f a --prune |
         apply -f a -l app=web | MissingRequiredArgument
         apply -f a --yes | MissingRequiredArgument
         export claims --format json --pool p -l app=web |

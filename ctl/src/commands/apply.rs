@@ -14,7 +14,7 @@ use api::views::Pool;
 use client::{Answer, Client};
 use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
-use ctl_core::manifest::{self, Key, Kind, ManifestDocument, resize};
+use ctl_core::manifest::{self, Key, Kind, ManifestDocument, Slice, resize};
 use ctl_core::marks::MarkSupport;
 use ctl_core::output;
 use ctl_core::pool_notes;
@@ -23,11 +23,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::apply_slices;
 use super::apply_steps::{
     ApplyAction, ApplyStep, PlannedObjects, blocks_in_response, diff_objects,
 };
 use super::edit::warn_of_unusable_addresses;
-use super::prune;
+use super::prune::{self, PruneTargets};
 use crate::args::{ApplyArguments, ManifestFlags};
 
 /// Applies the files, or shows what that would do.
@@ -55,6 +56,7 @@ struct ApplyRun<'a> {
     context: &'a Context,
     is_plan: bool,
     documents: Vec<ManifestDocument>,
+    slices: Vec<Slice>,
     planned: PlannedObjects,
     marks: MarkSupport,
     steps: Vec<ApplyStep>,
@@ -77,10 +79,15 @@ impl<'a> ApplyRun<'a> {
                 loaded.empty.join(", ")
             )));
         }
+        if manifests.prune && manifests.selector.is_none() && loaded.slices.is_empty() {
+            let reason = "--prune needs --selector, unless the files have a SliceConfig";
+            return Err(CliError::Usage(reason.to_owned()));
+        }
         Ok(Self {
             context,
             is_plan,
             documents: loaded.documents,
+            slices: loaded.slices,
             planned: PlannedObjects::default(),
             marks: MarkSupport::default(),
             steps: Vec::new(),
@@ -94,16 +101,8 @@ impl<'a> ApplyRun<'a> {
         manifests: &ManifestFlags,
         yes: bool,
     ) -> Result<(), CliError> {
-        let targets = match &manifests.selector {
-            None => prune::PruneTargets::default(),
-            Some(selector) => {
-                let kept = self.documents.iter().map(|document| document.key.clone());
-                let targets =
-                    prune::find_prune_targets(self.context, selector, kept.collect()).await?;
-                targets.confirm(yes).await?;
-                targets
-            }
-        };
+        let targets = self.find_prune_targets(manifests).await?;
+        targets.confirm(yes).await?;
         self.apply_documents().await;
         if self.failures.is_empty() {
             let count = targets.count();
@@ -123,6 +122,34 @@ impl<'a> ApplyRun<'a> {
             output::note("nothing was pruned, because some documents failed");
         }
         self.finish()
+    }
+
+    /// Also adapts the documents of slices to their existing claims, and reports the clusters that have left and are not pruned.
+    async fn find_prune_targets(
+        &mut self,
+        manifests: &ManifestFlags,
+    ) -> Result<PruneTargets, CliError> {
+        let (client, mut departed) = (&self.context.client, Vec::new());
+        for slice in &self.slices {
+            departed.extend(apply_slices::compare_slice(client, slice, &mut self.documents).await?);
+        }
+        let targets = match &manifests.selector {
+            Some(selector) => {
+                let kept = self.documents.iter().map(|document| document.key.clone());
+                prune::find_prune_targets(self.context, selector, kept.collect()).await?
+            }
+            None if manifests.prune => PruneTargets::of_clusters(&departed),
+            None => PruneTargets::default(),
+        };
+        let flags = if manifests.prune {
+            "--prune without --selector"
+        } else {
+            "--prune"
+        };
+        for cluster in departed.iter().filter(|it| !targets.contains(&it.claim)) {
+            output::note(&format!("{}; {flags} releases it", cluster.description));
+        }
+        Ok(targets)
     }
 
     async fn apply_documents(&mut self) {

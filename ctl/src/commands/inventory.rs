@@ -9,6 +9,7 @@ use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
 use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
+use api::node_cidrs::node_cidr_cluster;
 use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
@@ -35,6 +36,8 @@ pub(super) struct ClaimSummary {
     pub(super) is_from_backup: bool,
     /// The host whose CNI plugin made it.
     pub(super) host: Option<String>,
+    /// The Kubernetes cluster, if it is the pod CIDR of a Node.
+    pub(super) cluster: Option<String>,
     /// The normalized MAC addresses of its label `mac`.
     pub(super) macs: Vec<String>,
     pub(super) dns_name: Option<String>,
@@ -181,6 +184,7 @@ impl ClaimSummary {
             macs: labelled_macs(&claim.labels),
             dns_name: labelled_dns_name(&claim.labels),
             host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),
+            cluster: node_cidr_cluster(claim.manager(), claim.owner.as_ref()).map(str::to_owned),
         }
     }
 

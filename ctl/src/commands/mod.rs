@@ -3,6 +3,7 @@
 mod access;
 mod allocation;
 mod apply;
+mod apply_slices;
 mod apply_steps;
 mod archive_query;
 mod cascade;

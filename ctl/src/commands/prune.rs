@@ -13,6 +13,7 @@ use ctl_core::manifest::{Key, Kind};
 use ctl_core::output;
 use ctl_core::progress::Progress;
 
+use super::apply_slices::DepartedCluster;
 use super::restore::print_undo_hint;
 use crate::confirm::confirm;
 
@@ -93,6 +94,20 @@ pub(super) async fn find_prune_targets(
 }
 
 impl PruneTargets {
+    /// The claims of clusters that have left their slices.
+    pub(super) fn of_clusters(departed: &[DepartedCluster]) -> Self {
+        Self(
+            departed
+                .iter()
+                .map(|it| (it.claim.clone(), it.generation))
+                .collect(),
+        )
+    }
+
+    pub(super) fn contains(&self, key: &Key) -> bool {
+        self.0.iter().any(|(target, _)| target == key)
+    }
+
     /// The number of objects to delete.
     pub(super) fn count(&self) -> usize {
         self.0.len()

@@ -4,6 +4,7 @@ mod evidence;
 mod files;
 mod flags;
 mod leasable;
+mod node_cidrs;
 mod past;
 mod recovery;
 mod released;
@@ -26,7 +27,7 @@ const MARKS: &str = "pool edit lan --dhcp-range 10.3.0.100-10.3.0.179 --dhcp-gra
     claim create later --pool rack; pool edit rack --remove-annotation ipamd/taken-from";
 
 /// A node with the tenant `t`, after these commands.
-async fn start(commands: &[&str]) -> Result<(TestCluster, IpamctlTerminal)> {
+pub(crate) async fn start(commands: &[&str]) -> Result<(TestCluster, IpamctlTerminal)> {
     let cluster = TestCluster::single_node().await?;
     let terminal = IpamctlTerminal::new(&cluster)?;
     terminal.run_ok("t", &commands.join(";"))?;
@@ -34,14 +35,14 @@ async fn start(commands: &[&str]) -> Result<(TestCluster, IpamctlTerminal)> {
 }
 
 /// The JSON output of the last command.
-fn shown(terminal: &IpamctlTerminal, tenant: &str, commands: &str) -> Result<Value> {
+pub(crate) fn shown(terminal: &IpamctlTerminal, tenant: &str, commands: &str) -> Result<Value> {
     Ok(serde_json::from_str(
         &terminal.run_ok(tenant, &format!("{commands} -o json"))?,
     )?)
 }
 
 /// Runs lines of `COMMAND | EXIT CODE | PART OF THE OUTPUT` in the tenant `t`.
-fn check_transcript(terminal: &IpamctlTerminal, transcript: &str) -> Result<()> {
+pub(crate) fn check_transcript(terminal: &IpamctlTerminal, transcript: &str) -> Result<()> {
     for line in transcript.trim().lines() {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let output = terminal.run("t", cells[0])?;

@@ -41,7 +41,8 @@ pub(super) fn unwrap_document(
         let envelope = split_envelope(&location, fields)?;
         return milo::unwrap_milo_document(location, &kind, envelope);
     }
-    let allowed = "Tenant, Class, Pool, Claim, or Milo's IPClass, IPPool, IPClaim";
+    let allowed =
+        "Tenant, Class, Pool, Claim, Milo's IPClass, IPPool, IPClaim, or KubeSlice's SliceConfig";
     let kind = match kind.as_str() {
         "Tenant" => Kind::Tenant,
         "Class" => Kind::Class,
@@ -80,16 +81,7 @@ pub(super) fn unwrap_document(
         Kind::Tenant => None,
         Kind::Class | Kind::Pool | Kind::Claim => take_string(&location, &mut fields, "tenant")?,
     };
-    Ok(UnwrappedDocument {
-        location,
-        kind,
-        tenant,
-        fields,
-        paths: Paths::default(),
-        defaults: Map::new(),
-        block: None,
-        conversion: None,
-    })
+    Ok(UnwrappedDocument::new(location, kind, tenant, fields))
 }
 
 /// Infers the kind of a document that ipamctl or a node printed without one.
@@ -128,6 +120,9 @@ pub fn foreign_kind_hint(api_version: Option<&str>, kind: &str) -> Option<String
             "whereabouts",
             "import its addresses: ipamctl import --from whereabouts",
         ),
+        ("controller.kubeslice.io", "SliceConfig") => {
+            ("KubeSlice", "ipamctl apply reads the version v1alpha1")
+        }
         ("controller.kubeslice.io", _) => (
             "KubeSlice",
             "import its subnets: ipamctl import --from kubeslice",
@@ -195,19 +190,13 @@ fn unwrap_native_document(
         }
     }
     Ok(UnwrappedDocument {
-        location,
-        kind,
-        tenant: metadata.namespace,
-        fields,
         paths,
-        defaults: Map::new(),
-        block: None,
-        conversion: None,
+        ..UnwrappedDocument::new(location, kind, metadata.namespace, fields)
     })
 }
 
 /// Splits the envelope into metadata and spec. `status` is ignored, and any other key is an error.
-fn split_envelope(
+pub(super) fn split_envelope(
     location: &DocumentLocation,
     mut fields: Map<String, Value>,
 ) -> Result<KubernetesEnvelope, Vec<ValidationError>> {

@@ -6,12 +6,14 @@
 
 mod check;
 mod envelope;
+pub mod kubeslice;
 pub mod milo;
 mod order;
 mod read;
 pub mod resize;
 mod unwrapped;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -23,6 +25,7 @@ use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use self::unwrapped::UnwrappedDocument;
 use crate::failure::CliError;
 use crate::marks::EDITABLE_MARKS;
 use crate::output;
@@ -309,8 +312,19 @@ impl ValidationError {
 pub struct Loaded {
     /// In creation order.
     pub documents: Vec<ManifestDocument>,
+    /// The slices among them.
+    pub slices: Vec<Slice>,
     /// The names of the files without any document.
     pub empty: Vec<String>,
+}
+
+/// The documents that one `SliceConfig` has become.
+#[derive(Debug)]
+pub struct Slice {
+    /// Its pool.
+    pub pool: Key,
+    /// The claims of its clusters.
+    pub claims: BTreeSet<Key>,
 }
 
 /// Reads the files, validates all documents and orders them. `tenant` is the default tenant of pools and claims.
@@ -342,6 +356,7 @@ pub fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, CliError
     }
     Ok(Loaded {
         documents: order::sort_by_dependency(validation.documents),
+        slices: validation.slices,
         empty: empty_files,
     })
 }
@@ -386,9 +401,41 @@ pub fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
 #[derive(Debug, Default)]
 struct ManifestValidationResult {
     documents: Vec<ManifestDocument>,
+    slices: Vec<Slice>,
     errors: Vec<ValidationError>,
     /// How documents of other systems were converted.
     notes: Vec<String>,
+}
+
+impl ManifestValidationResult {
+    fn add_document(
+        &mut self,
+        unwrapped: UnwrappedDocument,
+        tenant: Option<&Name>,
+    ) -> Result<Key, Vec<ValidationError>> {
+        let (document, conversion) = check::validate_document(unwrapped, tenant)?;
+        let note = conversion.map(|conversion| format!("{}: {conversion}", document.location));
+        self.notes.extend(note);
+        let key = document.key.clone();
+        self.documents.push(document);
+        Ok(key)
+    }
+
+    fn add_slice(
+        &mut self,
+        location: &DocumentLocation,
+        mut fields: Map<String, Value>,
+        tenant: Option<&Name>,
+    ) -> Result<(), Vec<ValidationError>> {
+        fields.retain(|field, _| field != "apiVersion" && field != "kind");
+        let envelope = envelope::split_envelope(location, fields)?;
+        let (pool, claims) = kubeslice::unwrap_slice_config(location, envelope, tenant)?;
+        let pool = self.add_document(pool, tenant)?;
+        let claims = claims.into_iter().map(|it| self.add_document(it, tenant));
+        let claims = claims.collect::<Result<_, _>>()?;
+        self.slices.push(Slice { pool, claims });
+        Ok(())
+    }
 }
 
 fn validate_documents(
@@ -403,17 +450,14 @@ fn validate_documents(
                 .push(format!("{location}: skipped: it was released"));
             continue;
         }
-        match envelope::unwrap_document(location, value)
-            .and_then(|unwrapped| check::validate_document(unwrapped, tenant))
-        {
-            Ok((document, conversion)) => {
-                let note =
-                    conversion.map(|conversion| format!("{}: {conversion}", document.location));
-                validation.notes.extend(note);
-                validation.documents.push(document);
-            }
-            Err(found) => validation.errors.extend(found),
-        }
+        let kind = value["kind"].as_str().unwrap_or_default();
+        let is_slice = kubeslice::is_slice_config(value["apiVersion"].as_str(), kind);
+        let added = match value {
+            Value::Object(fields) if is_slice => validation.add_slice(&location, fields, tenant),
+            value => envelope::unwrap_document(location, value)
+                .and_then(|unwrapped| validation.add_document(unwrapped, tenant).map(drop)),
+        };
+        validation.errors.extend(added.err().unwrap_or_default());
     }
     validation
         .errors

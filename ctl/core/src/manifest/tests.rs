@@ -188,7 +188,7 @@ metadata: {name: i}
             fault f.yaml, document 3: metadata.generateName is not a field; allowed: name, namespace, labels, annotations
             fault f.yaml, document 4: metadata.labels.count is the number 3; allowed: a string
             fault f.yaml, document 5: name is missing; allowed: a name
-            fault f.yaml, document 6: kind is "Network"; allowed: Tenant, Class, Pool, Claim, or Milo's IPClass, IPPool, IPClaim
+            fault f.yaml, document 6: kind is "Network"; allowed: Tenant, Class, Pool, Claim, Milo's IPClass, IPPool, IPClaim, or KubeSlice's SliceConfig
             fault f.yaml, document 7: apiVersion is "apps/v1"; allowed: v1, ipamd/v1
             fault f.yaml, document 8: it is not an object; allowed: the fields of a Tenant, Pool or Claim
             fault f.yaml, document 9: spec.name is set; allowed: metadata.name

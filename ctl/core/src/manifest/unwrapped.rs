@@ -25,6 +25,27 @@ pub(super) struct UnwrappedDocument {
     pub(super) conversion: Option<String>,
 }
 
+impl UnwrappedDocument {
+    /// A document that has only these fields.
+    pub(super) fn new(
+        location: DocumentLocation,
+        kind: Kind,
+        tenant: Option<String>,
+        fields: Map<String, Value>,
+    ) -> Self {
+        Self {
+            location,
+            kind,
+            tenant,
+            fields,
+            defaults: Map::new(),
+            block: None,
+            paths: Paths::default(),
+            conversion: None,
+        }
+    }
+}
+
 /// The relevant parts of an envelope.
 #[derive(Debug)]
 pub(super) struct KubernetesEnvelope {

@@ -241,7 +241,7 @@ pub(super) fn pools_contradicting_export(
         exported().any(|row| is_in_the_way(&row)) || claims.iter().any(is_in_its_place)
     };
     let in_use: BTreeSet<&Name> = (inventory.claims.values())
-        .filter(|claim| !claim.is_from_backup || claim.host.is_some())
+        .filter(|claim| !claim.is_from_backup || claim.host.is_some() || claim.cluster.is_some())
         .map(|claim| claim.pool.as_str())
         .chain(
             inventory

@@ -1,10 +1,11 @@
-//! `cluster recover --status` and `--end`: what is still closed, and which hosts have reported.
+//! `cluster recover --status` and `--end`: what is still closed, and which hosts and Kubernetes clusters have reported.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use allocator::command::Manager;
 use allocator::name::Name;
+use api::node_cidrs::node_cidr_cluster;
 use api::plural::counted;
 use api::views::{HostReport, Pool, Recovery, TenantRecovery};
 use client::Filter;
@@ -42,13 +43,27 @@ struct TenantRecoveryStatus {
     name: Name,
     /// Without the blocks of hosts.
     closed_pools: BTreeSet<String>,
-    /// Those of them that no CNI agent recovers.
+    /// Those of them that no CNI agent or node CIDR controller recovers.
     pools_without_agents: BTreeSet<String>,
     /// Its hosts are being asked for their addresses after an installation.
     roll_call: bool,
-    /// Hosts that have not reported: those of the roll call, and those with pods in closed pools according to the backup.
+    /// The Kubernetes clusters whose Nodes have their pod CIDRs in this tenant. Each reports like a host.
+    clusters: BTreeSet<String>,
+    /// Those that have not reported: the hosts of the roll call, and the hosts and clusters of the backup's closed pools.
     waiting_for: BTreeSet<String>,
     hosts: Vec<HostReport>,
+}
+
+impl TenantRecoveryStatus {
+    /// `host NAME` or `cluster NAME`.
+    fn reporter(&self, name: &str) -> String {
+        let kind = if self.clusters.contains(name) {
+            "cluster"
+        } else {
+            "host"
+        };
+        format!("{kind} {name}")
+    }
 }
 
 pub(in crate::commands::cluster) async fn show_recovery_status(
@@ -122,13 +137,15 @@ pub(super) fn reason_to_wait_for_hosts(
         ),
     ];
     let (hosts, what) = reasons.iter().find(|(hosts, _)| !hosts.is_empty())?;
-    Some(format!(
-        "the CNI agents of {} {what}",
-        format_name_list(hosts)
-    ))
+    let clusters = cluster_names(inventory);
+    let (who, names) = match hosts - &clusters {
+        others if others.is_empty() => ("the node CIDR controllers", hosts.clone()),
+        others => ("the CNI agents", others),
+    };
+    Some(format!("{who} of {} {what}", format_name_list(&names)))
 }
 
-/// The pools that have pods, or belong to a CNI network.
+/// The pools that have pods, or belong to a CNI network or to the Nodes of a cluster.
 pub(super) fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
     let pods = inventory.claims.values().filter(|held| held.host.is_some());
     let networks = inventory
@@ -137,19 +154,38 @@ pub(super) fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
         .filter(|(_, pool)| pool.manager() == Some(Manager::Cni));
     pods.map(|held| inventory.parent_if_node_block(&held.pool))
         .chain(networks.map(|(name, _)| name.clone()))
+        .chain(pools_of_clusters(inventory).map(|(pool, _)| pool.to_owned()))
         .collect()
 }
 
-/// The hosts that have pods in closed pools according to the backup, and have not reported.
+/// The pools of Nodes' pod CIDRs, each with its Kubernetes cluster. A pool that is still empty may name it itself.
+fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)> {
+    let claims = inventory.claims.values();
+    let claims = claims.filter_map(|held| Some((held.pool.as_str(), held.cluster.as_deref()?)));
+    claims.chain(inventory.pools.iter().filter_map(|(name, pool)| {
+        Some((
+            name.as_str(),
+            node_cidr_cluster(pool.manager(), pool.owner.as_ref())?,
+        ))
+    }))
+}
+
+fn cluster_names(inventory: &Inventory) -> BTreeSet<String> {
+    pools_of_clusters(inventory)
+        .map(|(_, cluster)| cluster.to_owned())
+        .collect()
+}
+
+/// The hosts and clusters that use closed pools according to the backup, and have not reported.
 fn unreported_hosts(inventory: &Inventory, state: &TenantRecovery) -> BTreeSet<String> {
     let reported: BTreeSet<&str> = state.hosts.iter().map(|host| host.node.as_str()).collect();
-    let in_closed_pools = inventory
-        .claims
-        .values()
-        .filter(|held| state.active && inventory.pools.get(&held.pool).is_none_or(Pool::is_closed));
-    let hosts = in_closed_pools.filter_map(|held| held.host.clone());
+    let claims = inventory.claims.values();
+    let hosts = claims.filter_map(|held| Some((held.pool.as_str(), held.host.as_deref()?)));
     hosts
-        .filter(|host| !reported.contains(host.as_str()))
+        .chain(pools_of_clusters(inventory))
+        .filter(|(pool, _)| state.active && inventory.pools.get(*pool).is_none_or(Pool::is_closed))
+        .filter(|(_, name)| !reported.contains(name))
+        .map(|(_, name)| name.to_owned())
         .collect()
 }
 
@@ -195,6 +231,7 @@ fn tenant_recovery_status(
     TenantRecoveryStatus {
         name: name.clone(),
         roll_call: state.has_roll_call(),
+        clusters: cluster_names(inventory),
         closed_pools: closed().map(|(name, _)| name.clone()).collect(),
         pools_without_agents: without_agents.map(|(name, _)| name.clone()).collect(),
         waiting_for: unreported_hosts(inventory, &state)
@@ -208,11 +245,14 @@ fn tenant_recovery_status(
 /// Reasons not to open a tenant's pools yet.
 fn reasons_to_stay_closed(tenant: &TenantRecoveryStatus) -> Vec<String> {
     let conflicts = tenant.hosts.iter().filter(|host| host.conflict_count > 0);
-    let conflicts = conflicts.map(|host| host.node.to_string()).collect();
+    let conflicts: BTreeSet<String> = conflicts.map(|host| host.node.to_string()).collect();
+    let (silent, clusters) = (&tenant.waiting_for, &tenant.clusters);
     [
         (&tenant.pools_without_agents, "pools that are still closed"),
-        (&tenant.waiting_for, "hosts that have not reported"),
-        (&conflicts, "hosts with conflicts"),
+        (&(silent - clusters), "hosts that have not reported"),
+        (&(silent & clusters), "clusters that have not reported"),
+        (&(&conflicts - clusters), "hosts with conflicts"),
+        (&(&conflicts & clusters), "clusters with conflicts"),
     ]
     .into_iter()
     .filter(|(names, _)| !names.is_empty())
@@ -264,13 +304,14 @@ fn format_recovery_status(status: &RecoveryStatus) -> String {
             line(format!("  pool {pool}: closed"));
         }
         for host in &tenant.waiting_for {
-            line(format!("  host {host}: has not reported"));
+            line(format!("  {}: has not reported", tenant.reporter(host)));
         }
         for host in &tenant.hosts {
-            let (node, at, recovered) = (&host.node, host.reported_at, host.recovered);
+            let (at, recovered) = (host.reported_at, host.recovered);
+            let reporter = tenant.reporter(host.node.as_str());
             let conflicts = counted(host.conflict_count, "conflict");
             line(format!(
-                "  host {node}: reported at {at}, {recovered} recovered, {conflicts}"
+                "  {reporter}: reported at {at}, {recovered} recovered, {conflicts}"
             ));
             for id in &host.details.other_host_ids {
                 line(format!(

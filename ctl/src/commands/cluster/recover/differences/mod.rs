@@ -563,8 +563,13 @@ impl<'a> RecoveryDiff<'a> {
                 held.short_description()
             ));
         }
-        let host = held.host.as_ref().filter(|_| !held.is_from_backup)?;
-        Some(format!("a pod on {host} is using {}", held.block))
+        let pod = held.host.as_ref().map(|host| format!("a pod on {host}"));
+        let node = held
+            .cluster
+            .as_ref()
+            .map(|it| format!("a Node of cluster {it}"));
+        let user = pod.or(node).filter(|_| !held.is_from_backup)?;
+        Some(format!("{user} is using {}", held.block))
     }
 
     pub(super) fn record_conflict(&mut self, claim: &ClaimCreate, detail: String) {

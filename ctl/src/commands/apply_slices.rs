@@ -1,0 +1,87 @@
+//! Compares the slices in the files of `ipamctl apply` with their pools, before anything is applied.
+//!
+//! 1. A cluster that owns a claim in the pool keeps it, whatever its name: an import names claims after their namespace too.
+//! 2. A cluster has left if the files lack its claim, which is named `SLICE.CLUSTER` or `NAMESPACE.SLICE.CLUSTER`. Other claims
+//!    in the pool are left alone.
+
+use allocator::name::Owner;
+use api::views::{Claim, Pool};
+use client::{Client, Filter};
+use ctl_core::context::collect;
+use ctl_core::failure::CliError;
+use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS};
+use ctl_core::manifest::{Key, Kind, ManifestDocument, Slice};
+
+/// The claim of a cluster that its slice no longer lists.
+#[derive(Debug)]
+pub(super) struct DepartedCluster {
+    pub(super) claim: Key,
+    pub(super) generation: u64,
+    /// Which cluster has left which slice.
+    pub(super) description: String,
+}
+
+/// Adapts the documents of a slice to what exists, and returns the clusters that have left.
+pub(super) async fn compare_slice(
+    client: &Client,
+    slice: &Slice,
+    documents: &mut [ManifestDocument],
+) -> Result<Vec<DepartedCluster>, CliError> {
+    let (tenant, name) = (&slice.pool.tenant, &slice.pool.name);
+    let (pool, claims) = match client.pool_show(tenant, name).await {
+        Err(client::Error::Refused(problem)) if problem.status == 404 => (None, Vec::new()),
+        shown => {
+            let page = |filter| async move { client.claim_list(tenant, &filter).await };
+            let filter = Filter::new().by("pool", name.as_str());
+            (Some(shown?.body), collect(filter, None, page).await?.0)
+        }
+    };
+    let key_of = |claim: &Claim| Key {
+        kind: Kind::Claim,
+        tenant: tenant.clone(),
+        name: claim.name.clone(),
+    };
+    for document in documents.iter_mut() {
+        if document.key == slice.pool {
+            set_default_subnet_size(document, pool.as_ref());
+        } else if slice.claims.contains(&document.key) {
+            let cluster = document.fields["owner"].as_str();
+            let owned = claims.iter().filter(|claim| cluster_of(claim) == cluster);
+            if let Some(claim) = owned.min_by_key(|claim| claim.name != document.key.name) {
+                document.key = key_of(claim);
+                document.fields["name"] = claim.name.as_str().into();
+            }
+        }
+    }
+    let departed = claims.iter().filter_map(|claim| {
+        let (cluster, key) = (cluster_of(claim)?, key_of(claim));
+        let is_of_slice = format!(".{}", claim.name).ends_with(&format!(".{name}.{cluster}"));
+        let is_listed = documents.iter().any(|document| {
+            let fields = &document.fields;
+            document.key == key
+                || (document.source().as_ref() == Some(&slice.pool)
+                    && fields.get("owner").is_some_and(|owner| owner == cluster))
+        });
+        let subnet = claim.status.allocated_cidr;
+        (is_of_slice && !is_listed).then(|| DepartedCluster {
+            claim: key,
+            generation: claim.status.generation,
+            description: format!("cluster {cluster} has left slice {name}, and keeps {subnet}"),
+        })
+    });
+    Ok(departed.collect())
+}
+
+fn cluster_of(claim: &Claim) -> Option<&str> {
+    claim.owner.as_ref().map(Owner::as_str)
+}
+
+/// Without `subnetSize`, a pool that has subnets of one size keeps it: the `SliceIpam` of an imported slice may have stated it.
+fn set_default_subnet_size(document: &mut ManifestDocument, pool: Option<&Pool>) {
+    let status = pool.map(|pool| &pool.status);
+    let fixed = status.filter(|it| it.min_prefix_length == it.max_prefix_length);
+    let size = fixed.map_or(SUBNET_SIZE_DEFAULT, |it| it.max_prefix_length);
+    for field in SUBNET_SIZE_FIELDS {
+        document.fields.entry(field).or_insert(size.into());
+    }
+}

@@ -33,25 +33,26 @@ pub(crate) struct ConnectionFlags {
     pub(crate) tenant: Name,
     /// Token for ipamd; the file is read again when it changes
     #[arg(long, value_name = "FILE")]
-    token: PathBuf,
-    /// CA certificate with which to verify ipamd
+    token: Option<PathBuf>,
+    /// CA certificate with which to verify ipamd [default: the system's]
     #[arg(long, value_name = "FILE")]
-    pub(crate) ca: PathBuf,
+    ca: Option<PathBuf>,
 }
+
+/// The token and the CA certificate.
+type Credentials = (Option<String>, Option<String>);
 
 /// A client that is rebuilt when its token or CA file changes.
 #[derive(Debug, Default)]
-pub(crate) struct ReloadingClient(Option<((String, String), Client)>);
+pub(crate) struct ReloadingClient(Option<(Credentials, Client)>);
 
 impl ReloadingClient {
     pub(crate) fn client(&mut self, arguments: &ConnectionFlags) -> Result<&Client> {
-        let files = (
-            read_trimmed_file(&arguments.token)?,
-            read_trimmed_file(&arguments.ca)?,
-        );
+        let token = arguments.token.as_deref().map(read_trimmed_file);
+        let files = (token.transpose()?, arguments.read_ca()?);
         let current = match self.0.take() {
             Some(current) if current.0 == files => current,
-            _ => (files.clone(), arguments.client_with_token(files.0)?),
+            _ => (files.clone(), connect(&arguments.endpoints, files)?),
         };
         Ok(&self.0.insert(current).1)
     }
@@ -59,20 +60,25 @@ impl ReloadingClient {
 
 impl ConnectionFlags {
     pub(crate) fn client_with_token(&self, token: String) -> Result<Client> {
-        connect(&self.endpoints, token, read_trimmed_file(&self.ca)?)
+        connect(&self.endpoints, (Some(token), self.read_ca()?))
+    }
+
+    pub(crate) fn read_ca(&self) -> Result<Option<String>> {
+        self.ca.as_deref().map(read_trimmed_file).transpose()
     }
 }
 
 /// A client with linearizable reads: a partitioned node must not return stale blocks.
-pub(crate) fn connect(endpoints: &[String], token: String, ca: String) -> Result<Client> {
+pub(crate) fn connect(endpoints: &[String], (token, ca): Credentials) -> Result<Client> {
     let options = Options {
-        token: Some(token),
+        token,
         deadline: Duration::from_secs(10),
         attempt_timeout: Duration::from_secs(3),
         consistency: Consistency::Linearizable,
         ..Options::new(endpoints)
     };
-    Ok(Client::trusting(&options, &Trust::only(ca))?)
+    let trust = ca.map_or_else(Trust::of_the_machine, Trust::only);
+    Ok(Client::trusting(&options, &trust)?)
 }
 
 pub(crate) fn parse_name(text: &str) -> Result<Name> {

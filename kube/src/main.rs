@@ -13,6 +13,7 @@ mod ipamd;
 mod kubernetes;
 mod log;
 mod netlink;
+mod node_cidrs;
 mod pod_audit;
 mod pod_pool;
 mod preflight;
@@ -29,7 +30,7 @@ use anyhow::Result;
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Hooks, route agent and controller for the Helm chart and manifests of ipamd.
+/// Hooks, route agent and controllers for the Helm chart and manifests of ipamd.
 #[derive(Debug, Parser)]
 #[command(name = "ipam-kube", version)]
 enum CliCommand {
@@ -43,6 +44,8 @@ enum CliCommand {
     Agent(agent::AgentArguments),
     /// Release the addresses and blocks of Kubernetes nodes that were deleted, and hold those of running pods
     Controller(controller::ControllerArguments),
+    /// Give each Node its spec.podCIDRs from ipamd, in place of kube-controller-manager
+    NodeCidrs(node_cidrs::NodeCidrArguments),
     /// File operations for a restore or a reinstallation, since the image has no shell
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
@@ -79,6 +82,7 @@ async fn run_subcommand(command: CliCommand) -> Result<()> {
         CliCommand::Setup(arguments) => setup::run_setup_hook(&arguments).await,
         CliCommand::Agent(arguments) => agent::run_route_agent(&arguments).await,
         CliCommand::Controller(arguments) => controller::run_controller(&arguments).await,
+        CliCommand::NodeCidrs(arguments) => node_cidrs::run_node_cidr_controller(&arguments).await,
         CliCommand::Volume(command) => volume::run_volume_command(&command).await,
     }
 }

@@ -183,10 +183,7 @@ impl Preflight<'_> {
             value.with_context(|| format!("cannot ask ipamd without {key} in Secret {name}"))
         };
         let token = read("ipamd-first-token", "token").await?.trim().to_owned();
-        ipamd::connect(
-            &self.flags.endpoints,
-            token,
-            read("ipamd-tls", "ca.crt").await?,
-        )
+        let ca = read("ipamd-tls", "ca.crt").await?;
+        ipamd::connect(&self.flags.endpoints, (Some(token), Some(ca)))
     }
 }

@@ -14,7 +14,6 @@ use client::Client;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use tokio::time::{Instant, sleep};
 
-use crate::files::read_trimmed_file;
 use crate::ipamd::{self, ReloadingClient, ignore_error_code, parse_prefix};
 use crate::kubernetes::{self, KubernetesClient, config_value, new_object, secret_value};
 use crate::log::{self, LoggedProblems};
@@ -67,6 +66,12 @@ pub(crate) struct SetupArguments {
     /// Let the users of Kubernetes manage all tenants, for Milo's projects
     #[arg(long, requires = "aggregated_tenant")]
     aggregated_projects: bool,
+    /// Let the service account ipamd-node-cidrs claim the pod CIDRs of the cluster with this name
+    #[arg(long, value_name = "NAME", requires = "node_cidr_tenant", value_parser = ipamd::parse_name)]
+    node_cidr_cluster: Option<Name>,
+    /// Create this tenant for them
+    #[arg(long, value_name = "NAME", requires = "node_cidr_cluster", value_parser = ipamd::parse_name)]
+    node_cidr_tenant: Option<Name>,
 }
 
 pub(crate) async fn run_setup_hook(arguments: &SetupArguments) -> Result<()> {
@@ -112,10 +117,8 @@ async fn ensure_ipamd_objects(
             ensure_pools(arguments, kubernetes, client, name).await?;
         }
         let role = |role: &str| RoleRequest {
-            role: role.to_owned(),
-            tenant: Some(tenant.to_string()),
             make_pools: role == "node" && arguments.make_pools,
-            ..RoleRequest::default()
+            ..role_in(role, tenant)
         };
         // A host reads the other hosts' blocks for its routes, and the claims that were imported from whereabouts.
         let mut agent = vec![role("node"), role("viewer")];
@@ -128,6 +131,17 @@ async fn ensure_ipamd_objects(
     }
     if let Some(tenant) = &arguments.aggregated_tenant {
         set_up_aggregation(arguments, kubernetes, client, tenant).await?;
+    }
+    if let (Some(cluster), Some(tenant)) =
+        (&arguments.node_cidr_cluster, &arguments.node_cidr_tenant)
+    {
+        create_tenant_if_missing(client, tenant).await?;
+        let own_claims = RoleRequest {
+            node: Some(cluster.to_string()),
+            ..role_in("node", tenant)
+        };
+        let roles = vec![own_claims, role_in("viewer", tenant)];
+        ensure_binding(kubernetes, client, "ipamd-node-cidrs", roles).await?;
     }
     if arguments.backup_token {
         ensure_token(arguments, kubernetes, client, "backup", "admin").await?;
@@ -155,6 +169,22 @@ async fn ensure_ipamd_objects(
     Ok(())
 }
 
+fn role_in(role: &str, tenant: &Name) -> RoleRequest {
+    RoleRequest {
+        role: role.to_owned(),
+        tenant: Some(tenant.to_string()),
+        ..RoleRequest::default()
+    }
+}
+
+async fn create_tenant_if_missing(client: &Client, tenant: &Name) -> Result<()> {
+    let request = TenantCreate {
+        name: tenant.to_string(),
+        ..TenantCreate::default()
+    };
+    ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists).map(drop)
+}
+
 /// If they have none, ipamd has never heard of their pods. The API shows a single binding only to a dry run.
 async fn have_agents_access(client: &Client, tenant: &Name) -> Result<bool> {
     let name = ipamd::parse_name("ipamd-agent")?;
@@ -171,11 +201,7 @@ async fn set_up_aggregation(
     client: &Client,
     tenant: &Name,
 ) -> Result<()> {
-    let request = TenantCreate {
-        name: tenant.to_string(),
-        ..TenantCreate::default()
-    };
-    ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists)?;
+    create_tenant_if_missing(client, tenant).await?;
     let role = RoleRequest {
         role: "operator".to_owned(),
         tenant: (!arguments.aggregated_projects).then(|| tenant.to_string()),
@@ -189,7 +215,8 @@ async fn set_up_aggregation(
         ..BindingCreate::default()
     };
     save_binding(client, &binding).await?;
-    let ca = read_trimmed_file(&arguments.ipamd.ca)?;
+    let ca = arguments.ipamd.read_ca()?;
+    let ca = ca.context("--aggregated-tenant needs --ca")?;
     kubernetes
         .set_api_service_ca(&format!("{VERSION}.{MILO}"), &ca)
         .await
@@ -203,11 +230,7 @@ async fn ensure_tenant(
 ) -> Result<()> {
     let tenant = &arguments.ipamd.tenant;
     let Some(recorded) = recorded_tenant(kubernetes).await? else {
-        let request = TenantCreate {
-            name: tenant.to_string(),
-            ..TenantCreate::default()
-        };
-        ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists)?;
+        create_tenant_if_missing(client, tenant).await?;
         let mut record = new_object::<ConfigMap>(TENANT_CREATED_CONFIG_MAP);
         record.data = Some([("tenant".to_owned(), tenant.to_string())].into());
         return kubernetes.save(&record).await.map(drop);

@@ -7,11 +7,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allocator::prefix::Prefix;
 use anyhow::{Context, Result, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{self as core, ConfigMap, Namespace, Secret};
+use k8s_openapi::api::networking::v1::ServiceCIDR;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Config, Resource, ResourceExt};
@@ -21,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::objects::{LIST_PAGE_SIZE, Node, Pod, PodAddress, PodSightings, Summary};
+use super::objects::{LIST_PAGE_SIZE, Node, Pod, PodAddress, PodSightings, Summary, parse_cidr};
 use crate::files::read_trimmed_file;
 
 /// How long the API server may be silent during a request.
@@ -163,6 +165,42 @@ impl KubernetesClient {
             if parameters.continue_token.is_none() {
                 return Ok(());
             }
+        }
+    }
+
+    /// The ranges of Services. Kubernetes shows them from 1.33 on.
+    pub(crate) async fn service_cidrs(&self) -> Result<Vec<Prefix>> {
+        let api = Api::<ServiceCIDR>::all(self.client.clone());
+        let ranges = match api.list(&ListParams::default()).await {
+            Err(kube::Error::Api(status)) if status.is_not_found() => Vec::new(),
+            listed => listed.map_err(describe_api_error)?.items,
+        };
+        let texts = ranges
+            .into_iter()
+            .filter_map(|one| one.spec?.cidrs)
+            .flatten();
+        Ok(texts.filter_map(|text| parse_cidr(&text)).collect())
+    }
+
+    /// Returns the patched Node, or `None` if it has changed or is gone. The inner error is the API server's refusal.
+    pub(crate) async fn set_pod_cidrs(
+        &self,
+        node: &Node,
+        cidrs: &[Prefix],
+    ) -> Result<Result<Option<Node>>> {
+        let cidrs: Vec<String> = cidrs.iter().map(Prefix::to_string).collect();
+        let change = json!({
+            "metadata": {"resourceVersion": node.version_without_cidrs},
+            // If the two fields disagreed, the first would silently replace the list.
+            "spec": {"podCIDR": cidrs.first(), "podCIDRs": cidrs},
+        });
+        match self.patch(&node.name, change).await {
+            Ok(patched) => Ok(Ok(Some(Node::of(patched)))),
+            Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => {
+                Ok(Ok(None))
+            }
+            Err(refusal @ kube::Error::Api(_)) => Ok(Err(describe_api_error(refusal))),
+            Err(error) => Err(describe_api_error(error)),
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::net::IpAddr;
 
+use allocator::prefix::Prefix;
 use k8s_openapi::api::core::v1 as core;
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
@@ -37,6 +38,9 @@ pub(crate) struct Node {
     pub(crate) internal_addresses: Vec<IpAddr>,
     pub(crate) is_ready: bool,
     pub(crate) boot_id: String,
+    pub(crate) pod_cidrs: Vec<Prefix>,
+    /// Its `resourceVersion`, only while it has no pod CIDRs and is not being deleted. That changes with every heartbeat.
+    pub(crate) version_without_cidrs: Option<String>,
 }
 
 /// A Pod that has not ended. One that has ended keeps its last address in its status.
@@ -78,6 +82,11 @@ impl Summary for Node {
         let addresses = status.addresses.iter().flatten();
         let internal = addresses.filter(|one| one.type_ == "InternalIP");
         let mut conditions = status.conditions.iter().flatten();
+        let cidrs = node
+            .spec
+            .and_then(|spec| spec.pod_cidrs)
+            .unwrap_or_default();
+        let is_waiting = cidrs.is_empty() && metadata.deletion_timestamp.is_none();
         Self {
             name: metadata.name.unwrap_or_default(),
             uid: metadata.uid.unwrap_or_default(),
@@ -85,6 +94,8 @@ impl Summary for Node {
             internal_addresses: internal.flat_map(|one| one.address.parse()).collect(),
             is_ready: conditions.any(|one| one.type_ == "Ready" && one.status == "True"),
             boot_id: status.node_info.unwrap_or_default().boot_id,
+            pod_cidrs: cidrs.iter().filter_map(|text| parse_cidr(text)).collect(),
+            version_without_cidrs: metadata.resource_version.filter(|_| is_waiting),
         }
     }
 
@@ -117,6 +128,12 @@ impl Summary for Pod {
     }
 }
 
+impl Node {
+    pub(crate) fn is_waiting_for_cidrs(&self) -> bool {
+        self.version_without_cidrs.is_some()
+    }
+}
+
 impl Pod {
     pub(crate) fn addresses(&self) -> impl Iterator<Item = PodAddress> {
         self.addresses.iter().map(|&address| PodAddress {
@@ -146,6 +163,16 @@ impl PodSightings {
     }
 }
 
+/// Reads a CIDR as Kubernetes does: it may have host bits, and IPv4 octets with leading zeros, which are decimal.
+pub(super) fn parse_cidr(text: &str) -> Option<Prefix> {
+    let (address, length) = text.split_once('/')?;
+    let address = address.parse().ok().or_else(|| {
+        let octets: Option<Vec<u8>> = address.split('.').map(|it| it.parse().ok()).collect();
+        Some(IpAddr::from(<[u8; 4]>::try_from(octets?).ok()?))
+    });
+    Prefix::around(address?, length.parse().ok()?)
+}
+
 fn pod_ips(pod: &core::Pod) -> Vec<IpAddr> {
     let listed = pod.status.iter().flat_map(|it| it.pod_ips.iter().flatten());
     listed.flat_map(|one| one.ip.parse()).collect()
@@ -171,6 +198,17 @@ mod tests {
         let node = Node::of(from_value(node).unwrap());
         assert_eq!(format!("{:?}", node.internal_addresses), "[2001:db8::1]");
         assert_eq!((node.is_ready, node.boot_id.as_str()), (false, "b"));
+    }
+
+    #[test]
+    fn cidr_may_have_host_bits_and_leading_zeros() {
+        for (text, expected) in [
+            ("10.0.1.1/24", "10.0.1.0/24"),
+            ("010.000.010.0/24", "10.0.10.0/24"),
+            ("FD00:0:0:1::1/64", "fd00:0:0:1::/64"),
+        ] {
+            assert_eq!(parse_cidr(text), expected.parse().ok(), "{text}");
+        }
     }
 
     #[test]

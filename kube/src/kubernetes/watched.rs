@@ -80,6 +80,12 @@ impl<T: Summary> Watched<T> {
     pub(crate) async fn listed(&self) -> Result<Objects<T>> {
         Ok(by_key(self.kubernetes.summaries().await?))
     }
+
+    /// Waits until the copy has changed since the previous call.
+    pub(crate) async fn changed(&mut self) {
+        let changed = self.cache.changed().await;
+        changed.expect("the watch runs until this is dropped");
+    }
 }
 
 impl<T> Drop for Watched<T> {

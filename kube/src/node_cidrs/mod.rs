@@ -1,0 +1,126 @@
+//! `ipam-kube node-cidrs`: gives each Kubernetes Node its `spec.podCIDRs` from ipamd, in place of kube-controller-manager.
+//!
+//! The Nodes say which CIDRs are in use, and ipamd follows them. The controller keeps no other record.
+//!
+//! 1. Each round records the CIDRs that Nodes have before it assigns any. A conflict stops nothing else.
+//! 2. A CIDR is released only after a consistent read shows that its Node is gone.
+//! 3. It never opens a pool, and assigns nothing while one is closed.
+//! 4. Two controllers may run at once: claims are idempotent, and patches and releases are conditional.
+
+mod assignment;
+mod cluster;
+mod comparison;
+mod metrics;
+mod reconciler;
+mod recording;
+mod records;
+mod status;
+
+use std::net::IpAddr;
+use std::slice;
+use std::time::Duration;
+
+use allocator::name::Name;
+use anyhow::{Result, ensure};
+use tokio::time::{sleep, timeout};
+
+use self::cluster::Cluster;
+use self::reconciler::{Reconciler, Settings};
+use self::records::ClusterClient;
+use self::status::Status;
+use crate::ipamd::{self, ReloadingClient};
+use crate::kubernetes::{ApiServerFlags, KubernetesClient, Watched};
+
+/// While no Node changes, a round takes one small read of ipamd for the tenant, and one for each pool.
+const IDLE_ROUND_INTERVAL: Duration = Duration::from_secs(2);
+const FAILED_ROUND_PAUSE: Duration = Duration::from_secs(2);
+/// New Nodes wait for as long as a dead connection goes unnoticed.
+const WATCH_RENEWAL_SECONDS: u32 = 15;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct NodeCidrArguments {
+    #[command(flatten)]
+    kubernetes: ApiServerFlags,
+    #[command(flatten)]
+    ipamd: ipamd::ConnectionFlags,
+    /// The name of this Kubernetes cluster, which no other cluster of the tenant has
+    #[arg(long, value_name = "NAME", value_parser = ipamd::parse_name)]
+    cluster: Name,
+    /// The cluster's pool of each address family, the primary one first. A Node gets a block of each pool's default length [default: the cluster's name]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = ipamd::parse_name)]
+    pools: Vec<Name>,
+    /// Record the CIDRs that Nodes have and report conflicts, but assign none
+    #[arg(long)]
+    record_only: bool,
+    /// How long a Node must stay deleted before its CIDRs are released
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
+    grace_seconds: u32,
+    /// Serve Prometheus metrics on this address
+    #[arg(long, value_name = "IP")]
+    metrics_address: Option<IpAddr>,
+    /// The port of the metrics
+    #[arg(
+        long,
+        value_name = "PORT",
+        default_value_t = 7403,
+        requires = "metrics_address"
+    )]
+    metrics_port: u16,
+}
+
+pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> Result<()> {
+    let settings = Settings {
+        pools: match &arguments.pools[..] {
+            [] => slice::from_ref(&arguments.cluster),
+            pools => pools,
+        },
+        is_record_only: arguments.record_only,
+        grace: Duration::from_secs(arguments.grace_seconds.into()),
+    };
+    ensure!(
+        settings.pools.len() <= 2,
+        "--pools takes one pool for each address family"
+    );
+    let (kubernetes, mut connection) = (
+        KubernetesClient::new(&arguments.kubernetes)?,
+        ReloadingClient::default(),
+    );
+    // A wrong URL or a missing file fails now, and not in every round.
+    connection.client(&arguments.ipamd)?;
+    if let Some(address) = arguments.metrics_address {
+        metrics::serve((address, arguments.metrics_port).into(), &arguments.cluster)?;
+    }
+    let mut nodes = Watched::start(&kubernetes, WATCH_RENEWAL_SECONDS)?;
+    let mut status = Status::new(&kubernetes, arguments.record_only);
+    loop {
+        let failure: Result<()> = async {
+            let cluster = &Cluster::identify(&kubernetes, &arguments.cluster).await?;
+            let mut reconciler = Reconciler::new(&settings, &kubernetes);
+            loop {
+                let (client, tenant) = (
+                    connection.client(&arguments.ipamd)?,
+                    &arguments.ipamd.tenant,
+                );
+                let findings = reconciler
+                    .run_round(
+                        ClusterClient {
+                            client,
+                            tenant,
+                            cluster,
+                        },
+                        &nodes,
+                    )
+                    .await?;
+                status.show_findings(findings).await;
+                drop(timeout(IDLE_ROUND_INTERVAL, nodes.changed()).await);
+            }
+        }
+        .await;
+        if let Err(error) = failure {
+            status
+                .show_failure(&error, &nodes.last_seen().unwrap_or_default())
+                .await;
+        }
+        sleep(FAILED_ROUND_PAUSE).await;
+    }
+}

@@ -1,0 +1,334 @@
+//! One round of the controller: releases unused claims, records the CIDRs of Nodes, assigns new ones, and reports to ipamd.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use allocator::recovery::CONFLICT_MESSAGES_MAX;
+use anyhow::{Context, Result, bail};
+use api::problem::Code;
+use api::requests::RecoveryReport;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::Instant;
+
+use super::assignment::{Assignment, Attempt};
+use super::comparison::{Comparison, NodeClaim};
+use super::metrics;
+use super::recording::{Unrecorded, UnrecordedCidrs, record_cidrs};
+use super::records::{Change, ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
+use crate::differences::DifferenceTracker;
+use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Watched};
+use crate::log::log_to_stderr;
+
+/// How soon a refused request is repeated, unless something has changed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What the flags say about a round.
+#[derive(Debug)]
+pub(super) struct Settings<'a> {
+    pub(super) pools: &'a [Name],
+    pub(super) is_record_only: bool,
+    /// How long a Node must stay deleted.
+    pub(super) grace: Duration,
+}
+
+/// The memory between rounds. It only saves requests and counts the time: a new one is always correct.
+pub(super) struct Reconciler<'a> {
+    settings: &'a Settings<'a>,
+    kubernetes: &'a KubernetesClient,
+    records: Option<Records>,
+    deleted: DifferenceTracker<NodeClaim>,
+    unrecorded: UnrecordedCidrs,
+    /// The last attempt for each Node without CIDRs, and the version of the Node that it was made for.
+    attempts: BTreeMap<String, (Option<String>, Attempt)>,
+    retry_at: Instant,
+}
+
+/// What a round has found.
+#[derive(Debug)]
+pub(super) struct Findings {
+    pub(super) nodes: Objects<Node>,
+    pub(super) recorded_count: usize,
+    pub(super) conflicts: BTreeSet<Warning>,
+    /// Conflicts that concern no single Node.
+    pub(super) cluster_conflicts: Vec<String>,
+    pub(super) pool_problems: Vec<String>,
+    /// By Node, for those that had no CIDRs.
+    pub(super) attempts: BTreeMap<String, Attempt>,
+    /// The Nodes that got other CIDRs while this controller was assigning them.
+    pub(super) assigned_elsewhere: Vec<String>,
+}
+
+impl<'a> Reconciler<'a> {
+    pub(super) fn new(settings: &'a Settings<'a>, kubernetes: &'a KubernetesClient) -> Self {
+        Self {
+            settings,
+            kubernetes,
+            records: None,
+            deleted: DifferenceTracker::new(settings.grace),
+            unrecorded: UnrecordedCidrs::new(),
+            attempts: BTreeMap::new(),
+            retry_at: Instant::now(),
+        }
+    }
+
+    /// After an error, continue with a new `Reconciler`.
+    pub(super) async fn run_round(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        watched: &Watched<Node>,
+    ) -> Result<Findings> {
+        let started = Instant::now();
+        let (mut records, change) =
+            Records::read(ipamd, self.settings.pools, self.records.take()).await?;
+        // After a restore, the report must not depend on a watch that lags.
+        let nodes = if change == Change::Pools {
+            self.attempts.clear();
+            watched.listed().await?
+        } else {
+            watched.current().await?
+        };
+        let assigned_elsewhere = self.assigned_elsewhere(&records, &nodes);
+        let is_retry = change == Change::Pools || started >= self.retry_at;
+        self.forget_outdated_results(&nodes, change, is_retry);
+
+        let pool_problems = records.pool_problems(&ipamd.cluster.name);
+        let closed = records.pools.iter().find(|pool| pool.is_closed());
+        let closed = closed.map(|pool| format!("pool {} is closed after a restore", pool.name));
+        let obstacle = pool_problems.first().cloned().or(closed);
+        let untried = nodes.values().filter(|node| {
+            !self.settings.is_record_only
+                && node.is_waiting_for_cidrs()
+                && !self.attempts.contains_key(&node.name)
+        });
+        let untried: Vec<&Node> = untried.collect();
+        let service_cidrs = if untried.is_empty() || obstacle.is_some() {
+            None
+        } else {
+            Some(self.kubernetes.service_cidrs().await?)
+        };
+
+        self.release_unused(ipamd, &mut records, &nodes, service_cidrs.as_deref())
+            .await?;
+        self.record(ipamd, &mut records, &nodes).await?;
+        if let Some(service_cidrs) = &service_cidrs {
+            let (kubernetes, nodes) = (self.kubernetes, &nodes);
+            let assignment = Assignment {
+                ipamd,
+                kubernetes,
+                nodes,
+                service_cidrs,
+            };
+            for (node, attempt) in assignment.run(&mut records, untried).await? {
+                self.remember(node, attempt);
+            }
+        } else if let Some(obstacle) = obstacle {
+            for node in untried {
+                self.remember(node, Attempt::Failed(obstacle.clone()));
+            }
+        }
+        if is_retry {
+            // A thousand conflicts must leave time for new Nodes.
+            self.retry_at = started + RETRY_INTERVAL.max(started.elapsed() * 5);
+        }
+
+        let findings = Findings {
+            recorded_count: nodes.values().map(|it| it.pod_cidrs.len()).sum::<usize>()
+                - self.unrecorded.len(),
+            conflicts: self.conflicts(),
+            cluster_conflicts: cluster_conflicts(ipamd, &records),
+            attempts: self
+                .attempts
+                .iter()
+                .map(|(node, (_, it))| (node.clone(), it.clone()))
+                .collect(),
+            nodes,
+            pool_problems,
+            assigned_elsewhere,
+        };
+        report(ipamd, &records, &findings).await?;
+        self.records = Some(records);
+        Ok(findings)
+    }
+
+    fn assigned_elsewhere(&self, records: &Records, nodes: &Objects<Node>) -> Vec<String> {
+        let unrecorded = Comparison {
+            nodes,
+            claims: &records.claims,
+        }
+        .unrecorded();
+        let mut names: Vec<&str> = unrecorded.map(|(node, _)| node).collect();
+        names.dedup();
+        let attempted = names
+            .into_iter()
+            .filter(|node| self.attempts.contains_key(*node));
+        attempted.map(str::to_owned).collect()
+    }
+
+    fn forget_outdated_results(&mut self, nodes: &Objects<Node>, change: Change, is_retry: bool) {
+        self.unrecorded.retain(|_, _| !is_retry);
+        self.attempts.retain(|name, (version, attempt)| {
+            let may_succeed = change != Change::Nothing && matches!(attempt, Attempt::Exhausted(_));
+            let is_unchanged = nodes
+                .get(name)
+                .is_some_and(|it| it.version_without_cidrs == *version);
+            is_unchanged && !is_retry && !may_succeed
+        });
+    }
+
+    fn remember(&mut self, node: &Node, attempt: Attempt) {
+        if attempt == Attempt::Assigned {
+            metrics::count_assignment();
+        }
+        let version = node.version_without_cidrs.clone();
+        self.attempts.insert(node.name.clone(), (version, attempt));
+    }
+
+    /// `service_cidrs` are known only if this round assigns CIDRs.
+    async fn release_unused(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        records: &mut Records,
+        nodes: &Objects<Node>,
+        service_cidrs: Option<&[Prefix]>,
+    ) -> Result<()> {
+        let unused = Comparison {
+            nodes,
+            claims: &records.claims,
+        }
+        .unused(|block| {
+            service_cidrs.is_none_or(|services| {
+                records.pool_containing(block).is_some()
+                    && !services.iter().any(|it| it.overlaps(block))
+            })
+        });
+        let mut due = self
+            .deleted
+            .persistent_differences(unused.of_deleted_nodes, Instant::now());
+        due.extend(unused.superseded);
+        let releases =
+            stream::iter(&due).map(|claim| self.release(ipamd, claim, nodes.get(&claim.node)));
+        releases
+            .buffer_unordered(REQUESTS_IN_FLIGHT_MAX)
+            .try_collect::<()>()
+            .await?;
+        // Also those that were spared, so that no Node gets their blocks in this round.
+        for claim in due {
+            records.set_aside(claim);
+        }
+        Ok(())
+    }
+
+    /// Releases a claim, unless its Node is no longer as the watch has `seen` it.
+    async fn release(
+        &self,
+        ipamd: ClusterClient<'_>,
+        claim: &NodeClaim,
+        seen: Option<&Node>,
+    ) -> Result<()> {
+        let NodeClaim {
+            node, name, block, ..
+        } = claim;
+        if self.kubernetes.node(node).await?.as_ref() != seen {
+            return Ok(());
+        }
+        match split_refusal(
+            ipamd
+                .client
+                .claim_release(ipamd.tenant, name, claim.generation)
+                .await,
+        )? {
+            Ok(_) => {
+                log_to_stderr(&format!("Node {node}: released {block}"));
+                metrics::count_release();
+            }
+            Err(problem)
+                if matches!(
+                    problem.known_code(),
+                    Some(Code::ClaimNotFound | Code::GenerationStale)
+                ) => {}
+            Err(problem) => bail!("cannot release {block} of Node {node}: {problem}"),
+        }
+        Ok(())
+    }
+
+    async fn record(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        records: &mut Records,
+        nodes: &Objects<Node>,
+    ) -> Result<()> {
+        let unrecorded = Comparison {
+            nodes,
+            claims: &records.claims,
+        }
+        .unrecorded();
+        let mut unrecorded: BTreeSet<_> = unrecorded
+            .map(|(node, cidr)| (node.to_owned(), cidr))
+            .collect();
+        self.unrecorded.retain(|key, _| unrecorded.remove(key));
+        let untried = unrecorded.into_iter().collect();
+        self.unrecorded
+            .extend(record_cidrs(ipamd, records, untried).await?);
+        Ok(())
+    }
+
+    fn conflicts(&self) -> BTreeSet<Warning> {
+        let conflicts = self
+            .unrecorded
+            .iter()
+            .filter_map(|((node, _), reason)| match reason {
+                Unrecorded::Conflict(message) => Some(Warning {
+                    node: node.clone(),
+                    message: message.clone(),
+                }),
+                Unrecorded::InGracePeriod => None,
+            });
+        conflicts.collect()
+    }
+}
+
+fn cluster_conflicts(ipamd: ClusterClient<'_>, records: &Records) -> Vec<String> {
+    let name = &ipamd.cluster.name;
+    let conflict = |id| {
+        format!(
+            "another cluster with the ID {id} has claims under the name {name}. If it is gone, run `ipamctl owner release {name} --prefix`"
+        )
+    };
+    records.other_cluster_ids.iter().map(conflict).collect()
+}
+
+/// Tells ipamd that the cluster has recovered its CIDRs after a restore, and at any time what its conflicts are.
+async fn report(ipamd: ClusterClient<'_>, records: &Records, findings: &Findings) -> Result<()> {
+    let (name, recovery) = (ipamd.cluster.name.as_str(), &records.recovery);
+    let missing = records
+        .missing_pools
+        .iter()
+        .map(|pool| format!("pool {pool} does not exist"));
+    let of_nodes = findings
+        .conflicts
+        .iter()
+        .map(|it| format!("Node {}: {}", it.node, it.message));
+    let conflicts = missing
+        .chain(findings.cluster_conflicts.iter().cloned())
+        .chain(of_nodes);
+    let conflicts: Vec<String> = conflicts.take(CONFLICT_MESSAGES_MAX).collect();
+    let is_first = recovery.active && recovery.report_of(name).is_none();
+    if is_first || recovery.conflict_report(name, conflicts.clone()).is_some() {
+        let report = RecoveryReport {
+            node: name.to_owned(),
+            restore_revision: recovery.restore_revision.unwrap_or(0),
+            recovered: if recovery.active {
+                findings.recorded_count as u64
+            } else {
+                0
+            },
+            conflicts,
+            ..RecoveryReport::default()
+        };
+        let sent = ipamd.client.recovery_report(ipamd.tenant, &report).await;
+        sent.context("cannot report to ipamd")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! Shows the result of each round in the log, in events and in metrics.
+
+use std::collections::BTreeSet;
+
+use super::assignment::Attempt;
+use super::metrics::{self, Totals};
+use super::reconciler::Findings;
+use crate::kubernetes::{KubernetesClient, Node, NodeWarnings, Objects, Warning};
+use crate::log::{LoggedProblems, log_to_stderr};
+
+/// The first two reasons are those of kube-controller-manager's allocator.
+const NOT_AVAILABLE: &str = "CIDRNotAvailable";
+const ASSIGNMENT_FAILED: &str = "CIDRAssignmentFailed";
+const CONFLICT: &str = "CIDRConflict";
+const ASSIGNED_ELSEWHERE: &str = "CIDRAssignedElsewhere";
+
+pub(super) struct Status<'a> {
+    kubernetes: &'a KubernetesClient,
+    is_record_only: bool,
+    problems: LoggedProblems,
+    warnings: NodeWarnings,
+    /// `None` before the first complete round.
+    totals: Option<Totals>,
+}
+
+impl<'a> Status<'a> {
+    pub(super) fn new(kubernetes: &'a KubernetesClient, is_record_only: bool) -> Self {
+        Self {
+            kubernetes,
+            is_record_only,
+            problems: LoggedProblems::default(),
+            warnings: NodeWarnings::default(),
+            totals: None,
+        }
+    }
+
+    pub(super) async fn show_findings(&mut self, findings: Findings) {
+        let (mut starved, mut failed, mut assigned) = (BTreeSet::new(), BTreeSet::new(), 0);
+        for (node, attempt) in findings.attempts {
+            match attempt {
+                Attempt::Exhausted(message) => _ = starved.insert(Warning { node, message }),
+                Attempt::Failed(message) => _ = failed.insert(Warning { node, message }),
+                Attempt::Assigned => assigned += 1,
+                Attempt::Outdated => {}
+            }
+        }
+        let totals = Totals {
+            recorded: findings.recorded_count,
+            conflicts: findings.conflicts.len() + findings.cluster_conflicts.len(),
+            waiting: waiting_nodes(&findings.nodes).count() - assigned,
+            starved: starved.len(),
+        };
+        totals.publish();
+        metrics::set_up(findings.pool_problems.is_empty());
+        let problems = findings
+            .pool_problems
+            .into_iter()
+            .chain(findings.cluster_conflicts);
+        self.problems.replace_and_return_new(problems);
+        let message = "another allocator has set the Node's pod CIDRs. Run kube-controller-manager with --allocate-node-cidrs=false";
+        let elsewhere = findings.assigned_elsewhere.into_iter().map(|node| Warning {
+            node,
+            message: message.to_owned(),
+        });
+        for (reason, warnings) in [
+            (NOT_AVAILABLE, starved),
+            (ASSIGNMENT_FAILED, failed),
+            (CONFLICT, findings.conflicts),
+            (ASSIGNED_ELSEWHERE, elsewhere.collect()),
+        ] {
+            self.warnings
+                .replace(self.kubernetes, reason, warnings)
+                .await;
+        }
+        // The next round counts the CIDRs that were just assigned.
+        if assigned == 0 && self.totals.replace(totals) != Some(totals) {
+            log_to_stderr(&totals.to_string());
+        }
+    }
+
+    pub(super) async fn show_failure(&mut self, error: &anyhow::Error, nodes: &Objects<Node>) {
+        let waiting = waiting_nodes(nodes).count();
+        Totals {
+            waiting,
+            ..self.totals.unwrap_or_default()
+        }
+        .publish();
+        metrics::set_up(false);
+        self.problems.replace_and_return_new([format!("{error:#}")]);
+        // Without the cause, which names another endpoint each time.
+        let message = format!("{error}. The log of ipamd-node-cidrs has more");
+        let waiting = waiting_nodes(nodes).filter(|_| !self.is_record_only);
+        let warnings = waiting.map(|node| Warning {
+            node: node.name.clone(),
+            message: message.clone(),
+        });
+        self.warnings
+            .replace(self.kubernetes, ASSIGNMENT_FAILED, warnings.collect())
+            .await;
+    }
+}
+
+fn waiting_nodes(nodes: &Objects<Node>) -> impl Iterator<Item = &Node> {
+    nodes.values().filter(|node| node.is_waiting_for_cidrs())
+}

@@ -72,6 +72,42 @@ groups:
           summary: "{{ $value | humanize }} requests a second to {{ $labels.job }} fail with a conflict"
           description: "Clients of {{ $labels.job }} ask for blocks that are taken, or retry with a stale revision. The nodes' logs name the clients. Runbook: `ipamctl runbook FrequentConflicts`"
 
+  # From `ipam-kube node-cidrs`, whose scrape job must be named `ipam-node-cidrs`.
+  - name: ipamd-node-cidrs
+    rules:
+      - alert: IPAMNodeCIDRsExhausted
+        expr: max by (cluster) (ipam_node_cidr_starved_nodes) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The pool of cluster {{ $labels.cluster }} has no pod CIDR for {{ $value }} of its Nodes"
+          description: "These Nodes cannot run pods. Grow the pool, or reclaim blocks in their grace period. Runbook: `ipamctl runbook IPAMNodeCIDRsExhausted`"
+
+      - alert: IPAMNodeCIDRConflict
+        expr: max by (cluster) (ipam_node_cidr_conflicts) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes of cluster {{ $labels.cluster }} have pod CIDRs that ipamd cannot hold for them"
+          description: "Pods elsewhere may have the same addresses. `ipamctl cluster recover --status` names the Nodes. Runbook: `ipamctl runbook IPAMNodeCIDRConflict`"
+
+      - alert: IPAMNodeCIDRControllerFailing
+        # Waiting Nodes come and go while a cluster grows, so they count only if no Node has got a CIDR meanwhile.
+        expr: |
+          count by (instance) (
+            up{job="ipam-node-cidrs"} == 0
+            or ipam_node_cidr_controller_up == 0
+            or (ipam_node_cidr_waiting_nodes > ipam_node_cidr_starved_nodes and increase(ipam_node_cidr_assignments_total[2m]) == 0)
+          )
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The node CIDR controller at {{ $labels.instance }} assigns no pod CIDRs"
+          description: "New Nodes cannot run pods. The log of the Deployment ipamd-node-cidrs gives the cause. Runbook: `ipamctl runbook IPAMNodeCIDRControllerFailing`"
+
   - name: ipamd-cluster
     rules:
       - alert: IPAMNodeDown

@@ -914,3 +914,82 @@ tests:
         exp_samples:
           - labels: 'pool:ipam_available_blocks:median{job="ipamd",tenant="kubeslice-avesha",pool="red",family="IPv4"}'
             value: 64
+
+  # The pool of east runs out, and is grown. west has a conflict for a while. Neither counts as a failing controller.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_node_cidr_starved_nodes{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '0x10 2x10 0x10'
+      - series: 'ipam_node_cidr_waiting_nodes{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '0x10 2x10 0x10'
+      - series: 'ipam_node_cidr_assignments_total{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '7x21 9x10'
+      - series: 'ipam_node_cidr_conflicts{job="ipam-node-cidrs",instance="west-1:7403",cluster="west"}'
+        values: '0x10 1x10 0x10'
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: IPAMNodeCIDRsExhausted
+      - eval_time: 12m
+        alertname: IPAMNodeCIDRsExhausted
+        exp_alerts:
+          - exp_labels:
+              cluster: east
+              severity: critical
+            exp_annotations:
+              summary: "The pool of cluster east has no pod CIDR for 2 of its Nodes"
+              description: "These Nodes cannot run pods. Grow the pool, or reclaim blocks in their grace period. Runbook: `ipamctl runbook IPAMNodeCIDRsExhausted`"
+      - eval_time: 22m
+        alertname: IPAMNodeCIDRsExhausted
+      - eval_time: 13m
+        alertname: IPAMNodeCIDRConflict
+      - eval_time: 14m
+        alertname: IPAMNodeCIDRConflict
+        exp_alerts:
+          - exp_labels:
+              cluster: west
+              severity: critical
+            exp_annotations:
+              summary: "Nodes of cluster west have pod CIDRs that ipamd cannot hold for them"
+              description: "Pods elsewhere may have the same addresses. `ipamctl cluster recover --status` names the Nodes. Runbook: `ipamctl runbook IPAMNodeCIDRConflict`"
+      - eval_time: 22m
+        alertname: IPAMNodeCIDRConflict
+      - eval_time: 20m
+        alertname: IPAMNodeCIDRControllerFailing
+
+  # In turn, for eight minutes each: the controller is down, cannot reach ipamd, serves a growing cluster, and leaves a Node waiting.
+  - interval: 1m
+    input_series:
+      - series: 'up{job="ipam-node-cidrs",instance="east-1:7403"}'
+        values: '0x7 1x31'
+      - series: 'ipam_node_cidr_controller_up{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '_x8 0x7 1x23'
+      - series: 'ipam_node_cidr_waiting_nodes{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '_x8 0x7 1x15 0x7'
+      - series: 'ipam_node_cidr_starved_nodes{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '_x8 0x31'
+      - series: 'ipam_node_cidr_assignments_total{job="ipam-node-cidrs",instance="east-1:7403",cluster="east"}'
+        values: '_x8 0x7 1+1x7 8x15'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: IPAMNodeCIDRControllerFailing
+      - eval_time: 5m
+        alertname: IPAMNodeCIDRControllerFailing
+        exp_alerts: &failing
+          - exp_labels:
+              instance: east-1:7403
+              severity: critical
+            exp_annotations:
+              summary: "The node CIDR controller at east-1:7403 assigns no pod CIDRs"
+              description: "New Nodes cannot run pods. The log of the Deployment ipamd-node-cidrs gives the cause. Runbook: `ipamctl runbook IPAMNodeCIDRControllerFailing`"
+      - eval_time: 15m
+        alertname: IPAMNodeCIDRControllerFailing
+        exp_alerts: *failing
+      - eval_time: 23m
+        alertname: IPAMNodeCIDRControllerFailing
+      - eval_time: 31m
+        alertname: IPAMNodeCIDRControllerFailing
+        exp_alerts: *failing
+      - eval_time: 33m
+        alertname: IPAMNodeCIDRControllerFailing
+      - eval_time: 5m
+        alertname: IPAMNodeDown

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: ipamd
-description: A replicated IPAM service, and optionally the pod network of its own cluster
+description: A replicated IPAM service, and optionally the pod network or the pod CIDRs of a Kubernetes cluster
 type: application
 version: 0.5.0
 appVersion: 0.5.0

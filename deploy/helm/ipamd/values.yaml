@@ -117,6 +117,31 @@ cni:
   # How long a Node must stay deleted before its addresses and blocks are released.
   deletedNodeGraceSeconds: 600
 
+# Give each Node its spec.podCIDRs, in place of kube-controller-manager. See docs/guides/node-pod-cidrs.md.
+nodeCidrs:
+  # The name of this Kubernetes cluster in ipamd. Setting it installs the controller.
+  cluster: ""
+  tenant: default
+  # The cluster's pool of each address family, the primary family first. Default: the pool with the cluster's name.
+  pools: []
+  # Record the CIDRs that Nodes have and report conflicts, but assign none.
+  recordOnly: false
+  # How long a Node must stay deleted before its CIDRs are released into their pool's grace period.
+  deletedNodeGraceSeconds: 600
+  # The address of the API server, if the Service `kubernetes` needs the pod network, as with Cilium in place of kube-proxy.
+  apiServerHost: ""
+  apiServerPort: 6443
+  # The port of the controller's metrics, or 0 for none. With an external ipamd, it is a port of the host.
+  metricsPort: 7403
+  nodeSelector: {}
+
+# Use an ipamd outside this cluster for nodeCidrs, and install none.
+external:
+  # Its URLs.
+  endpoints: []
+  # An existing Secret with the keys `token` and `ca.crt`. Required for https.
+  secretName: ""
+
 # A ValidatingAdmissionPolicy that stops `kubectl apply` from rolling out harmful values: true, false or auto. It needs
 # cluster-wide rights, so with auto, `helm upgrade` adds it only to a release with podNetwork or secondaryNetworks.
 admissionPolicy: auto

@@ -22,6 +22,9 @@ from checks.documents import Documents
 from checks.external import External
 from checks.installation import Context
 from checks.kubectl import KubernetesApi, install_python_client
+from checks.node_cidrs import NodeCidrs
+from checks.node_cidrs_benchmark import NodeCidrsBenchmark
+from checks.node_cidrs_guide import ExternalIpamd, IpamdInCluster
 from checks.pod_network import PodNetwork
 from checks.pod_network_reinstall import GrownNetwork, SecondaryNetworks
 from checks.pod_network_roll_call import RollCall
@@ -97,8 +100,28 @@ SUITES = {
     ),
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
     "external": (["--no-pod-network"], External, ["installing"], ["reinstalling"]),
+    "node-cidrs": (
+        ["--control-plane-only"],
+        NodeCidrs,
+        [],
+        ["recording", "conflicting", "sharing_a_name", "exhausting", "changing_the_plan", "releasing", "restoring",
+         "throttled", "churning"],
+    ),
+    "node-cidrs-guide": (
+        ["--node-cidrs", "--nodes", "4"],
+        ExternalIpamd,
+        ["switching"],
+        ["losing_ipamd", "restoring", "growing"],
+    ),
+    "node-cidrs-inside": (["--node-cidrs", "--nodes", "4"], IpamdInCluster, ["switching"], []),
+    "node-cidrs-benchmark": (
+        ["--control-plane-only"],
+        NodeCidrsBenchmark,
+        ["baseline", "assigning"],
+        ["idling", "idling_before"],
+    ),
 }
-QUICK = ["control-plane", "kubectl", "roll-call", "pod-network/installing"]
+QUICK = ["control-plane", "kubectl", "roll-call", "node-cidrs", "pod-network/installing"]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 

@@ -5,11 +5,12 @@ set -euo pipefail
 
 usage() {
     cat <<'END'
-usage: up.sh FOLDER [--nodes N] [--control-plane-only] [--no-pod-network] [--ipv6 dual|only] [--tools FOLDER]
+usage: up.sh FOLDER [--nodes N] [--control-plane-only] [--no-pod-network | --node-cidrs] [--ipv6 dual|only] [--tools FOLDER]
   --nodes N              machines, each with containerd, kubelet and kube-proxy, at most 9 [default: 3]
   --control-plane-only   etcd, kube-apiserver and kube-controller-manager, and nothing else
   --no-pod-network       the machines get no CNI configuration, and are NotReady until one is installed;
                          cluster DNS is expected at the Service address 10.96.0.10
+  --node-cidrs           kube-controller-manager gives each Node a CIDR, from which containerd configures the pod network
   --ipv6 dual|only       with --no-pod-network: machines and Services also, or only, have IPv6 addresses
   --tools FOLDER         where Kubernetes and Helm are installed, and kept [default: FOLDER/tools]
 
@@ -25,6 +26,7 @@ while (($# > 0)); do
         --ipv6) ipv6=${2:?}; shift ;;
         --control-plane-only) nodes=0 ;;
         --no-pod-network) pod_network=no ;;
+        --node-cidrs) pod_network=node-cidrs ;;
         --help) usage; exit ;;
         -*) usage >&2; exit 2 ;;
         *) folder=$1 ;;
@@ -176,6 +178,7 @@ exec "$(dirname "$(realpath "$0")")/cluster" run kubectl "$@"
 END
 chmod +x "$folder/bin/kubectl"
 printf 'nodes=%q\npod_network=%q\nipv6=%q\ntools=%q\n' "$nodes" "$pod_network" "$ipv6" "$tools" >"$state/settings"
+[[ $pod_network != node-cidrs ]] || printf '%s\n' --allocate-node-cidrs --cluster-cidr=10.244.0.0/16 >"$state/controller-manager.flags"
 make_keys
 ((nodes == 0)) || make_cgroups
 
@@ -194,4 +197,5 @@ for ((n = 1; n <= nodes; n++)); do
     await "node-$n" "$kubectl" get node "node-$n"
     [[ $pod_network == no ]] || await "node-$n" "$kubectl" wait --for=condition=Ready "node/node-$n"
 done
+[[ $pod_network != node-cidrs ]] || "$folder/bin/cluster" route-pods
 echo "Kubernetes is up after $SECONDS s: export PATH=$folder/bin:\$PATH"

@@ -12,7 +12,7 @@
 {{ if not (regexMatch "^v?0\\.[0-3]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
 {{- end }}
 
-{{/* Not empty if the image has what 0.5.0 added: the hook's check of the values, and the role for sticky addresses. */}}
+{{/* Not empty if the image has what 0.5.0 added: the hook's check of the values, the role for sticky addresses, and node CIDRs. */}}
 {{- define "ipamd.hasPreflight" -}}
 {{ if not (regexMatch "^v?0\\.[0-4]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
 {{- end }}
@@ -24,7 +24,7 @@
   {{- $service := lookup "v1" "Service" .Release.Namespace "ipamd" }}
   {{- $isWanted = or (include "ipamd.hasCni" .) (not $service) (dig "metadata" "annotations" "ipamd/values" "" $service) }}
 {{- end }}
-{{- if and $isWanted (include "ipamd.hasPreflight" .) }}true{{ end }}
+{{- if and $isWanted (include "ipamd.hasPreflight" .) (include "ipamd.hasServer" .) }}true{{ end }}
 {{- end }}
 
 {{/* The values that the hook ipamd-secrets compares with the cluster. */}}
@@ -57,6 +57,21 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{/* Not empty if the CNI plugin is installed. */}}
 {{- define "ipamd.hasCni" -}}
 {{ if or .Values.podNetwork.enabled .Values.secondaryNetworks.enabled }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the node CIDR controller is installed. The reused values of a release of 0.4.0 lack its key. */}}
+{{- define "ipamd.hasNodeCidrs" -}}
+{{ if (.Values.nodeCidrs | default dict).cluster }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if ipamd itself is installed. */}}
+{{- define "ipamd.hasServer" -}}
+{{ if not (.Values.external | default dict).endpoints }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if ipamd must accept this cluster's service account tokens. */}}
+{{- define "ipamd.trustsServiceAccounts" -}}
+{{ or (include "ipamd.hasCni" .) (include "ipamd.hasNodeCidrs" .) }}
 {{- end }}
 
 {{/* The label of the Nodes that run ipamd on the host network. */}}
@@ -100,7 +115,9 @@ ipamd/{{ .Release.Namespace }}
 
 {{/* Where pods reach ipamd. With the pod network, that needs neither DNS nor a Service. */}}
 {{- define "ipamd.endpoints" -}}
-{{- if .Values.podNetwork.enabled -}}
+{{- if not (include "ipamd.hasServer" .) -}}
+{{ join "," .Values.external.endpoints }}
+{{- else if .Values.podNetwork.enabled -}}
 {{ range $index, $host := .Values.podNetwork.hosts }}{{ if $index }},{{ end }}https://{{ include "ipamd.urlHost" $host }}:7400{{ end }}
 {{- else -}}
 https://ipamd.{{ .Release.Namespace }}.svc:7400

@@ -1,4 +1,5 @@
 {{- /* Secrets are made in the cluster, not in templates, so that `helm template` and Argo CD never see or replace them. */ -}}
+{{- if include "ipamd.hasServer" . }}
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $hasService := and .Values.secondaryNetworks.enabled (not .Values.podNetwork.enabled) }}
 {{- $rules := list
@@ -69,7 +70,7 @@ spec:
             - --tenant={{ .Values.cni.tenant }}
             {{- end }}
             {{- end }}
-            {{- if include "ipamd.hasCni" . }}
+            {{- if include "ipamd.trustsServiceAccounts" . }}
             - --issuer={{ .Values.serviceAccountIssuer }}
             {{- end }}
             {{- if .Values.aggregatedApi.enabled }}
@@ -90,3 +91,4 @@ spec:
         - name: tmp
           emptyDir:
             medium: Memory
+{{- end }}

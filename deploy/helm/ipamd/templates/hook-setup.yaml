@@ -3,7 +3,8 @@ The hook ipamd-setup runs after the rollout. If a range of the pod network chang
 pools before the rollout, so that a refusal changes nothing.
 */ -}}
 {{- $hooks := dict }}
-{{- if or (include "ipamd.hasCni" .) .Values.backup.enabled .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
+{{- $hasWork := or (include "ipamd.trustsServiceAccounts" .) .Values.backup.enabled .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
+{{- if and $hasWork (include "ipamd.hasServer" .) }}
   {{- $_ := set $hooks "ipamd-setup" "post-install,post-upgrade,post-rollback" }}
 {{- end }}
 {{- if ne (include "ipamd.podCidrs" .) (include "ipamd.installedPodCidrs" .) }}
@@ -79,6 +80,10 @@ spec:
             {{- end }}
             {{- if .Values.aggregatedApi.projects }}
             - --aggregated-projects
+            {{- end }}
+            {{- if include "ipamd.hasNodeCidrs" . }}
+            - --node-cidr-cluster={{ .Values.nodeCidrs.cluster }}
+            - --node-cidr-tenant={{ .Values.nodeCidrs.tenant }}
             {{- end }}
             {{- if .Values.backup.enabled }}
             - --backup-token

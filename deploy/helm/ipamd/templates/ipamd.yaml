@@ -1,3 +1,4 @@
+{{- if include "ipamd.hasServer" . }}
 {{- $pods := .Values.podNetwork }}
 {{- $settings := dict
   "IPAMD_DATA_DIR" "/data"
@@ -149,7 +150,7 @@ spec:
     spec:
       {{- include "ipamd.pod" . | nindent 6 }}
       # Only to fetch the keys that sign service account tokens.
-      automountServiceAccountToken: {{ ne (include "ipamd.hasCni" .) "" }}
+      automountServiceAccountToken: {{ ne (include "ipamd.trustsServiceAccounts" .) "" }}
       # 3 s for preStop, up to 60 s until it is this node's turn to stop, 15 s to stop.
       terminationGracePeriodSeconds: 90
       {{- if $pods.enabled }}
@@ -205,7 +206,7 @@ spec:
             - name: IPAMD_CLUSTER_DNS
               value: ipamd-peers.$(NAMESPACE).svc:7401
             {{- end }}
-            {{- if include "ipamd.hasCni" . }}
+            {{- if include "ipamd.trustsServiceAccounts" . }}
             {{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" }}
             {{- $apiServer := empty (include "ipamd.hasIpv6Hosts" .) | ternary "$(KUBERNETES_SERVICE_HOST)" "[$(KUBERNETES_SERVICE_HOST)]" }}
             {{- $own := printf "%s,audience=ipamd,keys=https://%s:$(KUBERNETES_SERVICE_PORT)/openid/v1/jwks,ca=%s/ca.crt,token=%s/token" .Values.serviceAccountIssuer $apiServer $account $account }}
@@ -341,3 +342,4 @@ spec:
           requests:
             storage: {{ .Values.storage.size }}
   {{- end }}
+{{- end }}

@@ -1,5 +1,6 @@
 {{- if .Values.monitoring.enabled }}
 {{- $labels := merge (dict "app.kubernetes.io/name" "ipamd") .Values.monitoring.labels }}
+{{- if include "ipamd.hasServer" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -23,6 +24,24 @@ spec:
         credentials:
           name: ipamd-metrics
           key: token
+{{- end }}
+{{- if and (include "ipamd.hasNodeCidrs" .) .Values.nodeCidrs.metricsPort }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: ipamd-node-cidrs
+  labels: {{ toJson $labels }}
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipamd-node-cidrs
+  podMetricsEndpoints:
+    - port: metrics
+      # The rules take a job whose name starts with `ipamd` for a cluster of ipamd nodes.
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: ipam-node-cidrs}
+{{- end }}
 {{- range list "alerts" "recording" }}
 ---
 apiVersion: monitoring.coreos.com/v1

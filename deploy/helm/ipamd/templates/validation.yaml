@@ -52,6 +52,41 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- fail "tls.certManager.issuerRef is set, but tls.certManager.enabled is false" }}
 {{- end }}
 
+{{- $nodeCidrs := .Values.nodeCidrs | default dict }}
+{{- $external := .Values.external | default dict }}
+{{- if $nodeCidrs.cluster }}
+  {{- if not (include "ipamd.hasPreflight" .) }}
+    {{- fail "nodeCidrs needs the image of 0.5.0 or later" }}
+  {{- end }}
+  {{- if $pods.enabled }}
+    {{- fail "nodeCidrs cannot be used with podNetwork, whose plugin does not read a Node's CIDR" }}
+  {{- end }}
+{{- else if or $nodeCidrs.pools $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $external.endpoints }}
+  {{- fail "nodeCidrs or external has a value, but nodeCidrs.cluster is empty: give this Kubernetes cluster a name" }}
+{{- end }}
+{{- if and $external.secretName (not $external.endpoints) }}
+  {{- fail "external.secretName is set, but external.endpoints is empty" }}
+{{- end }}
+{{- range $external.endpoints }}
+  {{- if ne (hasPrefix "https:" .) (not (empty $external.secretName)) }}
+    {{- fail (printf "external.endpoints has %s: https needs external.secretName, and a token needs https" .) }}
+  {{- end }}
+{{- end }}
+{{- if $external.endpoints }}
+  {{- $ofServer := dict "secondaryNetworks" .Values.secondaryNetworks.enabled "aggregatedApi" .Values.aggregatedApi.enabled
+    "backup" .Values.backup.enabled "sso" $sso.issuer "env" .Values.env "nodeSelector" .Values.nodeSelector
+    "tls" (or .Values.tls.certManager.enabled .Values.tls.extraNames) "storage" .Values.storage.className
+    "replicas" (ne (int .Values.replicas) 3) }}
+  {{- range $name, $isSet := $ofServer }}
+    {{- if $isSet }}
+      {{- fail (printf "%s does not apply with external.endpoints, since the chart then installs no ipamd" $name) }}
+    {{- end }}
+  {{- end }}
+  {{- if lookup "v1" "Service" .Release.Namespace "ipamd" }}
+    {{- fail "external.endpoints would remove the ipamd of this namespace. Install the controller in another one" }}
+  {{- end }}
+{{- end }}
+
 {{- if $pods.enabled }}
   {{- if not $pods.hosts }}
     {{- fail "podNetwork.hosts is empty: list the addresses of three Kubernetes nodes, as in --set 'podNetwork.hosts={10.0.0.1,10.0.0.2,10.0.0.3}'" }}
@@ -157,8 +192,12 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- if ne $tenant .Values.cni.tenant }}
     {{- fail (printf "cni.tenant is %s, but this cluster uses the tenant %s. If no pod uses its addresses, delete ConfigMap ipamd-tenant" .Values.cni.tenant $tenant) }}
   {{- end }}
+{{- end }}
+
+{{- if or (include "ipamd.hasCni" .) $external.endpoints }}
   {{- $level := lookup "v1" "Namespace" "" .Release.Namespace | dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" }}
+  {{- $need := empty (include "ipamd.hasCni" .) | ternary "the node CIDR controller needs the host's network" "the agent needs the host's network and directories" }}
   {{- if ne $level "privileged" }}
-    {{- fail (printf "the agent needs the host's network and directories, which the Pod Security level %s forbids: kubectl label namespace %s --overwrite pod-security.kubernetes.io/enforce=privileged" $level .Release.Namespace) }}
+    {{- fail (printf "%s, which the Pod Security level %s forbids: kubectl label namespace %s --overwrite pod-security.kubernetes.io/enforce=privileged" $need $level .Release.Namespace) }}
   {{- end }}
 {{- end }}

@@ -33,6 +33,13 @@ BAD_VALUES = {
     f"{POD_NETWORK},podNetwork.cidr6=10.0.0.0/8": "must be an IPv6 CIDR",
     f"{POD_NETWORK},podNetwork.cidr6=fd00:244::/56,podNetwork.mtu=1000": "IPv6 needs at least 1280",
     f"{POD_NETWORK},tls.certManager.enabled=true": "cannot be used with podNetwork",
+    f"{POD_NETWORK},nodeCidrs.cluster=east": "nodeCidrs cannot be used with podNetwork",
+    "nodeCidrs.recordOnly=true": "nodeCidrs.cluster is empty",
+    "nodeCidrs.cluster=a/b": "cluster",
+    "nodeCidrs.cluster=east,nodeCidrs.pools={a,b,c}": "pools",
+    "nodeCidrs.cluster=east,external.secretName=s": "external.endpoints is empty",
+    "nodeCidrs.cluster=east,external.endpoints={https://ipamd}": "https needs external.secretName",
+    "nodeCidrs.cluster=east,external.endpoints={http://ipamd},backup.enabled=true": "backup does not apply",
 }
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 GRACE_SECONDS = 2

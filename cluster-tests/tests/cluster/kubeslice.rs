@@ -104,6 +104,86 @@ async fn imported_slice_keeps_its_subnets_and_their_size() -> Result<()> {
     Ok(())
 }
 
+/// A `SliceIpam` of 10.1.0.0/16 with subnets of /26, each as its cluster and the third octet.
+fn slice_ipam(namespace: &str, name: &str, subnets: &[(&str, u8)]) -> Value {
+    let subnet = |(cluster, octet): &(&str, u8)| json!({"clusterName": cluster, "subnet": format!("10.1.{octet}.0/26")});
+    json!({
+        "kind": "SliceIpam", "metadata": {"name": name, "namespace": namespace},
+        "spec": {"sliceSubnet": "10.1.0.0/16", "subnetSize": 26},
+        "status": {"allocatedSubnets": subnets.iter().map(subnet).collect::<Vec<_>>()},
+    })
+}
+
+fn write_list(terminal: &IpamctlTerminal, file: &str, items: &[Value]) -> Result<()> {
+    terminal.write(file, &json!({"kind": "List", "items": items}).to_string())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn import_puts_each_slice_into_its_own_tenant_and_pool() -> Result<()> {
+    let (_cluster, terminal) = start(&["tenant create t; tenant create kubeslice-a"]).await?;
+    let other = slice_ipam("kubeslice-a", "red", &[("a", 9), ("b", 0)]);
+    let isolated = slice_ipam("kubeslice-t", "iso", &[("c", 7)]);
+    let red = slice_ipam("kubeslice-t", "red", &[("a", 2)]);
+    write_list(&terminal, "red.json", std::slice::from_ref(&red))?;
+    write_list(&terminal, "all.json", &[other, red, isolated])?;
+    write_slice(&terminal, "slice", json!({"clusters": ["a", "b"]}))?;
+    check_transcript(
+        &terminal,
+        "
+        import --from kubeslice red.json --dry-run | 0 | 10.1.0.0/16 would be pool red
+        import --from kubeslice red.json --tenant kubeslice-a | 1 | import it with --tenant kubeslice-t
+        import --from kubeslice red.json | 0 | CREATED
+        import --from kubeslice all.json --dry-run | 5 | overlaps 10.1.0.0/16 of pool red
+        pool create iso --cidr 10.1.0.0/16 --space iso | 0 | created
+        import --from kubeslice all.json | 0 | slice iso has subnets of /26, and its pool is not limited to that
+        import --from kubeslice all.json | 0 | 2 rows skipped: it is of another project
+        claim list --pool iso | 0 | 10.1.7.0/26
+        apply -f slice --prune --yes | 0 | 1 created, 2 changed, 0 unchanged, 0 deleted
+        import --from kubeslice all.json --tenant kubeslice-a | 0 | 2 rows skipped
+        claim show kubeslice-a.red.a --tenant kubeslice-a | 0 | 10.1.9.0/26",
+    )?;
+    assert_eq!(
+        subnets(&terminal)?.into_values().collect::<Vec<_>>(),
+        ["10.1.2.0/26", "10.1.0.0/26", "10.1.7.0/26"]
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_gets_no_second_subnet_by_an_import_or_a_recovery() -> Result<()> {
+    let (_lost, mut terminal) = start(&["tenant create t"]).await?;
+    let slice = json!({"clusters": ["a", "b"], "subnetSize": 26});
+    write_slice(&terminal, "slice", slice)?;
+    let mut new = slice_ipam("kubeslice-t", "new", &[]);
+    new["spec"]["sliceSubnet"] = "10.2.0.0/16".into();
+    new["status"]["allocatedSubnets"] = json!([{"clusterName": "c", "subnet": "10.2.3.0/26"}]);
+    let red = slice_ipam("kubeslice-t", "red", &[("a", 0), ("b", 6)]);
+    write_list(&terminal, "red.json", std::slice::from_ref(&red))?;
+    write_list(&terminal, "now.json", &[red, new])?;
+    check_transcript(
+        &terminal,
+        "
+        apply -f slice | 0 | 10.1.0.64/26
+        cluster backup backup | 0 | saved
+        import --from kubeslice red.json | 5 | red.b
+        claim create kubeslice-t.red.b --pool red --owner b | 0 | created
+        apply -f slice | 1 | a cluster has two claims in pool t/red",
+    )?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        "
+        cluster recover --from kubeslice now.json | 0 | pool new opened
+        apply -f slice | 0 | 0 created",
+    )?;
+    assert_eq!(
+        subnets(&terminal)?.into_values().collect::<Vec<_>>(),
+        ["10.1.0.0/26", "10.1.6.0/26", "10.2.3.0/26"]
+    );
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_slice_is_refused_by_its_field_and_changes_nothing() -> Result<()> {
     let (_cluster, terminal) = start(&["tenant create t"]).await?;
@@ -125,7 +205,7 @@ async fn invalid_slice_is_refused_by_its_field_and_changes_nothing() -> Result<(
         (json!({"sliceSubnet": "10.1.0.0/26"}), "spec.subnetSize"),
         (
             json!({"subnetSize": 31}),
-            "spec.subnetSize is 31; allowed: 16 to 30",
+            "spec.subnetSize is 31; allowed: a number from 16 to 30",
         ),
         (json!({"subnetSize": "24"}), "spec.subnetSize is \"24\""),
         (
@@ -166,6 +246,15 @@ async fn invalid_slice_is_refused_by_its_field_and_changes_nothing() -> Result<(
         apply -f slice --tenant other | 4 | kubeslice-t",
     )?;
     assert_eq!(terminal.run_ok("t", "pool list -o name")?, "");
+
+    terminal.run_ok("t", "apply -f slice")?;
+    let public = json!({"sliceSubnet": "8.1.0.0/16", "clusters": ["a"]});
+    write_slice(&terminal, "slice", public)?;
+    check_transcript(
+        &terminal,
+        "\napply -f slice | 6 | no cluster of slice red is added",
+    )?;
+    assert!(subnets(&terminal)?.is_empty());
     Ok(())
 }
 
@@ -185,6 +274,16 @@ async fn cluster_has_one_subnet_through_random_lists() -> Result<()> {
             terminal.run_ok("t", "apply -f slice")?;
         }
         holders.extend(listed);
+        if random.random() {
+            let saved = subnets(&terminal)?.into_iter();
+            let saved =
+                saved.map(|(cluster, subnet)| json!({"clusterName": cluster, "subnet": subnet}));
+            let mut own = slice_ipam("kubeslice-t", "red", &[]);
+            own["status"]["allocatedSubnets"] = saved.collect();
+            let other = slice_ipam("kubeslice-a", "red", &[("c", 200), ("d", 201)]);
+            write_list(&terminal, "saved.json", &[other, own])?;
+            terminal.run_ok("t", "import --from kubeslice saved.json")?;
+        }
         let subnets = subnets(&terminal)?;
         ensure!(subnets.keys().eq(&holders), "{subnets:?}, not {holders:?}");
         for (cluster, subnet) in subnets {

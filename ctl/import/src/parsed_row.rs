@@ -1,6 +1,7 @@
 //! The result of parsing one imported row: a claim, a pool, or the reason why it is neither.
 
 use allocator::name::Name;
+use allocator::prefix::Prefix;
 use api::requests::path::block;
 use ctl_core::clock;
 use serde_json::{Map, Value, json};
@@ -23,6 +24,8 @@ pub(crate) enum ParsedRow {
     Class(Map<String, Value>),
     /// Fields of the tenant, from a Terraform state.
     Tenant(Map<String, Value>),
+    /// A slice of `KubeSlice`, which becomes several rows.
+    Slice(Box<Slice>),
     /// The row is intentionally not imported.
     Skipped(String),
     /// The object is skipped because it is of another kind.
@@ -31,6 +34,18 @@ pub(crate) enum ParsedRow {
     Invalid(String),
     /// Not a row, but a note about the file.
     Remark(String),
+}
+
+/// What a `SliceIpam` states.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Slice {
+    /// Empty if it has none.
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) range: Option<Prefix>,
+    pub(crate) subnet_size: Option<u64>,
+    /// One for each subnet.
+    pub(crate) rows: Vec<ParsedRow>,
 }
 
 /// The field of a claim's row that says why the rest of it cannot be read. Its block is still reserved.

@@ -417,6 +417,7 @@ mod tests {
                     ParsedRow::Class(fields) => format!("{line} class {}", Value::from(fields)),
                     ParsedRow::Tenant(fields) => format!("{line} tenant {}", Value::from(fields)),
                     ParsedRow::Pool(fields) => format!("{line} pool {}", Value::from(fields)),
+                    ParsedRow::Slice(slice) => format!("{line} {slice:?}"),
                     ParsedRow::Remark(text) => format!("{line} remark: {text}"),
                     ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => {
                         format!("{line} skipped: {reason}")

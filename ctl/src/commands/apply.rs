@@ -155,15 +155,23 @@ impl<'a> ApplyRun<'a> {
     async fn apply_documents(&mut self) {
         let documents = std::mem::take(&mut self.documents);
         let progress = Progress::for_items(documents.len());
+        let (slices, mut failed_slices) = (std::mem::take(&mut self.slices), Vec::<&Slice>::new());
         let mut drained = Vec::new();
         for (index, document) in documents.iter().enumerate() {
             progress.done(index);
+            // The clusters would get subnets of the old range or size.
+            if failed_slices
+                .iter()
+                .any(|it| it.claims.contains(&document.key))
+            {
+                continue;
+            }
             // A plan reports all differences at once.
             let open = document.undrained().filter(|_| !self.is_plan);
             match self.apply_document(open.as_ref().unwrap_or(document)).await {
                 Ok(step) => {
                     if open.is_some() {
-                        drained.push((index, document));
+                        drained.push((self.steps.len(), document));
                     }
                     self.planned.record_step(document.key.clone(), &step);
                     self.steps.push(step);
@@ -171,6 +179,10 @@ impl<'a> ApplyRun<'a> {
                 Err(error) => {
                     let goes_on = !is_outage(&error);
                     self.report_failure(document, error, &progress);
+                    if let Some(slice) = slices.iter().find(|it| it.pool == document.key) {
+                        progress.note(&format!("no cluster of slice {} is added", slice.pool.name));
+                        failed_slices.push(slice);
+                    }
                     if !goes_on {
                         self.untried_count = documents.len() - index - 1;
                         break;

@@ -1,6 +1,7 @@
 //! Compares the slices in the files of `ipamctl apply` with their pools, before anything is applied.
 //!
 //! 1. A cluster that owns a claim in the pool keeps it, whatever its name: an import names claims after their namespace too.
+//!    If it has one under each name, nothing is applied, since either may be the subnet in use.
 //! 2. A cluster has left if the files lack its claim, which is named `SLICE.CLUSTER` or `NAMESPACE.SLICE.CLUSTER`. Other claims
 //!    in the pool are left alone.
 
@@ -41,21 +42,27 @@ pub(super) async fn compare_slice(
         tenant: tenant.clone(),
         name: claim.name.clone(),
     };
+    let is_of_slice = |claim: &&Claim| {
+        cluster_of(claim)
+            .is_some_and(|it| format!(".{}", claim.name).ends_with(&format!(".{name}.{it}")))
+    };
     for document in documents.iter_mut() {
         if document.key == slice.pool {
             set_default_subnet_size(document, pool.as_ref());
         } else if slice.claims.contains(&document.key) {
             let cluster = document.fields["owner"].as_str();
             let owned = claims.iter().filter(|claim| cluster_of(claim) == cluster);
-            if let Some(claim) = owned.min_by_key(|claim| claim.name != document.key.name) {
+            if let [one, other, ..] = owned.clone().filter(is_of_slice).collect::<Vec<_>>()[..] {
+                return Err(two_subnets_error(slice, [one, other]));
+            }
+            if let Some(claim) = owned.min_by_key(|claim| !is_of_slice(claim)) {
                 document.key = key_of(claim);
                 document.fields["name"] = claim.name.as_str().into();
             }
         }
     }
-    let departed = claims.iter().filter_map(|claim| {
+    let departed = claims.iter().filter(is_of_slice).filter_map(|claim| {
         let (cluster, key) = (cluster_of(claim)?, key_of(claim));
-        let is_of_slice = format!(".{}", claim.name).ends_with(&format!(".{name}.{cluster}"));
         let is_listed = documents.iter().any(|document| {
             let fields = &document.fields;
             document.key == key
@@ -63,13 +70,21 @@ pub(super) async fn compare_slice(
                     && fields.get("owner").is_some_and(|owner| owner == cluster))
         });
         let subnet = claim.status.allocated_cidr;
-        (is_of_slice && !is_listed).then(|| DepartedCluster {
+        (!is_listed).then(|| DepartedCluster {
             claim: key,
             generation: claim.status.generation,
             description: format!("cluster {cluster} has left slice {name}, and keeps {subnet}"),
         })
     });
     Ok(departed.collect())
+}
+
+fn two_subnets_error(slice: &Slice, claims: [&Claim; 2]) -> CliError {
+    let [one, other] = claims.map(|it| format!("{} ({})", it.name, it.status.allocated_cidr));
+    CliError::File(format!(
+        "a cluster has two claims in {}: {one} and {other}. Release the one that it does not use; nothing was applied",
+        slice.pool
+    ))
 }
 
 fn cluster_of(claim: &Claim) -> Option<&str> {

@@ -120,12 +120,13 @@ pub fn foreign_kind_hint(api_version: Option<&str>, kind: &str) -> Option<String
             "whereabouts",
             "import its addresses: ipamctl import --from whereabouts",
         ),
-        ("controller.kubeslice.io", "SliceConfig") => {
-            ("KubeSlice", "ipamctl apply reads the version v1alpha1")
-        }
+        ("controller.kubeslice.io", "SliceConfig") => (
+            "KubeSlice",
+            "only ipamctl apply reads it, in version v1alpha1",
+        ),
         ("controller.kubeslice.io", _) => (
             "KubeSlice",
-            "import its subnets: ipamctl import --from kubeslice",
+            "ipamctl import and cluster recover read its subnets with --from kubeslice",
         ),
         ("ipam.metal3.io", _) => ("metal3", "create a Pool from its ranges"),
         ("ipam.cluster.x-k8s.io", _) => (

@@ -27,6 +27,17 @@ pub(super) fn is_slice_config(api_version: Option<&str>, kind: &str) -> bool {
     kind == "SliceConfig" && api_version.is_none_or(|it| it == format!("{KUBESLICE}/{VERSION}"))
 }
 
+/// The fields of a slice's pool, without those of its subnet size.
+pub fn slice_pool_fields(name: Value, range: Value) -> Map<String, Value> {
+    let fields = [
+        ("name", name),
+        ("cidrs", vec![range].into()),
+        ("graceSeconds", GRACE_SECONDS.into()),
+        ("privateOnly", true.into()),
+    ];
+    Map::from_iter(fields.map(|(field, value)| (field.to_owned(), value)))
+}
+
 /// The pool of a slice, and the claims of its clusters. `default_tenant` is that of the command line.
 pub(super) fn unwrap_slice_config(
     location: &DocumentLocation,
@@ -58,15 +69,13 @@ pub(super) fn unwrap_slice_config(
     };
 
     let name = metadata.name.unwrap_or_default();
-    let fields = json!({
-        "name": name, "cidrs": [spec["sliceSubnet"]], "graceSeconds": GRACE_SECONDS, "privateOnly": true,
-    });
+    let fields = slice_pool_fields(name.clone(), spec["sliceSubnet"].clone());
     let paths = [
         ("name", "metadata.name"),
         ("annotations", "metadata.annotations"),
         ("cidrs[0]", "spec.sliceSubnet"),
     ];
-    let mut pool = document(Kind::Pool, fields, &paths);
+    let mut pool = document(Kind::Pool, fields.into(), &paths);
     let annotations = metadata.annotations;
     pool.fields
         .extend(annotations.map(|it| ("annotations".to_owned(), it)));
@@ -136,7 +145,7 @@ fn spec_errors(location: &DocumentLocation, spec: &Map<String, Value>) -> Vec<Va
     let sizes = slice_ipam::SUBNET_SIZES;
     let number = size.as_u64().and_then(|it| u8::try_from(it).ok());
     if !size.is_null() && !number.is_some_and(|it| sizes.contains(&it)) {
-        let allowed = format!("{} to {}", sizes.start(), sizes.end());
+        let allowed = format!("a number from {} to {}", sizes.start(), sizes.end());
         refuse("subnetSize", size, &allowed);
     }
     if !clusters.is_null() && !clusters.is_array() {

@@ -2,6 +2,7 @@
 //!
 //! Classes and pools come first, then the rows that are streamed, then the rows of tables.
 
+mod slices;
 mod tables;
 
 use std::collections::VecDeque;
@@ -146,8 +147,11 @@ impl<'a> ImportPipeline<'a> {
             held_mentions: Vec::new(),
         };
         prepare(&mut pipeline.sheets);
-        for (location, parsed) in leading_rows {
+        for (location, parsed) in pipeline.expand_slices(leading_rows).await? {
             let location = pipeline.assign_row_number(location, &parsed);
+            if matches!(parsed, ParsedRow::Claim(_)) {
+                pipeline.queue_classes_and_pools();
+            }
             pipeline.process_parsed_row(location, parsed).await?;
         }
         if pipeline.sheets.row_count() > 0
@@ -291,6 +295,10 @@ impl<'a> ImportPipeline<'a> {
                     Err(problem) => ImportStep::refused(location, &problem),
                 }
             }
+            ParsedRow::Slice(_) => ImportStep::invalid(
+                location,
+                "a SliceIpam needs a file without other claims".to_owned(),
+            ),
             ParsedRow::Tenant(_) => ImportStep::skipped(location, "it is the tenant itself"),
             ParsedRow::Remark(text) => ImportStep::Note(format!("{}: {text}", location.file)),
             ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => {

@@ -7,7 +7,7 @@
 use serde_json::Value;
 
 use super::{build_claim_fields, skip_other_kind, string_at_path};
-use crate::parsed_row::ParsedRow;
+use crate::parsed_row::{ParsedRow, Slice};
 
 pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
     if string_at_path(item, &["kind"]) != "SliceIpam" {
@@ -19,32 +19,35 @@ pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
     };
     let namespace = string_at_path(item, &["metadata", "namespace"]);
     let subnets = item["status"]["allocatedSubnets"].as_array();
-    subnets
-        .into_iter()
-        .flatten()
-        .map(|subnet| {
-            let cluster = string_at_path(subnet, &["clusterName"]);
-            // A released subnet has no holder.
-            if string_at_path(subnet, &["status"]) == "Released" {
-                return ParsedRow::Skipped(format!("cluster {cluster} has left slice {slice}"));
-            }
-            let short = format!("{slice}.{cluster}");
-            let name = match namespace {
-                "" => short.clone(),
-                namespace => format!("{namespace}.{short}"),
-            };
-            let labels = [
-                ("slice", slice),
-                ("cluster", cluster),
-                ("namespace", namespace),
-            ];
-            let mut fields =
-                build_claim_fields(&name, string_at_path(subnet, &["subnet"]), cluster, &labels);
-            if !namespace.is_empty() {
-                fields.insert("formerly".to_owned(), short.into());
-                fields.insert("spaceIfThere".to_owned(), namespace.into());
-            }
-            ParsedRow::Claim(fields)
-        })
-        .collect()
+    let rows = subnets.into_iter().flatten().map(|subnet| {
+        let cluster = string_at_path(subnet, &["clusterName"]);
+        // A released subnet has no holder.
+        if string_at_path(subnet, &["status"]) == "Released" {
+            return ParsedRow::Skipped(format!("cluster {cluster} has left slice {slice}"));
+        }
+        let short = format!("{slice}.{cluster}");
+        let name = match namespace {
+            "" => short.clone(),
+            namespace => format!("{namespace}.{short}"),
+        };
+        let labels = [
+            ("slice", slice),
+            ("cluster", cluster),
+            ("namespace", namespace),
+        ];
+        let mut fields =
+            build_claim_fields(&name, string_at_path(subnet, &["subnet"]), cluster, &labels);
+        if !namespace.is_empty() {
+            fields.insert("formerly".to_owned(), short.into());
+            fields.insert("spaceIfThere".to_owned(), namespace.into());
+        }
+        ParsedRow::Claim(fields)
+    });
+    vec![ParsedRow::Slice(Box::new(Slice {
+        namespace: namespace.to_owned(),
+        name: slice.to_owned(),
+        range: string_at_path(item, &["spec", "sliceSubnet"]).parse().ok(),
+        subnet_size: item["spec"]["subnetSize"].as_u64(),
+        rows: rows.collect(),
+    }))]
 }

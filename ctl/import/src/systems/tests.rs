@@ -11,6 +11,10 @@ fn check_imported_claims(from: &SourceSystem, printed: &str, expected: &Expect) 
     let messages: Vec<String> = items
         .iter()
         .flat_map(|item| parse_source_claims(from, item))
+        .flat_map(|parsed| match parsed {
+            ParsedRow::Slice(slice) => slice.rows,
+            parsed => vec![parsed],
+        })
         .map(describe_parsed_row)
         .collect();
     expected.assert_eq(&messages.join("\n"));
@@ -21,7 +25,11 @@ fn describe_parsed_row(parsed: ParsedRow) -> String {
         ParsedRow::Claim(fields) => Value::from(fields).to_string(),
         ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => format!("skipped: {reason}"),
         ParsedRow::Invalid(reason) => format!("wrong: {reason}"),
-        ParsedRow::Pool(_) | ParsedRow::Class(_) | ParsedRow::Tenant(_) | ParsedRow::Remark(_) => {
+        ParsedRow::Pool(_)
+        | ParsedRow::Slice(_)
+        | ParsedRow::Class(_)
+        | ParsedRow::Tenant(_)
+        | ParsedRow::Remark(_) => {
             panic!("{parsed:?}")
         }
     }

@@ -120,27 +120,33 @@ fn write_list(terminal: &IpamctlTerminal, file: &str, items: &[Value]) -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_puts_each_slice_into_its_own_tenant_and_pool() -> Result<()> {
-    let (_cluster, terminal) = start(&["tenant create t; tenant create kubeslice-a"]).await?;
+    let (_cluster, terminal) =
+        start(&["tenant create t; tenant create kubeslice-a; tenant create acme"]).await?;
     let other = slice_ipam("kubeslice-a", "red", &[("a", 9), ("b", 0)]);
     let isolated = slice_ipam("kubeslice-t", "iso", &[("c", 7)]);
     let red = slice_ipam("kubeslice-t", "red", &[("a", 2)]);
     write_list(&terminal, "red.json", std::slice::from_ref(&red))?;
+    write_list(&terminal, "other.json", std::slice::from_ref(&other))?;
     write_list(&terminal, "all.json", &[other, red, isolated])?;
     write_slice(&terminal, "slice", json!({"clusters": ["a", "b"]}))?;
     check_transcript(
         &terminal,
         "
         import --from kubeslice red.json --dry-run | 0 | 10.1.0.0/16 would be pool red
-        import --from kubeslice red.json --tenant kubeslice-a | 1 | import it with --tenant kubeslice-t
-        import --from kubeslice red.json | 0 | CREATED
-        import --from kubeslice all.json --dry-run | 5 | overlaps 10.1.0.0/16 of pool red
-        pool create iso --cidr 10.1.0.0/16 --space iso | 0 | created
+        import --from kubeslice red.json --tenant kubeslice-a | 1 | it is of the namespace kubeslice-t
+        import --from kubeslice all.json --dry-run | 6 | slice iso overlaps slice red
+        pool create iso --cidr 10.1.0.0/16 --space kubeslice-t | 0 | created
         import --from kubeslice all.json | 0 | slice iso has subnets of /26, and its pool is not limited to that
-        import --from kubeslice all.json | 0 | 2 rows skipped: it is of another project
+        import --from kubeslice all.json | 0 | 2 rows skipped: it is of the namespace kubeslice-a
+        import --from kubeslice other.json | 1 | every row was skipped
         claim list --pool iso | 0 | 10.1.7.0/26
         apply -f slice --prune --yes | 0 | 1 created, 2 changed, 0 unchanged, 0 deleted
         import --from kubeslice all.json --tenant kubeslice-a | 0 | 2 rows skipped
-        claim show kubeslice-a.red.a --tenant kubeslice-a | 0 | 10.1.9.0/26",
+        claim show kubeslice-a.red.a --tenant kubeslice-a | 0 | 10.1.9.0/26
+        import --from kubeslice other.json --tenant acme | 1 | every row was skipped
+        pool create all --cidr 10.0.0.0/8 --tenant acme | 0 | created
+        import --from kubeslice other.json --tenant acme | 0 | slice red of namespace kubeslice-a goes to pool all
+        import --from kubeslice other.json --tenant acme | 0 | UNCHANGED",
     )?;
     assert_eq!(
         subnets(&terminal)?.into_values().collect::<Vec<_>>(),
@@ -160,12 +166,17 @@ async fn cluster_gets_no_second_subnet_by_an_import_or_a_recovery() -> Result<()
     let red = slice_ipam("kubeslice-t", "red", &[("a", 0), ("b", 6)]);
     write_list(&terminal, "red.json", std::slice::from_ref(&red))?;
     write_list(&terminal, "now.json", &[red, new])?;
+    write_list(
+        &terminal,
+        "other.json",
+        &[slice_ipam("kubeslice-a", "red", &[("b", 0)])],
+    )?;
     check_transcript(
         &terminal,
         "
         apply -f slice | 0 | 10.1.0.64/26
         cluster backup backup | 0 | saved
-        import --from kubeslice red.json | 5 | red.b
+        import --from kubeslice red.json | 5 | If the slice was applied before its import
         claim create kubeslice-t.red.b --pool red --owner b | 0 | created
         apply -f slice | 1 | a cluster has two claims in pool t/red",
     )?;
@@ -174,6 +185,7 @@ async fn cluster_gets_no_second_subnet_by_an_import_or_a_recovery() -> Result<()
     check_transcript(
         &terminal,
         "
+        cluster recover --from kubeslice other.json | 0 | 0 added, 0 replaced
         cluster recover --from kubeslice now.json | 0 | pool new opened
         apply -f slice | 0 | 0 created",
     )?;

@@ -104,6 +104,14 @@ impl ImportStep {
                 "{detail} If it belongs to another network, create a pool with --space {space}, and import without --pool."
             );
         }
+        if problem.known_code() == Some(Code::ClaimMismatch)
+            && !location.former_name.is_empty()
+            && location.former_name == location.name
+        {
+            detail = format!(
+                "{detail} If the slice was applied before its import, its claims are wrong: delete its pool with --cascade, and import again."
+            );
+        }
         Self::Refused {
             location,
             code: problem.code.clone(),

@@ -54,6 +54,11 @@ pub(super) fn unwrap_slice_config(
         default_tenant.is_some_and(|tenant| slice_ipam::namespace(tenant) == *namespace)
     };
     let tenant = metadata.namespace.filter(|it| !is_default(it));
+    let stated = tenant.as_deref().and_then(|it| Name::new(it).ok());
+    let namespace = stated
+        .as_ref()
+        .or(default_tenant)
+        .map(slice_ipam::namespace);
     let document = |kind, fields: Value, paths: &[(&'static str, &str)]| {
         let mut fields = fields.as_object().cloned().unwrap_or_default();
         fields.extend(metadata.labels.clone().map(|it| ("labels".to_owned(), it)));
@@ -97,8 +102,8 @@ pub(super) fn unwrap_slice_config(
         let fields = json!({"name": name, "pool": slice, "owner": cluster});
         let path = format!("spec.clusters[{index}]");
         let mut claim = document(Kind::Claim, fields, &[("name", &path), ("owner", &path)]);
-        // The labels of an import, so that one selector finds all clusters of a slice.
-        let mut labels = json!({"slice": slice, "cluster": cluster});
+        // The labels of an import, so that one selector finds all clusters of a slice or a project.
+        let mut labels = json!({"slice": slice, "cluster": cluster, "namespace": namespace});
         if let Some(stated) = claim.fields.get("labels").filter(|it| it.is_object()) {
             api::kube::patch::merge(&mut labels, stated);
         }

@@ -1,7 +1,8 @@
 //! Places the slices of `KubeSlice` where `ipamctl apply` looks for them, so that it renumbers no cluster.
 //!
-//! 1. A project's tenant takes no slice of another project, unless it has a space for that project.
-//! 2. A slice goes to the pool of its name, or else to the pool around its subnets. Without either, it gets a new pool.
+//! 1. A slice of the tenant's project goes to the pool of its name, or else to a pool around its subnets that is no other
+//!    slice. Without either, it gets a new pool.
+//! 2. A slice of another project needs a space named after its namespace, or a pool in a tenant without slices of its own.
 //! 3. A cluster has one claim in its slice: the row takes the name of the one that `apply` has made.
 //!
 //! `--pool` overrides the first two.
@@ -10,7 +11,7 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::kube::slice_ipam;
 use api::views::Pool;
-use client::Answer;
+use client::{Answer, Filter};
 use ctl_core::failure::CliError;
 use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS, slice_pool_fields};
 use serde_json::{Map, Value};
@@ -19,6 +20,13 @@ use super::ImportPipeline;
 use crate::parsed_row::{ParsedRow, Slice};
 use crate::step::RowRef;
 
+/// The slices of the tenant's project in the files.
+struct OwnSlices {
+    names: Vec<String>,
+    /// Those that get new pools. A dry run must see their overlaps, too.
+    new_ranges: Vec<(String, Prefix)>,
+}
+
 impl ImportPipeline<'_> {
     /// Replaces each slice with the rows of its pool and its claims.
     pub(super) async fn expand_slices(
@@ -26,114 +34,169 @@ impl ImportPipeline<'_> {
         rows: Vec<(RowRef, ParsedRow)>,
     ) -> Result<Vec<(RowRef, ParsedRow)>, CliError> {
         let tenant = self.context.tenant()?;
-        let own_slices = rows.iter().filter_map(|(_, row)| match row {
+        let names = rows.iter().filter_map(|(_, row)| match row {
             ParsedRow::Slice(slice) if is_of_tenant(slice, tenant) => Some(slice.name.clone()),
             _ => None,
         });
-        let own_slices: Vec<String> = own_slices.collect();
+        let mut own = OwnSlices {
+            names: names.collect(),
+            new_ranges: Vec::new(),
+        };
         let mut expanded = Vec::new();
         for (location, row) in rows {
-            let rows = match row {
-                ParsedRow::Slice(slice) => self.slice_rows(*slice, &own_slices).await?,
-                row => vec![row],
+            let ParsedRow::Slice(mut slice) = row else {
+                expanded.push((location, row));
+                continue;
             };
-            expanded.extend(rows.into_iter().map(|row| (location.clone(), row)));
+            let first = if is_of_tenant(&slice, tenant) {
+                self.adopt_applied_claims(&mut slice).await?;
+                self.place_own_slice(&mut slice, &mut own).await?
+            } else {
+                self.place_other_slice(&mut slice, &own).await?
+            };
+            let is_empty = slice.rows.is_empty();
+            let empty =
+                is_empty.then(|| ParsedRow::Remark(format!("slice {} has no subnets", slice.name)));
+            let rows = first.into_iter().chain(empty).chain(slice.rows);
+            expanded.extend(rows.map(|row| (location.clone(), row)));
         }
         Ok(expanded)
     }
 
-    async fn slice_rows(
-        &mut self,
-        mut slice: Slice,
-        own_slices: &[String],
-    ) -> Result<Vec<ParsedRow>, CliError> {
-        let tenant = self.context.tenant()?;
-        let is_own = is_of_tenant(&slice, tenant);
-        let is_project = slice_ipam::namespace(tenant) == tenant.as_str() || !own_slices.is_empty();
-        let mut rows = Vec::new();
-        if self.import.pool.is_none() && !self.has_space_for(&slice).await? {
-            if !is_own && is_project {
-                let namespace = &slice.namespace;
-                let reason =
-                    format!("it is of another project; import it with --tenant {namespace}");
-                let skipped = slice
-                    .rows
-                    .iter()
-                    .map(|_| ParsedRow::Skipped(reason.clone()));
-                return Ok(skipped.collect());
-            }
-            rows.extend(self.choose_pool(&mut slice, own_slices).await?);
-        }
-        if is_own && !slice.namespace.is_empty() {
-            self.adopt_applied_claims(&mut slice).await?;
-        }
-        if slice.rows.is_empty() {
-            rows.push(ParsedRow::Remark(format!(
-                "slice {} has no subnets",
-                slice.name
-            )));
-        }
-        rows.extend(slice.rows);
-        Ok(rows)
-    }
-
-    async fn has_space_for(&mut self, slice: &Slice) -> Result<bool, CliError> {
-        let Ok(space) = Name::new(&slice.namespace) else {
-            return Ok(false);
-        };
-        let pools = self.spaces.load(&space).await?;
-        Ok(pools.pools_in_space(&space).next().is_some())
-    }
-
     /// Returns the row of a new pool, or a remark if `apply` would not find the slice as it is.
-    async fn choose_pool(
+    async fn place_own_slice(
         &mut self,
         slice: &mut Slice,
-        own_slices: &[String],
+        own: &mut OwnSlices,
     ) -> Result<Option<ParsedRow>, CliError> {
         let (tenant, space) = (self.context.tenant()?, &self.import.space);
-        let first_subnet = claims(slice).find_map(|it| it["cidr"].as_str()?.parse().ok());
-        let (Ok(name), Some(block)) = (Name::new(&slice.name), first_subnet.or(slice.range)) else {
+        let (Ok(name), Some(block)) = (Name::new(&slice.name), first_block(slice)) else {
             return Ok(None);
         };
+        let elsewhere = |pool: &str| {
+            let text = format!(
+                "slice {name} goes to pool {pool}, but 'ipamctl apply' would look for it in a pool {name}"
+            );
+            (pool != name.as_str()).then_some(ParsedRow::Remark(text))
+        };
+        if let Some(pool) = &self.import.pool {
+            return Ok(elsewhere(&pool.to_string()));
+        }
         let named = existing(self.context.client.pool_show(tenant, &name).await)?;
-        let has_block = |pool: &&Pool| {
+        let has_block = |pool: &Pool| {
             let is_in_space = space.as_str() == "default" || pool.status.space == *space;
             is_in_space && pool_cidrs(pool).any(|cidr| cidr.contains(block))
         };
-        if let Some(pool) = named.as_ref().filter(has_block) {
-            set_pool(slice);
-            return Ok(describe_difference(slice, pool).map(ParsedRow::Remark));
+        let mut overlapped = None;
+        if !named.as_ref().is_some_and(has_block) {
+            for space in Name::new(&slice.namespace).iter().chain([space]) {
+                overlapped = self.pool_around(space, block).await?;
+                if let Some(pool) = overlapped.as_ref().filter(|it| !own.names.contains(it)) {
+                    set_pool(slice, pool);
+                    return Ok(elsewhere(pool));
+                }
+            }
         }
-        let pools = self.spaces.load(space).await?;
-        let around = pools.innermost_pool_containing(space, block);
-        let around = around.map(|(_, pool)| &pool.name);
-        let is_unplaced = around.is_none_or(|pool| own_slices.contains(pool));
-        if let (Some(pool), false) = (around, is_unplaced) {
-            return Ok(Some(ParsedRow::Remark(format!(
-                "slice {name} goes to pool {pool}, but 'ipamctl apply' would look for it in a pool {name}"
+        set_pool(slice, name.as_str());
+        if let Some(pool) = named {
+            return Ok(describe_difference(slice, &pool).map(ParsedRow::Remark));
+        }
+        let Some(range) = slice.range else {
+            return Ok(None);
+        };
+        let new = own
+            .new_ranges
+            .iter()
+            .find(|(other, it)| it.overlaps(range) && *other != slice.name);
+        let size = slice.subnet_size.unwrap_or(SUBNET_SIZE_DEFAULT.into());
+        if let Some(other) = overlapped.as_ref().or(new.map(|(other, _)| other)) {
+            slice.rows.retain(|row| !matches!(row, ParsedRow::Claim(_)));
+            return Ok(Some(ParsedRow::Invalid(format!(
+                "slice {name} overlaps slice {other}, so none of its subnets is read. If it is isolated, run 'ipamctl pool create {name} --cidr {range} --min-length {size} --max-length {size} --space {name}' first"
             ))));
         }
-        set_pool(slice);
-        Ok(match (named, slice.range) {
-            (Some(pool), _) => describe_difference(slice, &pool).map(ParsedRow::Remark),
-            (None, None) => None,
-            (None, Some(range)) => {
-                let mut fields = slice_pool_fields(name.as_str().into(), range.to_string().into());
-                let size = slice.subnet_size.unwrap_or(SUBNET_SIZE_DEFAULT.into());
-                fields.extend(SUBNET_SIZE_FIELDS.map(|field| (field.to_owned(), size.into())));
-                fields.insert("space".to_owned(), space.as_str().into());
-                // A recovery opens no pool whose gateway is unknown.
-                fields.insert("gateway".to_owned(), "off".into());
-                Some(ParsedRow::Pool(fields))
-            }
-        })
+        own.new_ranges.push((slice.name.clone(), range));
+        let mut fields = slice_pool_fields(name.as_str().into(), range.to_string().into());
+        fields.extend(SUBNET_SIZE_FIELDS.map(|field| (field.to_owned(), size.into())));
+        fields.insert("space".to_owned(), space.as_str().into());
+        // A recovery opens no pool whose gateway is unknown.
+        fields.insert("gateway".to_owned(), "off".into());
+        Ok(Some(ParsedRow::Pool(fields)))
+    }
+
+    /// Skips its rows, or leaves them to the usual search for their pool.
+    async fn place_other_slice(
+        &mut self,
+        slice: &mut Slice,
+        own: &OwnSlices,
+    ) -> Result<Option<ParsedRow>, CliError> {
+        if self.import.pool.is_some() {
+            return Ok(None);
+        }
+        if let Ok(space) = Name::new(&slice.namespace)
+            && self
+                .spaces
+                .load(&space)
+                .await?
+                .pools_in_space(&space)
+                .next()
+                .is_some()
+        {
+            return Ok(None);
+        }
+        let (
+            block,
+            Slice {
+                name, namespace, ..
+            },
+        ) = (first_block(slice), &*slice);
+        if let Some(block) = block.filter(|_| own.names.is_empty())
+            && let Some(pool) = self.pool_around(&self.import.space, block).await?
+            && !self.is_tenant_of_project().await?
+        {
+            let text =
+                format!("slice {name} of namespace {namespace} goes to pool {pool} of this tenant");
+            return Ok(Some(ParsedRow::Remark(text)));
+        }
+        let reason =
+            format!("it is of the namespace {namespace}; use that project's tenant, or --pool");
+        slice.rows.fill_with(|| ParsedRow::Skipped(reason.clone()));
+        Ok(None)
+    }
+
+    async fn pool_around(
+        &mut self,
+        space: &Name,
+        block: Prefix,
+    ) -> Result<Option<String>, CliError> {
+        let pool = self
+            .spaces
+            .load(space)
+            .await?
+            .innermost_pool_containing(space, block);
+        Ok(pool.map(|(_, pool)| pool.name.clone()))
+    }
+
+    /// By its name, or because it has a slice of the project that its name stands for.
+    async fn is_tenant_of_project(&self) -> Result<bool, CliError> {
+        let tenant = self.context.tenant()?;
+        let namespace = slice_ipam::namespace(tenant);
+        if namespace == tenant.as_str() {
+            return Ok(true);
+        }
+        let filter = Filter::new().by("labelSelector", format!("slice,namespace={namespace}"));
+        let claims = self.context.client.claim_list(tenant, &filter).await?;
+        Ok(!claims.body.items.is_empty())
     }
 
     async fn adopt_applied_claims(&self, slice: &mut Slice) -> Result<(), CliError> {
         let (client, tenant) = (&self.context.client, self.context.tenant()?);
         for fields in claims(slice) {
-            let Some(Ok(name)) = fields["formerly"].as_str().map(Name::new) else {
+            let Some(Ok(name)) = fields
+                .get("formerly")
+                .and_then(Value::as_str)
+                .map(Name::new)
+            else {
                 continue;
             };
             let claim = existing(client.claim_show(tenant, &name).await)?;
@@ -158,11 +221,16 @@ fn claims(slice: &mut Slice) -> impl Iterator<Item = &mut Map<String, Value>> {
     })
 }
 
-/// Makes the claims name the slice's own pool.
-fn set_pool(slice: &mut Slice) {
-    let name = Value::from(slice.name.as_str());
+/// Its first subnet, or else its range.
+fn first_block(slice: &mut Slice) -> Option<Prefix> {
+    let subnet = claims(slice).find_map(|it| it["cidr"].as_str()?.parse().ok());
+    subnet.or(slice.range)
+}
+
+fn set_pool(slice: &mut Slice, pool: &str) {
     for fields in claims(slice) {
-        fields.insert("pool".to_owned(), name.clone());
+        fields.insert("pool".to_owned(), pool.into());
+        fields.remove("spaceIfThere");
     }
 }
 
@@ -175,7 +243,7 @@ fn describe_difference(slice: &Slice, pool: &Pool) -> Option<String> {
     let lengths = [status.min_prefix_length, status.max_prefix_length].map(u64::from);
     if let Some(range) = slice.range.filter(|range| !pool_cidrs(pool).eq([*range])) {
         return Some(format!(
-            "slice {name} has the range {range}, and its pool has another: run 'ipamctl pool resize {name} --to {range}'"
+            "slice {name} has the range {range}, and its pool has another. If the slice has grown, run 'ipamctl pool resize {name} --to {range}'"
         ));
     }
     let size = slice.subnet_size.filter(|size| lengths != [*size; 2])?;

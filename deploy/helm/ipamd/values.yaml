@@ -135,7 +135,7 @@ nodeCidrs:
   metricsPort: 7403
   nodeSelector: {}
 
-# Use an ipamd outside this cluster for nodeCidrs, and install none.
+# Use an ipamd outside this cluster for nodeCidrs, and install none. The values of ipamd's own pods, such as resources, then do not apply.
 external:
   # Its URLs.
   endpoints: []

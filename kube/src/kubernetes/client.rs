@@ -168,13 +168,14 @@ impl KubernetesClient {
         }
     }
 
-    /// The ranges of Services. Kubernetes shows them from 1.33 on.
+    /// The ranges of Services, those of `--service-cluster-ip-range` first. Kubernetes shows them from 1.33 on.
     pub(crate) async fn service_cidrs(&self) -> Result<Vec<Prefix>> {
         let api = Api::<ServiceCIDR>::all(self.client.clone());
-        let ranges = match api.list(&ListParams::default()).await {
+        let mut ranges = match api.list(&ListParams::default()).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => Vec::new(),
             listed => listed.map_err(describe_api_error)?.items,
         };
+        ranges.sort_by_key(|one| one.name_any() != "kubernetes");
         let texts = ranges
             .into_iter()
             .filter_map(|one| one.spec?.cidrs)

@@ -41,6 +41,7 @@ const COUNTERS: [(&str, &str); 2] = [
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) recorded: usize,
+    pub(super) deferred: usize,
     pub(super) conflicts: usize,
     pub(super) waiting: usize,
     pub(super) starved: usize,
@@ -100,7 +101,11 @@ impl fmt::Display for Totals {
         write!(
             f,
             "CIDRs recorded: {recorded}, conflicts: {conflicts}, Nodes without a CIDR: {waiting}"
-        )
+        )?;
+        match self.deferred {
+            0 => Ok(()),
+            count => write!(f, ", CIDRs in the grace period of a former Node: {count}"),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ mod metrics;
 mod reconciler;
 mod recording;
 mod records;
+mod review;
 mod status;
 
 use std::net::IpAddr;

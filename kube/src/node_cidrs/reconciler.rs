@@ -17,6 +17,7 @@ use super::comparison::{Comparison, NodeClaim};
 use super::metrics;
 use super::recording::{Unrecorded, UnrecordedCidrs, record_cidrs};
 use super::records::{Change, ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
+use super::review::Review;
 use crate::differences::DifferenceTracker;
 use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Watched};
 use crate::log::log_to_stderr;
@@ -38,6 +39,7 @@ pub(super) struct Reconciler<'a> {
     settings: &'a Settings<'a>,
     kubernetes: &'a KubernetesClient,
     records: Option<Records>,
+    review: Review,
     deleted: DifferenceTracker<NodeClaim>,
     unrecorded: UnrecordedCidrs,
     /// The last attempt for each Node without CIDRs, and the version of the Node that it was made for.
@@ -50,10 +52,14 @@ pub(super) struct Reconciler<'a> {
 pub(super) struct Findings {
     pub(super) nodes: Objects<Node>,
     pub(super) recorded_count: usize,
+    /// The CIDRs that can be recorded only when the grace period of a former Node ends.
+    pub(super) deferred_count: usize,
     pub(super) conflicts: BTreeSet<Warning>,
     /// Conflicts that concern no single Node.
     pub(super) cluster_conflicts: Vec<String>,
-    pub(super) pool_problems: Vec<String>,
+    /// They stop all assignments.
+    pub(super) problems: Vec<String>,
+    pub(super) warnings: Vec<String>,
     /// By Node, for those that had no CIDRs.
     pub(super) attempts: BTreeMap<String, Attempt>,
     /// The Nodes that got other CIDRs while this controller was assigning them.
@@ -66,6 +72,7 @@ impl<'a> Reconciler<'a> {
             settings,
             kubernetes,
             records: None,
+            review: Review::default(),
             deleted: DifferenceTracker::new(settings.grace),
             unrecorded: UnrecordedCidrs::new(),
             attempts: BTreeMap::new(),
@@ -93,10 +100,15 @@ impl<'a> Reconciler<'a> {
         let is_retry = change == Change::Pools || started >= self.retry_at;
         self.forget_outdated_results(&nodes, change, is_retry);
 
-        let pool_problems = records.pool_problems(&ipamd.cluster.name);
+        if change == Change::Pools || (is_retry && self.review.forbidden.is_some()) {
+            let service_cidrs = self.kubernetes.service_cidrs().await?;
+            self.review = Review::new(ipamd, &records, &service_cidrs).await?;
+        }
+        let mut problems = records.pool_problems(&ipamd.cluster.name);
+        problems.extend(self.review.forbidden.clone());
         let closed = records.pools.iter().find(|pool| pool.is_closed());
         let closed = closed.map(|pool| format!("pool {} is closed after a restore", pool.name));
-        let obstacle = pool_problems.first().cloned().or(closed);
+        let obstacle = problems.first().cloned().or(closed);
         let untried = nodes.values().filter(|node| {
             !self.settings.is_record_only
                 && node.is_waiting_for_cidrs()
@@ -133,10 +145,12 @@ impl<'a> Reconciler<'a> {
             self.retry_at = started + RETRY_INTERVAL.max(started.elapsed() * 5);
         }
 
+        let conflicts = self.conflicts();
         let findings = Findings {
             recorded_count: nodes.values().map(|it| it.pod_cidrs.len()).sum::<usize>()
                 - self.unrecorded.len(),
-            conflicts: self.conflicts(),
+            deferred_count: self.unrecorded.len() - conflicts.len(),
+            conflicts,
             cluster_conflicts: cluster_conflicts(ipamd, &records),
             attempts: self
                 .attempts
@@ -144,7 +158,8 @@ impl<'a> Reconciler<'a> {
                 .map(|(node, (_, it))| (node.clone(), it.clone()))
                 .collect(),
             nodes,
-            pool_problems,
+            problems,
+            warnings: self.review.warnings.clone(),
             assigned_elsewhere,
         };
         report(ipamd, &records, &findings).await?;

@@ -76,12 +76,9 @@ impl Records {
             is_incomplete: false,
         };
         for name in pool_names {
-            let pool = ignore_error_code(client.pool_show(tenant, name).await, Code::PoolNotFound);
+            let pool = read_pool(ipamd, name).await;
             match pool.with_context(|| format!("cannot read pool {name} from ipamd"))? {
-                Some(pool) => records.pools.push(Pool {
-                    name: name.clone(),
-                    ..pool.body
-                }),
+                Some(pool) => records.pools.push(pool),
                 None => records.missing_pools.push(name.clone()),
             }
         }
@@ -177,6 +174,23 @@ impl Records {
     }
 }
 
+/// An alias has only the addresses that its pool had, so one that stands for a single pool of this cluster is resolved.
+async fn read_pool(ipamd: ClusterClient<'_>, name: &Name) -> Result<Option<Pool>> {
+    let shown = ipamd.client.pool_show(ipamd.tenant, name).await;
+    let Some(pool) = ignore_error_code(shown, Code::PoolNotFound)?.map(|it| it.body) else {
+        return Ok(None);
+    };
+    if let [target] = &pool.status.alias_of[..] {
+        let target = ipamd.client.pool_show(ipamd.tenant, target).await?.body;
+        let user = node_cidr_cluster(target.manager(), target.owner.as_ref());
+        if user == Some(ipamd.cluster.name.as_str()) {
+            return Ok(Some(target));
+        }
+    }
+    let name = name.clone();
+    Ok(Some(Pool { name, ..pool }))
+}
+
 pub(super) fn pool_cidrs(pool: &Pool) -> impl Iterator<Item = Prefix> {
     pool.status.allocated_cidrs.iter().map(|cidr| cidr.0)
 }
@@ -210,7 +224,7 @@ fn pool_problem(pool: &Pool, earlier: &[Pool], cluster: &Name) -> Option<String>
     } else if length.is_none_or(|length| length > status.family.bits() - HOST_BITS_MIN) {
         let remedy = remedy("--default-length LENGTH");
         Some(format!(
-            "has no default prefix length for a Node's CIDR: {remedy}"
+            "has no default prefix length that leaves room for pods: {remedy}"
         ))
     } else if pool.grace_seconds.unwrap_or(0) == 0 {
         // It covers a release that races with the return of its Node.

@@ -46,15 +46,17 @@ impl<'a> Status<'a> {
         }
         let totals = Totals {
             recorded: findings.recorded_count,
+            deferred: findings.deferred_count,
             conflicts: findings.conflicts.len() + findings.cluster_conflicts.len(),
             waiting: waiting_nodes(&findings.nodes).count() - assigned,
             starved: starved.len(),
         };
         totals.publish();
-        metrics::set_up(findings.pool_problems.is_empty());
+        metrics::set_up(findings.problems.is_empty());
         let problems = findings
-            .pool_problems
+            .problems
             .into_iter()
+            .chain(findings.warnings)
             .chain(findings.cluster_conflicts);
         self.problems.replace_and_return_new(problems);
         let message = "another allocator has set the Node's pod CIDRs. Run kube-controller-manager with --allocate-node-cidrs=false";

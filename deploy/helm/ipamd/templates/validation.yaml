@@ -64,6 +64,9 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- else if or $nodeCidrs.pools $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $external.endpoints }}
   {{- fail "nodeCidrs or external has a value, but nodeCidrs.cluster is empty: give this Kubernetes cluster a name" }}
 {{- end }}
+{{- if and $nodeCidrs (not $nodeCidrs.apiServerHost) (ne (int $nodeCidrs.apiServerPort) 6443) }}
+  {{- fail "nodeCidrs.apiServerPort needs nodeCidrs.apiServerHost" }}
+{{- end }}
 {{- if and $external.secretName (not $external.endpoints) }}
   {{- fail "external.secretName is set, but external.endpoints is empty" }}
 {{- end }}

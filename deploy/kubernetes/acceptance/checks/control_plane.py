@@ -35,6 +35,7 @@ BAD_VALUES = {
     f"{POD_NETWORK},tls.certManager.enabled=true": "cannot be used with podNetwork",
     f"{POD_NETWORK},nodeCidrs.cluster=east": "nodeCidrs cannot be used with podNetwork",
     "nodeCidrs.recordOnly=true": "nodeCidrs.cluster is empty",
+    "nodeCidrs.cluster=east,nodeCidrs.apiServerPort=443": "needs nodeCidrs.apiServerHost",
     "nodeCidrs.cluster=a/b": "cluster",
     "nodeCidrs.cluster=east,nodeCidrs.pools={a,b,c}": "pools",
     "nodeCidrs.cluster=east,external.secretName=s": "external.endpoints is empty",

@@ -69,6 +69,13 @@ class NodeCidrs:
         east.delete("a")
         east.wait_until_recorded(ipamd)
         east.wait_for_metrics(conflicts=0)
+        ipamd.ctl("pool edit east --grace=6s")
+        east.join("former", "10.244.9.0/24")
+        east.wait_until_recorded(ipamd)
+        east.delete("former")
+        east.join("heir", "10.244.9.0/24")
+        wait("it is counted", lambda: "CIDRs in the grace period of a former Node: 1" in east.log())
+        east.wait_until_recorded(ipamd)
 
         # The Services of west have 10.97.0.0/16.
         ipamd.ctl("pool edit west --default-length=17")
@@ -89,6 +96,8 @@ class NodeCidrs:
         west.start_controller("--pools=east")
         west.wait_for_event("same", "CIDRAssignmentFailed", "belongs to cluster east")
         west.issue_token(ipamd, "east")
+        west.restart_controller("--record-only")
+        wait("the token is refused", lambda: "the token may not claim from pool west for cluster west" in west.log())
         west.restart_controller(QUICK_RELEASE, cluster="east")
         self._wait_for_status("another cluster with the ID")
         time.sleep(4)
@@ -116,11 +125,12 @@ class NodeCidrs:
         expect(east.assigned("c"), ["fd00:244:0:2::/64", "10.244.2.0/24"], "the CIDRs after the growth")
 
         west.start_controller("--pools=west-6")
+        wait("the family is noticed", lambda: "west-6, is not of the cluster's primary address family" in west.log())
         west.join("a")
         expect(west.assigned("a"), ["fd00:245::/64"], "the CIDRs with IPv6 only")
 
     def changing_the_plan(self) -> None:
-        """Nodes keep their CIDRs, and new ones get some, when the pool is renamed, split and merged"""
+        """Nodes keep their CIDRs, and new ones get some, when the pool is renamed, split, merged and grown"""
         ipamd, east, _ = self._start_over("10.244.0.0/22", "10.245.0.0/16")
         east.start_controller(QUICK_RELEASE)
         east.join("first")
@@ -133,7 +143,10 @@ class NodeCidrs:
             ipamd.ctl(change)
             east.join(name)
             east.wait_until_recorded(ipamd)
-        east.wait_for_metrics(recorded=4, conflicts=0, releases_total=0)
+        ipamd.ctl("pool resize low --to=10.244.0.0/21")
+        east.join("grown")
+        east.wait_until_recorded(ipamd)
+        east.wait_for_metrics(recorded=5, conflicts=0, releases_total=0)
 
     def releasing(self) -> None:
         """A CIDR is released only when its Node is gone, and a Node that returns in time gets it back"""

@@ -98,25 +98,27 @@ mod tests {
     use super::*;
 
     /// Prints whether three syncs were held up for 200 ms each, whether they failed, and three readings of the wall clock less the true one.
+    /// The file is in memory, so that a busy disk delays nothing.
     const PRELOAD_PROBE_SCRIPT: &str = "
-import ctypes, os, sys, tempfile, time
+import ctypes, os, sys, time
 true = int(sys.argv[1])
 c = ctypes.CDLL(None, use_errno=True)
-began = time.monotonic()
-results = []
-with tempfile.TemporaryFile() as file:
-    for sync in (os.fsync, os.fdatasync):
-        try:
-            sync(file.fileno()); results.append('synced')
-        except OSError as error:
-            results.append(os.strerror(error.errno))
-    results.append(str(c.sync_file_range(file.fileno(), ctypes.c_int64(0), ctypes.c_int64(0), 2)))
-took = time.monotonic() - began
+file = os.memfd_create('probe')
+results, times = [], [time.monotonic()]
+for sync in (os.fsync, os.fdatasync):
+    try:
+        sync(file); results.append('synced')
+    except OSError as error:
+        results.append(os.strerror(error.errno))
+    times.append(time.monotonic())
+results.append(str(c.sync_file_range(file, ctypes.c_int64(0), ctypes.c_int64(0), 2)))
+times.append(time.monotonic())
+shortest = min(end - start for start, end in zip(times, times[1:]))
 stamp = (ctypes.c_int64 * 2)()
 c.gettimeofday(stamp, None)
 c.time.restype = ctypes.c_int64
 clocks = [time.time(), stamp[0], c.time(None)]
-print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 1000) for clock in clocks], sep=',')
+print('slow' if shortest >= 0.2 else 'quick', *results, *[round((clock - true) / 1000) for clock in clocks], sep=',')
 ";
 
     /// The host's real clock, read by a process without the library.

@@ -202,7 +202,8 @@ class PodNetwork:
 
         routes = [_routes(node) for node in NODES]
         for node in NODES:
-            on(node, "rm -r /var/lib/ipamd/*")
+            # A running node would write some of its files again.
+            on(node, "kill -STOP $(busybox pidof ipamd) && rm -r /var/lib/ipamd/*")
         kubectl("delete", "pod", "--selector=app.kubernetes.io/name=ipamd", "--grace-period=1")
         refused("restore a backup", *helm_upgrade())
         self._follow("docs/guides/backup.md", "On Kubernetes", 6)

@@ -42,6 +42,7 @@ pub(crate) enum ClusterCommand {
     /// The addresses come from any files that import reads, such as exports, tables, DHCP leases and Terraform states.
     #[command(
         mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
+        mut_arg("dry_run", |flag| flag.help("Show the differences without changing anything; a pool may still refuse a row")),
         mut_arg("update", |flag| flag.hide(true)),
         mut_arg("report", |flag| flag.hide(true))
     )]

@@ -57,6 +57,47 @@ async fn complete_export_restores_everything_exactly() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_of_another_tenant_or_from_before_the_backup_replaces_nothing() -> Result<()> {
+    let pool = "pool create p --cidr 10.1.0.0/16 --default-length 24";
+    for format in ["csv", "json"] {
+        let (_lost, mut terminal) =
+            start(&["tenant create t", pool, "claim create gone --pool p"]).await?;
+        let export = |tenant: &str, file: &str| {
+            let claims = terminal.run_ok(tenant, &format!("export claims --format {format}"))?;
+            terminal.write(file, &claims)
+        };
+        export("t", "stale")?;
+        terminal.run_ok(
+            "t",
+            "claim release gone --yes; claim create a --pool p; claim create b --pool p",
+        )?;
+        terminal.run_ok(
+            "u",
+            &format!("tenant create u; {pool}; claim create a --pool p; claim create x --pool p"),
+        )?;
+        terminal.run_ok("t", BACKUP)?;
+        terminal.run_ok(
+            "t",
+            "claim release a --yes; claim create c --pool p; claim rename b d",
+        )?;
+        export("u", "other")?;
+        export("t", "own")?;
+        let restored = terminal.start_restored_cluster("backup").await?;
+        terminal.switch_to(&restored);
+        check_transcript(
+            &terminal,
+            "
+            cluster recover other | 1 | would replace b at 10.1.1.0/24, but the file is of another tenant
+            cluster recover own other --release-unlisted | 1 | is of another tenant
+            cluster recover stale | 1 | would replace a at 10.1.0.0/24
+            cluster recover own --keep-closed | 0 | 2 replaced
+            cluster recover own | 0 | pool p opened",
+        )?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_frees_no_former_range_without_release_unlisted() -> Result<()> {
     let (_lost, mut terminal) = start(&[
         LAN,

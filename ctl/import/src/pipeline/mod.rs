@@ -399,6 +399,8 @@ impl<'a> ImportPipeline<'a> {
         location.generation = fields
             .remove("generation")
             .and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
+        let allocated_at = fields.remove("allocatedAt");
+        location.allocated_at = allocated_at.and_then(|value| value.as_str()?.parse().ok());
         let found = self.spaces.resolve_row_placement(&mut fields).await?;
         if let Some(remark) = found.remark {
             self.ready_steps

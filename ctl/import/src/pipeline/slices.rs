@@ -48,13 +48,13 @@ impl ImportPipeline<'_> {
                 expanded.push((location, row));
                 continue;
             };
+            let is_empty = slice.rows.is_empty();
             let first = if is_of_tenant(&slice, tenant) {
                 self.adopt_applied_claims(&mut slice).await?;
                 self.place_own_slice(&mut slice, &mut own).await?
             } else {
                 self.place_other_slice(&mut slice, &own).await?
             };
-            let is_empty = slice.rows.is_empty();
             let empty =
                 is_empty.then(|| ParsedRow::Remark(format!("slice {} has no subnets", slice.name)));
             let rows = first.into_iter().chain(empty).chain(slice.rows);

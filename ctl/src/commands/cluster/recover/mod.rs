@@ -10,6 +10,7 @@ mod allocations;
 mod apply;
 mod check;
 mod differences;
+mod origin;
 mod outdated;
 mod reclaim;
 mod report;
@@ -71,6 +72,9 @@ pub(super) async fn run_recover_command(
         steps.push(step);
     }
     steps::prepare_steps(&mut steps, tenant, &inventory)?;
+    if let Some(backup_at) = state.backup_at {
+        origin::refuse_foreign_exports(&steps, &inventory, backup_at)?;
+    }
     if recover.release_unlisted {
         delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }

@@ -141,8 +141,7 @@ impl<'a> RouteAgent<'a> {
 
     /// Returns a problem for each route that could not be added or deleted.
     fn update_routes(&self, known: &PoolWithBlocks) -> Result<Vec<String>> {
-        let cidrs = known.pool.status.allocated_cidrs.iter();
-        let cidrs: Vec<Prefix> = cidrs.map(|cidr| cidr.0).collect();
+        let cidrs: Vec<Prefix> = known.pool.allocated_cidrs().collect();
         let routing = RoutingSnapshot {
             own_node: &self.arguments.node,
             enabled: !self.arguments.no_routes,

@@ -56,8 +56,7 @@ impl<'a> PodPool<'a> {
                 PodPoolChange::CreateOpen
             }));
         };
-        let cidrs = pool.body.status.allocated_cidrs.iter();
-        let cidrs: Vec<Prefix> = cidrs.map(|cidr| cidr.0).collect();
+        let cidrs: Vec<Prefix> = pool.body.allocated_cidrs().collect();
         let resized = resized_cidrs(&cidrs, self.cidr, previous);
         let resized = resized.with_context(|| format!("pool {}", self.name))?;
         Ok(resized.map(PodPoolChange::Resize))

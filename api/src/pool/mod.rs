@@ -10,7 +10,7 @@ use allocator::command::{self, ChildBlock, PRIORITY_DEFAULT, PoolSource, Strateg
 use allocator::legacy;
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::{Name, Owner};
-use allocator::prefix::{Address, Family};
+use allocator::prefix::{Address, Family, Prefix};
 use allocator::view::{self, PoolView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -166,6 +166,11 @@ resource! {
 }
 
 impl Pool {
+    /// The CIDRs that the pool has, whether they were given or carved from a parent.
+    pub fn allocated_cidrs(&self) -> impl Iterator<Item = Prefix> {
+        self.status.allocated_cidrs.iter().map(|cidr| cidr.0)
+    }
+
     /// The pool is closed after a restore.
     pub fn is_closed(&self) -> bool {
         let mut conditions = self.status.conditions.iter();

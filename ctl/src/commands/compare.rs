@@ -149,7 +149,7 @@ pub(super) async fn run_compare_command(
                 .keys()
                 .any(|address| !is_named(Prefix::single(*address)));
         let is_covered = |block: Prefix| compare.unseen && (is_whole || is_named(block));
-        let mut blocks = pool.status.allocated_cidrs.iter().map(|cidr| cidr.0);
+        let mut blocks = pool.allocated_cidrs();
         let has_network = |block: Prefix| {
             networks
                 .range((space, block)..=(space, Prefix::single(block.last())))

@@ -14,7 +14,7 @@ use api::views::{Claim, Pool};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::comparison::{Comparison, assignable_ranges};
-use super::records::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, pool_cidrs, split_refusal};
+use super::records::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
 use crate::kubernetes::{KubernetesClient, Node, Objects};
 use crate::log::log_to_stderr;
 
@@ -77,13 +77,11 @@ impl<'a> Assignment<'a> {
     ) -> Result<Vec<(&'a Node, Result<Vec<Claim>, Attempt>)>> {
         let comparison = self.comparison(records);
         let avoided = [&comparison.unheld(), self.service_cidrs].concat();
-        let source = |pool| {
-            (
-                pool,
-                assignable_ranges(&pool_cidrs(pool).collect::<Vec<_>>(), &avoided),
-            )
-        };
-        let sources: Vec<Source<'_>> = records.pools.iter().map(source).collect();
+        let sources = records.pools.iter().map(|pool| {
+            let cidrs: Vec<_> = pool.allocated_cidrs().collect();
+            (pool, assignable_ranges(&cidrs, &avoided))
+        });
+        let sources: Vec<Source<'_>> = sources.collect();
         let requests = stream::iter(waiting).map(async |node| {
             let is_needed = |(pool, _): &&Source<'_>| {
                 comparison.claim(&node.name, pool.status.family).is_none()

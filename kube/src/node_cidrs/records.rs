@@ -99,7 +99,7 @@ impl Records {
     }
 
     pub(super) fn pool_containing(&self, block: Prefix) -> Option<&Pool> {
-        let contains = |pool: &&Pool| pool_cidrs(pool).any(|cidr| cidr.contains(block));
+        let contains = |pool: &&Pool| pool.allocated_cidrs().any(|cidr| cidr.contains(block));
         self.pools.iter().find(contains)
     }
 
@@ -189,10 +189,6 @@ async fn read_pool(ipamd: ClusterClient<'_>, name: &Name) -> Result<Option<Pool>
     }
     let name = name.clone();
     Ok(Some(Pool { name, ..pool }))
-}
-
-pub(super) fn pool_cidrs(pool: &Pool) -> impl Iterator<Item = Prefix> {
-    pool.status.allocated_cidrs.iter().map(|cidr| cidr.0)
 }
 
 /// Separates a refusal that concerns one request from a failure that would also hit the next one.

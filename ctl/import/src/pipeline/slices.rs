@@ -85,7 +85,7 @@ impl ImportPipeline<'_> {
         let named = existing(self.context.client.pool_show(tenant, &name).await)?;
         let has_block = |pool: &Pool| {
             let is_in_space = space.as_str() == "default" || pool.status.space == *space;
-            is_in_space && pool_cidrs(pool).any(|cidr| cidr.contains(block))
+            is_in_space && pool.allocated_cidrs().any(|cidr| cidr.contains(block))
         };
         let mut overlapped = None;
         if !named.as_ref().is_some_and(has_block) {
@@ -234,14 +234,13 @@ fn set_pool(slice: &mut Slice, pool: &str) {
     }
 }
 
-fn pool_cidrs(pool: &Pool) -> impl Iterator<Item = Prefix> {
-    pool.status.allocated_cidrs.iter().map(|cidr| cidr.0)
-}
-
 fn describe_difference(slice: &Slice, pool: &Pool) -> Option<String> {
     let (name, status) = (&slice.name, &pool.status);
     let lengths = [status.min_prefix_length, status.max_prefix_length].map(u64::from);
-    if let Some(range) = slice.range.filter(|range| !pool_cidrs(pool).eq([*range])) {
+    if let Some(range) = slice
+        .range
+        .filter(|range| !pool.allocated_cidrs().eq([*range]))
+    {
         return Some(format!(
             "slice {name} has the range {range}, and its pool has another. If the slice has grown, run 'ipamctl pool resize {name} --to {range}'"
         ));

@@ -76,7 +76,11 @@ pub async fn check_recovery_from_exports(
         requests.sort_by_key(|request| !is_early(request));
         let early = requests.iter().filter(|it| is_early(it)).count();
         let before: Vec<TenantRequest> = requests.drain(..early.midpoint(requests.len())).collect();
-        replay_requests(&mut cluster.connection(1), *seed, &before).await?;
+        let (exported, later) = before.split_at(early.midpoint(before.len()));
+        replay_requests(&mut cluster.connection(1), *seed, exported).await?;
+        let tenant = format!("{OWNER_TENANT}{seed}");
+        terminal.run_ok(&tenant, &format!("export claims > {tenant}-outdated.csv"))?;
+        replay_requests(&mut cluster.connection(1), *seed, later).await?;
     }
     terminal.run_ok(OWNER_TENANT, "cluster backup backup")?;
     let mut originals = Vec::new();
@@ -96,6 +100,7 @@ pub async fn check_recovery_from_exports(
     let mut failures = Vec::new();
     for (seed, files, original, tenant) in originals {
         let check = async {
+            check_outdated_export(&terminal, &tenant)?;
             let command = format!("cluster recover --release-unlisted {files}");
             if let Err(error) = terminal.run_ok(&tenant, &command) {
                 // An export without claims looks like one that failed, so no pool is replaced on its word.
@@ -141,6 +146,17 @@ pub async fn check_recovery_from_exports(
         );
     }
     Ok(failures)
+}
+
+/// An export from before the backup is refused, or would replace no claim.
+fn check_outdated_export(terminal: &IpamctlTerminal, tenant: &str) -> Result<()> {
+    let command = format!("cluster recover --dry-run {tenant}-outdated.csv");
+    let report = terminal.run(tenant, &command)?.stdout;
+    ensure!(
+        !report.lines().any(|line| line.starts_with("replace ")),
+        "{command}: {report}"
+    );
+    Ok(())
 }
 
 fn generate_requests(seed: u64, version: u32) -> Vec<TenantRequest> {

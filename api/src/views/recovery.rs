@@ -43,10 +43,7 @@ pub struct TenantRecovery {
     /// The first revision after the last restore, which identifies it. Absent if the cluster was never restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_revision: Option<u64>,
-    /// When the backup of the last restore was taken.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub backup_at: Option<Time>,
-    /// The hosts that have reported since the restore, by name. The role `node` sees only its own host.
+    /// The hosts that have reported since then, by name. The role `node` sees only its own host.
     pub hosts: Vec<HostReport>,
     /// The hosts are being asked for their addresses, and new pods wait. Absent before state version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]

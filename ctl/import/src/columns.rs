@@ -10,6 +10,10 @@ use crate::formula_escape::{escape_formula, escape_formula_or_conversion};
 /// A column: its heading, and the path of its value in the API object.
 pub(crate) type CsvColumn = (&'static str, &'static [&'static str]);
 
+/// The field of `status` in which an export names its tenant. A column `tenant` would keep the rows out of a copy.
+pub(crate) const EXPORTED_FROM: &str = "exportedFrom";
+const EXPORTED_FROM_COLUMN: CsvColumn = (EXPORTED_FROM, &["status", EXPORTED_FROM]);
+
 /// The columns of claims. `pool` and `cidr` are the allocated ones, so that an import restores the same block.
 pub(crate) const CLAIM_COLUMNS: &[CsvColumn] = &[
     ("name", &["name"]),
@@ -40,6 +44,7 @@ pub(crate) const CLAIM_COLUMNS: &[CsvColumn] = &[
     ("manager", &["status", "manager"]),
     ("moved", &["status", "moved"]),
     ("takenIn", &["status", "takenIn"]),
+    EXPORTED_FROM_COLUMN,
 ];
 
 /// The columns of allocations.
@@ -59,6 +64,7 @@ pub(crate) const ALLOCATION_COLUMNS: &[CsvColumn] = &[
     ("releasedAt", &["releasedAt"]),
     ("expiresAt", &["expiresAt"]),
     ("reclaimAt", &["reclaimAt"]),
+    EXPORTED_FROM_COLUMN,
 ];
 
 /// The columns of pools.
@@ -113,6 +119,7 @@ pub(crate) const POOL_COLUMNS: &[CsvColumn] = &[
     ("manager", &["status", "manager"]),
     ("formerAddresses", &["status", "formerAddresses"]),
     ("takenFrom", &["status", "takenFrom"]),
+    EXPORTED_FROM_COLUMN,
 ];
 
 /// Columns of claims and allocations that an import ignores: the system assigned them.
@@ -157,6 +164,7 @@ const USER_TEXT_COLUMNS: &[&str] = &[
     "classes",
     "carvedFor",
     "takenFrom",
+    EXPORTED_FROM,
 ];
 
 /// One row of CSV.
@@ -485,7 +493,7 @@ mod tests {
         });
         assert_eq!(
             document_to_csv_row(CLAIM_COLUMNS, &claim),
-            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,,,,,,,,,\n"
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,,,,,,,,,,\n"
         );
         let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
         assert!(document_to_csv_row(POOL_COLUMNS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));

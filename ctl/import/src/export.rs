@@ -19,7 +19,8 @@ use tokio::task::spawn_blocking;
 
 use crate::args::{Export, ExportFormat, Exported};
 use crate::columns::{
-    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, POOL_COLUMNS, append_csv_row, format_csv_row,
+    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, EXPORTED_FROM, POOL_COLUMNS, append_csv_row,
+    format_csv_row,
 };
 use crate::export_claims::OtherTenantUsage;
 
@@ -49,6 +50,8 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
         }
         Exported::Classes => ("Class", &[][..]),
     };
+    // Classes hold no addresses, so a recovery does not read them.
+    let origin = Some(context.tenant()?.clone()).filter(|_| export.what != Exported::Classes);
     // Rows that scroll past are progress enough.
     let progress = if io::stdout().is_terminal() {
         Progress::none()
@@ -57,8 +60,11 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
     };
     // A thread writes one page while the next is requested.
     let (to, mut pages) = channel::<ExportPage>(1);
-    let writer =
-        spawn_blocking(move || write_export_pages(format, kind, columns, || pages.blocking_recv()));
+    let writer = spawn_blocking(move || {
+        write_export_pages(format, kind, columns, origin.as_ref(), || {
+            pages.blocking_recv()
+        })
+    });
     let mut sink = ExportPageSender {
         to,
         progress: &progress,
@@ -162,6 +168,7 @@ fn write_export_pages(
     format: ExportFormat,
     kind: &str,
     columns: &[CsvColumn],
+    origin: Option<&Name>,
     mut next: impl FnMut() -> Option<ExportPage>,
 ) -> io::Result<()> {
     let mut text = String::new();
@@ -171,6 +178,9 @@ fn write_export_pages(
     while let Some(page) = next() {
         for document in page {
             let mut document = document?;
+            if let Some(tenant) = origin {
+                document["status"][EXPORTED_FROM] = tenant.as_str().into();
+            }
             if format == ExportFormat::Csv {
                 append_csv_row(&mut text, columns, &document);
             } else {

@@ -12,8 +12,9 @@ use serde_json::{Map, Value};
 
 use crate::address;
 use crate::columns::{
-    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, POOL_COLUMNS, SERVER_ASSIGNED_COLUMNS,
-    SERVER_COUNTED_COLUMNS, parse_integer_cell, parse_labels_cell, parse_list_cell,
+    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, EXPORTED_FROM, POOL_COLUMNS,
+    SERVER_ASSIGNED_COLUMNS, SERVER_COUNTED_COLUMNS, parse_integer_cell, parse_labels_cell,
+    parse_list_cell,
 };
 use crate::formula_escape::unescape_formula;
 use crate::headings::{self, known_heading_meaning, match_native_column, normalize_heading};
@@ -24,8 +25,8 @@ use crate::parsed_row::{
 
 /// The console's column in place of `purpose` and `phase`.
 const STATE_COLUMN: &str = "state";
-/// Columns that count only in an export. In other tables they have a person or a date.
-const EXPORT_ONLY_COLUMNS: [&str; 3] = ["manager", "moved", "takenIn"];
+/// Columns that count only in an export. In other tables they have a person, a date or a system.
+const EXPORT_ONLY_COLUMNS: [&str; 4] = ["manager", "moved", "takenIn", EXPORTED_FROM];
 
 /// The fields that a table of claims, of allocations or of pools may have.
 fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {

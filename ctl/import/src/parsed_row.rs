@@ -115,9 +115,11 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     if is_of_other_tenant(&fields) {
         fields.insert(OTHER_TENANT_ROW_FIELD.to_owned(), true.into());
     }
-    // The pipeline takes these out, for a recovery.
-    let is_kept = |field: &str| field == "generation" || (is_export && field == "allocatedAt");
-    for ignored in SERVER_ASSIGNED_COLUMNS.iter().filter(|it| !is_kept(it)) {
+    // The pipeline takes the generation out, for a recovery.
+    for ignored in SERVER_ASSIGNED_COLUMNS
+        .iter()
+        .filter(|field| **field != "generation")
+    {
         fields.remove(*ignored);
     }
     fields.extend(exported.map(|status| ("exported".to_owned(), status)));

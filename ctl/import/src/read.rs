@@ -17,6 +17,7 @@ use encoding_rs::Encoding;
 use serde_json::{Map, Value};
 
 use crate::args::ZoneOrigin;
+use crate::columns::EXPORTED_FROM;
 use crate::formats::{self, objects::JsonTableBuilder};
 use crate::grid::{self, ImportTable};
 use crate::headings::{self, TableStart};
@@ -354,6 +355,7 @@ fn parse_object_as_row(item: Value, tenant: &Name) -> ParsedRow {
             ("allocatedAt", "allocatedAt"),
             ("moved", "moved"),
             ("takenIn", "takenIn"),
+            (EXPORTED_FROM, EXPORTED_FROM),
         ];
         for (existing, here) in existing {
             if let Some(value) = status.remove(existing) {
@@ -369,7 +371,11 @@ fn parse_pool_document(mut fields: Map<String, Value>) -> ParsedRow {
     let status = fields.remove("status").unwrap_or_default();
     fields.remove("tenant");
     fields.extend(marks::from_status(&fields, &status));
-    for (existing, here) in [("aliases", "aliases"), ("cidrs", "resolvedCidrs")] {
+    for (existing, here) in [
+        ("aliases", "aliases"),
+        ("cidrs", "resolvedCidrs"),
+        (EXPORTED_FROM, EXPORTED_FROM),
+    ] {
         fields.extend(
             status
                 .get(existing)

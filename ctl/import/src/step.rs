@@ -7,7 +7,6 @@ use allocator::prefix::Prefix;
 use api::Problem;
 use api::problem::{Code, field_message};
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
-use api::scalar::Time;
 use api::views::ResolvedCidr;
 use ctl_core::failure::exit_code_for;
 use ctl_servers::source::Location;
@@ -161,8 +160,8 @@ pub struct RowRef {
     pub(crate) suggested_space: Option<Name>,
     /// The claim's generation, if the row is from an export of ipamd or a Terraform state.
     pub generation: Option<u64>,
-    /// When the claim was made, if the row is from an export of ipamd.
-    pub allocated_at: Option<Time>,
+    /// The tenant, if the row is from an export that names it.
+    pub exported_from: Option<String>,
     /// The pool that the row names, or the parent of its pool; empty if it names none.
     pub(crate) pool: String,
     /// The space of the row, unless its pool decides that.
@@ -191,7 +190,7 @@ impl RowRef {
             unknown_labels: &[],
             suggested_space: None,
             generation: None,
-            allocated_at: None,
+            exported_from: None,
             pool: String::new(),
             space: None,
             networks: Vec::new(),

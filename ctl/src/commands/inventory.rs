@@ -11,7 +11,6 @@ use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
 use api::node_cidrs::node_cidr_cluster;
 use api::requests::query::LIMIT_MAX;
-use api::scalar::Time;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
@@ -27,7 +26,6 @@ pub(super) struct ClaimSummary {
     pub(super) block: Prefix,
     pub(super) owner: Option<String>,
     pub(super) generation: u64,
-    pub(super) allocated_at: Time,
     pub(super) phase: Phase,
     /// The marker of its Terraform resource.
     pub(super) marker: Option<String>,
@@ -173,7 +171,6 @@ impl ClaimSummary {
             block: claim.status.allocated_cidr.0,
             owner: claim.owner.as_ref().map(ToString::to_string),
             generation: claim.status.generation,
-            allocated_at: claim.status.allocated_at,
             phase: claim.status.phase,
             marker: terraform_marker(&claim.annotations).cloned(),
             has_lease: claim.status.expires_at.is_some(),

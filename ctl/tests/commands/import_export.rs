@@ -67,9 +67,9 @@ async fn an_export_writes_page_after_page_to_stdout() {
     let outcome = run_as_acme(&node, "export claims --owner n --pool p").await;
     assert_eq!((outcome.code, outcome.stderr.as_str()), (0, "2 rows\n"));
     expect![[r#"
-        name,pool,cidr,purpose,owner,ttlSeconds,graceSeconds,reclaimPolicy,labels,annotations,description,phase,generation,allocatedAt,expiresAt,className,classScope,classTarget,grownFrom,reclaimAt,poolSelector,isRouter,inDhcpRange,manager,moved,takenIn
-        a,p,10.0.0.7/32,,,,,,app=web,,,Allocated,1,2026-03-01T12:00:00.000Z,,,,,,,,,,,,
-        b,p,10.0.0.7/32,,,,,,app=web,,,Allocated,2,2026-03-01T12:00:00.000Z,,,,,,,,,,,,
+        name,pool,cidr,purpose,owner,ttlSeconds,graceSeconds,reclaimPolicy,labels,annotations,description,phase,generation,allocatedAt,expiresAt,className,classScope,classTarget,grownFrom,reclaimAt,poolSelector,isRouter,inDhcpRange,manager,moved,takenIn,exportedFrom
+        a,p,10.0.0.7/32,,,,,,app=web,,,Allocated,1,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme
+        b,p,10.0.0.7/32,,,,,,app=web,,,Allocated,2,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme
     "#]].assert_eq(&outcome.stdout);
     let json = run_as_acme(&node, "export claims --owner n --pool p -o json").await;
     let rows: Vec<Value> = json
@@ -79,6 +79,7 @@ async fn an_export_writes_page_after_page_to_stdout() {
         .collect();
     let mut expected = claim_json("b", 2);
     expected["kind"] = "Claim".into();
+    expected["status"]["exportedFrom"] = "acme".into();
     assert_eq!((rows.len(), &rows[1]), (2, &expected));
 }
 

@@ -57,42 +57,78 @@ async fn complete_export_restores_everything_exactly() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn export_of_another_tenant_or_from_before_the_backup_replaces_nothing() -> Result<()> {
+async fn export_of_another_tenant_changes_nothing() -> Result<()> {
     let pool = "pool create p --cidr 10.1.0.0/16 --default-length 24";
-    for format in ["csv", "json"] {
-        let (_lost, mut terminal) =
-            start(&["tenant create t", pool, "claim create gone --pool p"]).await?;
-        let export = |tenant: &str, file: &str| {
-            let claims = terminal.run_ok(tenant, &format!("export claims --format {format}"))?;
-            terminal.write(file, &claims)
-        };
-        export("t", "stale")?;
-        terminal.run_ok(
-            "t",
-            "claim release gone --yes; claim create a --pool p; claim create b --pool p",
+    let (_lost, mut terminal) =
+        start(&["tenant create t", pool, "claim create a --pool p", BACKUP]).await?;
+    // Its claim is newer than the backup, and overlaps nothing in it.
+    terminal.run_ok(
+        "u",
+        &format!("tenant create u; {pool}; claim create x --pool p --cidr 10.1.9.0/24"),
+    )?;
+    terminal.run_ok("t", "export claims > own.csv")?;
+    let mut files = Vec::new();
+    for what in ["pools", "claims", "allocations"] {
+        for format in ["csv", "json"] {
+            let file = format!("{what}.{format}");
+            terminal.run_ok("u", &format!("export {what} --format {format} > {file}"))?;
+            files.push(file);
+        }
+    }
+    // A table with a further column takes another way through the import.
+    for what in ["pools", "claims"] {
+        let table = terminal.run_ok("u", &format!("export {what}"))?;
+        let file = format!("{what}-with-notes.csv");
+        terminal.write(&file, &table.replace('\n', ",notes\n"))?;
+        files.push(file);
+    }
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    let before = terminal.tenant_contents("t").await?;
+    for file in files {
+        check_transcript(
+            &terminal,
+            &format!(
+                "
+                cluster recover {file} --release-unlisted | 1 | export of tenant u, not of t
+                cluster recover own.csv {file} | 1 | export of tenant u, not of t"
+            ),
         )?;
-        terminal.run_ok(
-            "u",
-            &format!("tenant create u; {pool}; claim create a --pool p; claim create x --pool p"),
-        )?;
-        terminal.run_ok("t", BACKUP)?;
-        terminal.run_ok(
-            "t",
-            "claim release a --yes; claim create c --pool p; claim rename b d",
-        )?;
-        export("u", "other")?;
-        export("t", "own")?;
+    }
+    check_same_contents(&before, &terminal.tenant_contents("t").await?)?;
+    check_transcript(&terminal, "cluster recover own.csv | 0 | pool p opened")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_from_before_the_backup_replaces_nothing() -> Result<()> {
+    let histories = [
+        "export allocations > old; claim release a --yes; claim create b --pool p --length 25",
+        "export claims > old; claim release a --yes; claim create a --pool p --cidr 10.1.9.0/24",
+        "export claims --format json > old; claim grow a --length 24",
+        "export claims > old; claim handover a --to y",
+        "claim create g --pool p --grace 3600; claim release g --yes; export claims > old; claim create g --pool p --grace 3600",
+    ];
+    for history in histories {
+        let (_lost, mut terminal) = start(&[
+            "tenant create t; pool create p --cidr 10.1.0.0/16 --default-length 24 --max-grace 3600",
+            "claim create kept --pool p; claim create a --pool p --length 25 --owner x",
+            // A current export also has a released block that is older than the claim of its name.
+            "claim create r --pool p --cidr 10.1.20.0/24 --grace 3600; claim release r --yes; claim create r --pool p --cidr 10.1.21.0/24",
+            history,
+            BACKUP,
+            "claim rename kept renamed; export claims > current",
+        ])
+        .await?;
         let restored = terminal.start_restored_cluster("backup").await?;
         terminal.switch_to(&restored);
         check_transcript(
             &terminal,
             "
-            cluster recover other | 1 | would replace b at 10.1.1.0/24, but the file is of another tenant
-            cluster recover own other --release-unlisted | 1 | is of another tenant
-            cluster recover stale | 1 | would replace a at 10.1.0.0/24
-            cluster recover own --keep-closed | 0 | 2 replaced
-            cluster recover own | 0 | pool p opened",
-        )?;
+            cluster recover old | 1 | the export is older than the backup
+            cluster recover current old | 1 | the export is older than the backup
+            cluster recover current | 0 | pool p opened",
+        )
+        .context(history)?;
     }
     Ok(())
 }

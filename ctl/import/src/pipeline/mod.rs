@@ -25,6 +25,7 @@ use serde_json::{Map, Value};
 use crate::args::Import;
 use crate::claim_requests::{set_default_claim_name, validate_claim};
 use crate::class_requests;
+use crate::columns::EXPORTED_FROM;
 use crate::evidence::{Evidence, RowKind};
 use crate::files::{ImportInputs, StreamedFileQueue};
 use crate::parsed_row::{
@@ -282,6 +283,10 @@ impl<'a> ImportPipeline<'a> {
                 Err(error) => parsed = ParsedRow::Invalid(error.to_string()),
             }
         }
+        if let ParsedRow::Claim(fields) | ParsedRow::Pool(fields) = &mut parsed {
+            let tenant = fields.remove(EXPORTED_FROM);
+            location.exported_from = tenant.and_then(|it| Some(it.as_str()?.to_owned()));
+        }
         let step = match parsed {
             ParsedRow::Claim(fields) => self.build_claim_step(location, fields).await?,
             ParsedRow::Pool(fields) => return self.process_native_pool(location, fields).await,
@@ -399,8 +404,6 @@ impl<'a> ImportPipeline<'a> {
         location.generation = fields
             .remove("generation")
             .and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
-        let allocated_at = fields.remove("allocatedAt");
-        location.allocated_at = allocated_at.and_then(|value| value.as_str()?.parse().ok());
         let found = self.spaces.resolve_row_placement(&mut fields).await?;
         if let Some(remark) = found.remark {
             self.ready_steps

@@ -4,7 +4,6 @@ use allocator::command::Command;
 use api::problem::Viewer;
 use api::requests::RecoveryReport;
 use api::requests::query::{Mutation, Reading};
-use api::scalar::Time;
 use api::views::{HostReport, Recovery, TenantRecovery};
 use hyper::StatusCode;
 
@@ -42,11 +41,9 @@ pub(super) async fn tenant_recovery_show(server: &Server, call: ApiRequest) -> H
         let reports = state.host_reports(&tenant, credential);
         let hosts = reports.iter();
         let awaited = state.awaited_hosts(&tenant, credential);
-        let restore = state.restores().last();
         Ok(TenantRecovery {
             active: state.is_recovering(),
-            restore_revision: restore.map(|restore| restore.revision),
-            backup_at: restore.map(|restore| Time(restore.backup_at_ms)),
+            restore_revision: state.restores().last().map(|restore| restore.revision),
             hosts: hosts.map(|(node, one)| HostReport::of(node, one)).collect(),
             roll_call: (state.version() >= 6).then(|| state.has_roll_call(&tenant)),
             waiting_for: awaited.iter().map(ToString::to_string).collect(),

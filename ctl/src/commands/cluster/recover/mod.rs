@@ -71,10 +71,9 @@ pub(super) async fn run_recover_command(
     while let Some(step) = pipeline.next().await? {
         steps.push(step);
     }
+    origin::refuse_foreign_exports(&steps, tenant)?;
     steps::prepare_steps(&mut steps, tenant, &inventory)?;
-    if let Some(backup_at) = state.backup_at {
-        origin::refuse_foreign_exports(&steps, &inventory, backup_at)?;
-    }
+    origin::refuse_outdated_exports(&steps, &inventory)?;
     if recover.release_unlisted {
         delete_contradicted_pools(context, recover, &mut inventory, &steps).await?;
     }

@@ -1,70 +1,78 @@
-//! Refuses an export that is not a later state of the restored tenant. An export does not name its tenant.
+//! Refuses an export that is not a later state of the restored tenant. Its rows would replace claims that are in use.
 //!
-//! A claim that was made before the backup and exported after it is in the backup. If the backup has none of these, and one of them
-//! would replace a restored claim, the export is of another tenant, or older than the backup.
+//! 1. Each row names the tenant that it was exported from, except in the exports of the console and of 0.4.0 and earlier.
+//! 2. Each change of a claim's name, block or owner starts a higher generation. So a row that would replace a restored claim of a
+//!    higher generation had ended before the backup.
 
-use std::collections::BTreeSet;
-
+use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::Phase;
 use api::fields::ClaimTarget;
 use api::requests::ClaimCreate;
-use api::scalar::Time;
 use ctl_core::failure::CliError;
 use ctl_core::output::shown;
 use ctl_import::{ImportStep, RowRef};
 
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
-pub(super) fn refuse_foreign_exports(
+pub(super) fn refuse_foreign_exports(steps: &[ImportStep], tenant: &Name) -> Result<(), CliError> {
+    for step in steps {
+        if let ImportStep::Claim { location, .. }
+        | ImportStep::Pool { location, .. }
+        | ImportStep::Refused { location, .. } = step
+            && let Some(origin) = &location.exported_from
+            && origin != tenant.as_str()
+        {
+            return Err(CliError::File(format!(
+                "{} is from an export of tenant {origin}, not of {tenant}. No claim or pool was changed",
+                location.at()
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn refuse_outdated_exports(
     steps: &[ImportStep],
     inventory: &Inventory,
-    backup_at: Time,
 ) -> Result<(), CliError> {
-    // A correction of the clock changes the time of a claim, and a handover its generation.
-    let held = || inventory.claims.values();
-    let generations: BTreeSet<u64> = held().map(|it| it.generation).collect();
-    let times: BTreeSet<Time> = held().map(|it| it.allocated_at).collect();
-    let is_restored = |row: &RowRef| {
-        row.generation.is_some_and(|it| generations.contains(&it))
-            || row.allocated_at.is_some_and(|it| times.contains(&it))
-    };
-    let older = || steps.iter().filter_map(|it| older_claim(it, backup_at));
-    let restored = older().filter(|(row, _)| is_restored(row));
-    let own_files: BTreeSet<&str> = restored.map(|(row, _)| &*row.file).collect();
-    let replacement = older()
-        .filter(|(row, _)| !own_files.contains(&*row.file))
-        .find_map(|(row, claim)| Some((row, replaced_claim(inventory, claim)?)));
-    replacement.map_or(Ok(()), |(row, held)| {
-        Err(CliError::File(format!(
-            "{} would replace {}, but the file is of another tenant or older than the backup: the backup has none of its earlier claims. No claim or pool was changed; if the file is right, release the claims that it replaces",
-            row.at(),
-            held.short_description()
-        )))
-    })
+    for step in steps {
+        if let ImportStep::Claim {
+            location, claim, ..
+        } = step
+            && let Some(held) = newer_claim(inventory, location, claim)
+        {
+            return Err(CliError::File(format!(
+                "{} would replace {}, which is newer: the export is older than the backup, so leave it out. No claim or pool was changed",
+                location.at(),
+                held.short_description()
+            )));
+        }
+    }
+    Ok(())
 }
 
-/// The step, if it is an exported claim from before the backup, and of a kind that the inventory lists.
-fn older_claim(step: &ImportStep, backup_at: Time) -> Option<(&RowRef, &ClaimCreate)> {
-    let ImportStep::Claim {
-        location, claim, ..
-    } = step
-    else {
+/// The restored claim that an exported row would replace, if it is newer than the row.
+fn newer_claim<'a>(
+    inventory: &'a Inventory,
+    location: &RowRef,
+    row: &ClaimCreate,
+) -> Option<&'a ClaimSummary> {
+    // A Terraform state has its own rule, and the others replace no claim.
+    if location.terraform.is_some()
+        || location.is_of_other_tenant
+        || row.target == Some(ClaimTarget::ScopeRange)
+    {
         return None;
-    };
-    let is_listed = claim.exported?.phase != Phase::Released
-        && claim.target != Some(ClaimTarget::ScopeRange)
-        && !location.is_of_other_tenant;
-    (is_listed && location.allocated_at? <= backup_at).then_some((location, claim))
-}
-
-/// The backup's claim that a row would end. One with the row's name and block would stay.
-fn replaced_claim<'a>(inventory: &'a Inventory, row: &ClaimCreate) -> Option<&'a ClaimSummary> {
-    let (name, block): (_, Prefix) = (row.name.as_ref()?, row.cidr.as_ref()?.parse().ok()?);
-    let mut met = inventory
-        .claims
-        .get(name)
-        .into_iter()
-        .chain(inventory.overlapping(&shown(row.pool.as_ref()), block));
-    met.find(|held| held.is_from_backup && (&held.name, held.block) != (name, block))
+    }
+    let (generation, name) = (location.generation?, row.name.as_ref()?);
+    let block: Prefix = row.cidr.as_ref()?.parse().ok()?;
+    // A released block does not use its name.
+    let is_held = row.exported.is_none_or(|it| it.phase != Phase::Released);
+    let namesake = inventory.claims.get(name).filter(|_| is_held);
+    let overlapping = inventory.overlapping(&shown(row.pool.as_ref()), block);
+    namesake.into_iter().chain(overlapping).find(|held| {
+        let stays = is_held && (&held.name, held.block, &held.owner) == (name, block, &row.owner);
+        held.is_from_backup && held.generation > generation && !stays
+    })
 }

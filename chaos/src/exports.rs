@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use allocator::command::Manager;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::http::Connection;
@@ -101,12 +102,17 @@ pub async fn check_recovery_from_exports(
     for (seed, files, original, tenant) in originals {
         let check = async {
             check_outdated_export(&terminal, &tenant)?;
+            // The pool of a Node's CIDR is never replaced.
+            let has_node = terminal
+                .run_ok(&tenant, "export claims")?
+                .contains(Manager::NodeCidrs.as_str());
             let command = format!("cluster recover --release-unlisted {files}");
             if let Err(error) = terminal.run_ok(&tenant, &command) {
                 // An export without claims looks like one that failed, so no pool is replaced on its word.
                 let text = format!("{error:#}");
                 let is_empty = text.contains("it is empty") || text.contains("it has no rows");
-                let is_documented = is_empty && text.contains("needs the export of the claims");
+                let is_documented =
+                    (is_empty || has_node) && text.contains("needs the export of the claims");
                 return if is_documented { Ok(()) } else { Err(error) };
             }
             // The backup's other pools and released blocks stay, and so more may be taken.
@@ -148,14 +154,17 @@ pub async fn check_recovery_from_exports(
     Ok(failures)
 }
 
-/// An export from before the backup is refused, or would replace no claim.
+/// An export from before the backup is refused, or leaves each claim its name and block. A claim may have changed its pool.
 fn check_outdated_export(terminal: &IpamctlTerminal, tenant: &str) -> Result<()> {
     let command = format!("cluster recover --dry-run {tenant}-outdated.csv");
     let report = terminal.run(tenant, &command)?.stdout;
-    ensure!(
-        !report.lines().any(|line| line.starts_with("replace ")),
-        "{command}: {report}"
-    );
+    for line in report.lines() {
+        if let ["replace", block, _, name, _, "was", former, .., at] =
+            line.split_whitespace().collect::<Vec<_>>()[..]
+        {
+            ensure!((former, at) == (name, block), "{command}: {line}");
+        }
+    }
     Ok(())
 }
 

@@ -128,6 +128,19 @@ impl Inventory {
             .collect()
     }
 
+    /// The pool that has the block, if a row names one of its aliases.
+    pub(super) fn resolve_alias(&self, named: &PoolRef, block: Prefix) -> Option<String> {
+        if named.tenant.is_some() || self.pools.contains_key(&named.name) {
+            return None;
+        }
+        let has_block = |cidr: &String| cidr.parse().is_ok_and(|cidr: Prefix| cidr.contains(block));
+        let (name, _) = self.pools.iter().find(|(_, pool)| {
+            let mut aliases = pool.status.aliases.iter();
+            aliases.any(|alias| alias.name == named.name && alias.cidrs.iter().any(has_block))
+        })?;
+        Some(name.clone())
+    }
+
     /// A pool and those of its ancestors that the tenant owns, upwards.
     pub(super) fn pool_and_ancestors(&self, pool: &str) -> impl Iterator<Item = &Pool> {
         std::iter::successors(self.pools.get(pool), |pool| {

@@ -2,7 +2,7 @@
 //!
 //! 1. Each row names the tenant that it was exported from, except in the exports of the console and of 0.4.0 and earlier.
 //! 2. Each change of a claim's name, block or owner starts a higher generation. So a row that would replace a restored claim of a
-//!    higher generation had ended before the backup.
+//!    higher generation had ended before the backup. That does not hold between two restores of one backup, whose counters differ.
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -43,7 +43,7 @@ pub(super) fn refuse_outdated_exports(
             && let Some(held) = newer_claim(inventory, location, claim)
         {
             return Err(CliError::File(format!(
-                "{} would replace {}, which is newer: the export is older than the backup, so leave it out. No claim or pool was changed",
+                "{} would replace {}, which has a higher generation. If the export is older than the backup, leave it out; otherwise release that claim. No claim or pool was changed",
                 location.at(),
                 held.short_description()
             )));
@@ -70,7 +70,9 @@ fn newer_claim<'a>(
     // A released block does not use its name.
     let is_held = row.exported.is_none_or(|it| it.phase != Phase::Released);
     let namesake = inventory.claims.get(name).filter(|_| is_held);
-    let overlapping = inventory.overlapping(&shown(row.pool.as_ref()), block);
+    let named = row.pool.as_ref();
+    let pool = named.and_then(|it| inventory.resolve_alias(it, block));
+    let overlapping = inventory.overlapping(&pool.unwrap_or_else(|| shown(named)), block);
     namesake.into_iter().chain(overlapping).find(|held| {
         let stays = is_held && (&held.name, held.block, &held.owner) == (name, block, &row.owner);
         held.is_from_backup && held.generation > generation && !stays

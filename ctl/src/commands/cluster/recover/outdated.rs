@@ -91,7 +91,7 @@ pub(super) fn networks(cidrs: &[ResolvedCidr]) -> BTreeSet<(Prefix, Prefix, Opti
 /// What to do about such a difference. `was_asked`: `--release-unlisted` is set, and has not replaced the pool.
 pub(super) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
     let other_way = if was_asked {
-        ". Replacing the pool needs the export of the claims, and no recovered claim in the pool"
+        ". Replacing the pool needs the export of the claims, and no pod, Node or recovered claim in the pool"
     } else {
         ", or add --release-unlisted to replace the pool"
     };
@@ -159,7 +159,7 @@ pub(super) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
 }
 
 /// The pools of the backup that contradict the export, without their descendants. A pool in which a claim was recovered, or which
-/// has pods, is not among them.
+/// has pods or Nodes, is not among them.
 pub(super) fn pools_contradicting_export(
     inventory: &Inventory,
     rows: &[&PoolCreate],

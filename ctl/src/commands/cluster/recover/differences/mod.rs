@@ -177,7 +177,7 @@ impl<'a> RecoveryDiff<'a> {
             claim.pool = Some(parent.clone());
         }
         if let Some(named) = &mut claim.pool
-            && let Some(pool) = self.resolve_alias(named, block)
+            && let Some(pool) = self.inventory.resolve_alias(named, block)
         {
             named.name = pool;
         }
@@ -473,19 +473,6 @@ impl<'a> RecoveryDiff<'a> {
         named
             .or_else(|| Some(held?.pool.clone()))
             .unwrap_or_default()
-    }
-
-    /// The pool that has the block, if the row names one of its aliases.
-    fn resolve_alias(&self, named: &PoolRef, block: Prefix) -> Option<String> {
-        if named.tenant.is_some() || self.inventory.pools.contains_key(&named.name) {
-            return None;
-        }
-        let has_block = |cidr: &String| cidr.parse().is_ok_and(|cidr: Prefix| cidr.contains(block));
-        let (name, _) = self.inventory.pools.iter().find(|(_, pool)| {
-            let mut aliases = pool.status.aliases.iter();
-            aliases.any(|alias| alias.name == named.name && alias.cidrs.iter().any(has_block))
-        })?;
-        Some(name.clone())
     }
 
     /// Records a row. If an earlier one has its block or its name: whether the two agree.

@@ -29,6 +29,7 @@ impl RecoveryDiff<'_> {
         let resource = location.terraform.as_ref()?;
         let named = claim.pool.as_mut().filter(|it| it.tenant.is_none())?;
         let name = self
+            .inventory
             .resolve_alias(named, block)
             .unwrap_or_else(|| named.name.clone());
         let innermost_below = |is_top: &dyn Fn(&Pool) -> bool| {

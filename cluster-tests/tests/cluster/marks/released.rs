@@ -47,44 +47,57 @@ fn save(terminal: &IpamctlTerminal) -> Result<[(&'static str, String); 3]> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.2.0, 0.3.0 and 0.4.0 (.ci/released)"]
-async fn files_of_released_versions_keep_their_marks() -> Result<()> {
-    for version in ["0.2.0", "0.3.0", "0.4.0"] {
-        let (old, new) = (
-            start_released(version).await?,
-            TestCluster::single_node().await?,
+#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
+async fn with_0_2_0_files_keep_their_marks() -> Result<()> {
+    check_files_keep_their_marks("0.2.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.3.0 (.ci/released 0.3.0)"]
+async fn with_0_3_0_files_keep_their_marks() -> Result<()> {
+    check_files_keep_their_marks("0.3.0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+async fn files_of_0_4_0_keep_their_marks() -> Result<()> {
+    check_files_keep_their_marks("0.4.0").await
+}
+
+async fn check_files_keep_their_marks(version: &'static str) -> Result<()> {
+    let (old, new) = (
+        start_released(version).await?,
+        TestCluster::single_node().await?,
+    );
+    let mut terminal = IpamctlTerminal::new(&old)?;
+    terminal.set_binary(Some(ReleasedBinaries::find(version)?.ipamctl()));
+    terminal.run_ok("t", OLD_MARKS)?;
+    if version == "0.4.0" {
+        terminal.run_ok("t", MARKS_OF_0_4)?;
+    }
+    let copies = save(&terminal)?;
+    terminal.set_binary(None);
+    terminal.switch_to(&new);
+    for (copy, commands) in copies {
+        terminal.run_ok(copy, &commands).context(version)?;
+        let status = |command| shown(&terminal, copy, command).map(|mut it| it["status"].take());
+        assert_eq!(
+            status("pool show lan")?["formerAddresses"],
+            json!([{ "addresses": "10.3.0.1", "was": "Gateway" }]),
+            "{version} {copy}"
         );
-        let mut terminal = IpamctlTerminal::new(&old)?;
-        terminal.set_binary(Some(ReleasedBinaries::find(version)?.ipamctl()));
-        terminal.run_ok("t", OLD_MARKS)?;
-        if version == "0.4.0" {
-            terminal.run_ok("t", MARKS_OF_0_4)?;
+        assert_eq!(status("claim show tf")?["manager"], "Terraform");
+        if version != "0.4.0" {
+            continue;
         }
-        let copies = save(&terminal)?;
-        terminal.set_binary(None);
-        terminal.switch_to(&new);
-        for (copy, commands) in copies {
-            terminal.run_ok(copy, &commands).context(version)?;
-            let status =
-                |command| shown(&terminal, copy, command).map(|mut it| it["status"].take());
-            assert_eq!(
-                status("pool show lan")?["formerAddresses"],
-                json!([{ "addresses": "10.3.0.1", "was": "Gateway" }]),
-                "{version} {copy}"
-            );
-            assert_eq!(status("claim show tf")?["manager"], "Terraform");
-            if version != "0.4.0" {
-                continue;
-            }
-            assert_eq!(
-                status("pool show far")?["formerAddresses"][0]["addresses"],
-                "10.4.0.1"
-            );
-            assert_eq!(status("claim create h --pool lan")?["pool"], "rack");
-            if copy != "yaml" {
-                let released = shown(&terminal, copy, "claim list --phase Released")?;
-                assert_eq!(released["items"][0]["status"]["moved"], true);
-            }
+        assert_eq!(
+            status("pool show far")?["formerAddresses"][0]["addresses"],
+            "10.4.0.1"
+        );
+        assert_eq!(status("claim create h --pool lan")?["pool"], "rack");
+        if copy != "yaml" {
+            let released = shown(&terminal, copy, "claim list --phase Released")?;
+            assert_eq!(released["items"][0]["status"]["moved"], true);
         }
     }
     Ok(())

@@ -27,6 +27,7 @@
  * @property {string} [reclaimPolicy]
  * @property {number} [maxTtlSeconds]
  * @property {boolean} [drain]
+ * @property {boolean} [usableOnly]
  * @property {string[]} [dhcpRanges]
  * @property {boolean} [returnByName]
  * @property {string[]} [sharedWith]
@@ -40,7 +41,7 @@
  * @property {string[]} allocatedCIDRs
  * @property {{name: string}[]} [aliases]
  * @property {string[]} [aliasOf] The pools that the name stands for, if it is an alias.
- * @property {{cidr: string, gateway?: string}[]} cidrs
+ * @property {{cidr: string, subnet: string, gateway?: string}[]} cidrs
  * @property {Record<"total" | "allocated" | "released" | "reserved" | "available", string>} capacity
  * @property {{prefixLength: number, available: string}} [blocks]
  * @property {string} utilization

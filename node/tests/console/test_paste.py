@@ -4,7 +4,7 @@ import re
 
 import pytest
 from playwright.sync_api import expect
-from steps import fill, follow, press
+from steps import fill, press
 from test_forms import choose
 
 
@@ -56,32 +56,35 @@ def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
     cases = [
         (["", "next", "", "", ""], r"To add10\.1\.0\.5next"),
         (["10.1.0.2/22", "Müller PC", "0200.5E10.0001", '"<b>a\n""b"""', "R1"], "To add10.1.0.2Muller-PC02:00:5e:10:00:01<b>a"),
-        (["10.1.0.3", "typo", "02:00"], "Refused.*not a MAC address"),
-        (["10.1.0.4", "moved"], "Refused.*already holds 10.1.1.3"),
-        (["10.1.0.2", "twin"], "Refused.*Row 3 has the same address"),
+        (["10.1.0.3", "typo", "02:00"], 'To add.*"02:00" is kept as an annotation'),
+        (["10.1.0.4", "moved"], "To add.*moved-10.1.0.4.*already holds 10.1.1.3"),
+        (["10.1.0.2", "twin"], "Skipped.*Row 3 has the same address"),
         (["10.1.0.9", "next"], "Refused.*Row 2 has the same name"),
-        (["10.9.0.1", "far"], "Refused.*outside hosts"),
-        (["10.1.2.1", "nested"], "Refused.*inner"),
+        (["10.9.0.1", "far"], "Refused.*not in any pool"),
+        (["10.1.2.5", "nested"], "To add10.1.2.5nestedinner"),
         (["10.1.1.1", "same"], "Unchanged"),
         (["10.1.1.2", "old", "", "new note"], "Different.*no note"),
-        (["10.1.0.20"], "To add.*host-10.1.0.20"),
+        (["10.1.0.20"], "Skipped.*names no holder"),
         (["10.1.0.21", "late"], "To add"),
-        (["", "", "", "only a note"], "Refused.*needs an address"),
+        (["", "", "", "only a note"], "Skipped.*no address, name"),
     ]
-    dialog = paste(page, [["IP Address", "Hostname", "MAC", "Comment", "Rack"], *(row for row, _ in cases)])
+    dialog = paste(page, [["IP Address", "Hostname", "MAC", "Comment", "Shelf"], *(row for row, _ in cases)])
+    expect(dialog.locator("tbody tr").first).to_contain_text("SkippedIt has no address")
+    dialog.get_by_label("next free one").check()
     expect_rows(dialog, *(pattern for _, pattern in cases))
-    expect(dialog).to_contain_text("Not imported: Rack.")
-    dialog.get_by_label("Import Rack as").select_option("A label")
-    expect(dialog).to_contain_text("rack=R1")
+    expect(dialog).to_contain_text("Not imported: Shelf.")
+    dialog.get_by_label("Import Shelf as").select_option("A label")
+    expect(dialog).to_contain_text("shelf=R1")
+    expect(dialog.locator(".command")).to_contain_text("--column Shelf=label:shelf")
     assert len(claims(cluster, tenant)) == 3
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "hosts", "cidr": "10.1.0.21"})
-    press(dialog, "Add 4 hosts")
-    expect(dialog.get_by_role("status")).to_contain_text("13 rows: 3 added, 1 unchanged, 1 different, 8 refused.")
+    press(dialog, "Add 6 hosts")
+    expect(dialog.get_by_role("status")).to_contain_text("13 rows: 5 added, 1 unchanged, 1 different, 3 skipped, 3 refused.")
     stored = claims(cluster, tenant)
-    assert stored.keys() == {"same", "old", "moved", "faster", "next", "Muller-PC", "host-10.1.0.20"}
+    assert stored.keys() == {"same", "old", "moved", "faster", "next", "Muller-PC", "typo", "moved-10.1.0.4", "nested"}
     assert stored["next"]["status"]["allocatedCIDR"] == "10.1.0.5/32"
     host = stored["Muller-PC"]
-    assert (host["description"], host["labels"]) == ('<b>a\n"b"', {"mac": "02:00:5e:10:00:01", "rack": "R1"})
+    assert (host["description"], host["labels"]) == ('<b>a\n"b"', {"mac": "02:00:5e:10:00:01", "shelf": "R1"})
 
 
 def test_500_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
@@ -92,6 +95,7 @@ def test_500_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
 
 def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
     dialog = paste(page, [["a"], ["b"]])
+    dialog.get_by_label("next free one").check()
     page.route("**/batch", lambda route: (route.fetch(), route.abort()), times=1)
     press(dialog, "Add 2 hosts")
     expect(dialog.get_by_role("status")).to_contain_text("2 unknown")
@@ -100,7 +104,7 @@ def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
     assert claims(cluster, tenant).keys() == {"a", "b"}
 
 
-def test_files_are_read_however_they_were_saved(page, cluster, tenant):
+def test_files_are_read_however_they_were_saved(page, tenant):
     press(page, "Paste hosts")
     dialog = page.get_by_role("dialog")
     for n, encoding in enumerate(["utf-8-sig", "utf-16", "utf-16-be", "cp1252"]):
@@ -110,15 +114,6 @@ def test_files_are_read_however_they_were_saved(page, cluster, tenant):
     expect(dialog.locator("tbody tr")).to_have_count(2)
     upload(dialog, "my plan.xlsx", b"PK\3\4\0\0")
     expect(dialog.locator(".command")).to_contain_text(f"ipamctl -t {tenant} import 'my plan.xlsx' --dry-run")
-    press(dialog, "Cancel")
-    claim = {"name": "web", "pool": "hosts", "description": "=1+1", "owner": "@it", "labels": {"a": "1,2", "b": "3"}}
-    cluster.request("POST", f"tenants/{tenant}/claims", claim)
-    follow(page, "Claims")
-    with page.expect_download() as download:
-        press(page, "Download CSV")
-    press(page, "Paste hosts")
-    upload(dialog, "claims.csv", download.value.path().read_bytes())
-    expect(dialog.get_by_role("row").filter(has_text="web")).to_contain_text(re.compile("Unchanged.*web@it=1.1a=1,2b=3"))
 
 
 def test_subnets_are_placed_around_each_other_and_created(visit, cluster, tenant):
@@ -131,16 +126,22 @@ def test_subnets_are_placed_around_each_other_and_created(visit, cluster, tenant
     expect(page.locator(".stats")).to_contain_text("VLAN7")
     choose(page, "New child pool")
     press(dialog, "Add several subnets at once")
-    lines = "voice /24 20\nHead office, 10.0.8.0/24, 10, 2nd floor\nlab 10.0.8.128/25\nx /24 5000\n10.0.12.0/24\nlate /24"
+    lines = "voice /24 20\nHead office, 10.0.8.0/24, 10, 2nd floor\nlate /24\nprint, 10.0.12.0/24, , 2 floor printers"
+    added = ["To addvoice10.0.9.0/2420", "To addHead-office10.0.8.0/24102nd floor", "To addlate10.0.10.0/24", "To addprint"]
+    fill(dialog, Subnets=f"{lines}\nx /24 5000\n/24")
+    expect_rows(dialog, *added, "Unclear.*1 to 4094", "Unclear.*needs a name")
+    expect(dialog.get_by_role("button", name="Add 4 subnets")).to_be_disabled()
     fill(dialog, Subnets=lines)
-    refused = ["overlaps row 2", "1 to 4094", "not a name followed by"]
-    expect_rows(dialog, "To addvoice10.0.9.0/2420", "To addHead-office10.0.8.0/24102nd floor", *refused, "To addlate10.0.10.0/24")
+    dialog.get_by_role("combobox", name="Gateway", exact=True).select_option("first")
+    expect(dialog.get_by_role("status")).to_contain_text("4 rows: 4 to add.")
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "site", "cidr": "10.0.10.0/24"})
-    press(dialog, "Add 3 subnets")
-    expect_rows(dialog, "Added", "Added", *refused, "Refused.*faster")
-    assert cluster.request("GET", f"tenants/{tenant}/pools/voice")["parameters"] == {"vlan": "20"}
+    press(dialog, "Add 4 subnets")
+    expect_rows(dialog, "Added", "Added", "Refused.*faster", "Added")
+    voice, printers = (cluster.request("GET", f"tenants/{tenant}/pools/{name}") for name in ("voice", "print"))
+    assert (voice["labels"], voice["parameters"], voice["gateway"]) == ({"vlan": "20"}, {"vlan": "20"}, "first")
+    assert (printers["labels"], printers["description"]) == ({}, "2 floor printers")
     press(dialog, "Check again")
-    expect_rows(dialog, "Unchanged", "Unchanged", "Refused", "Refused", "Refused", "To addlate10.0.11.0/24")
+    expect_rows(dialog, "Unchanged", "Unchanged", "To addlate10.0.11.0/24", "Unchanged")
     cluster.shell(dialog.locator(".command code").text_content())
     assert cluster.request("GET", f"tenants/{tenant}/pools/late")["status"]["allocatedCIDRs"] == ["10.0.11.0/24"]
 
@@ -159,6 +160,14 @@ def test_the_menu_works_by_keyboard_and_survives_a_live_update(visit, cluster, t
     expect(page.get_by_role("menu")).to_be_hidden()
 
 
-def test_rows_that_a_stray_quote_takes_in_are_refused(page):
-    lines = ["Name,IP,Note", 'h1,10.1.0.5,"19 inch', "h2,10.1.0.6,x", 'h3,10.1.0.7,27"', 'h4,10.1.0.8,"see', 'also 10.1.0.9"']
-    expect_rows(paste(page, [[line] for line in lines]), "Refused.*contains the row of 10.1.0.6", "To add")
+def test_free_rows_and_totals_are_listed(page):
+    dialog = paste(page, [["IP", "Hostname", "Status"], ["10.1.0.2", "web"], ["10.1.0.3", "", "Free"], ["Total: 45"]])
+    expect_rows(dialog, "To add10.1.0.2web", 'SkippedIt says "Free".10.1.0.3', "SkippedIt has no address.Total: 45")
+
+
+def test_an_empty_cell_is_no_vlan(visit, tenant):
+    page = visit(f"{tenant}/pools/lan", "operator")
+    press(page, "Add subnets")
+    fill(page.get_by_role("dialog"), Subnets="print\t10.0.9.0/24\t\t2 floor printers")
+    expect(page.get_by_role("dialog").locator("[data-label=Note]")).to_have_text("2 floor printers")
+    expect(page.get_by_role("columnheader", name="VLAN")).to_have_count(0)

@@ -1,177 +1,229 @@
-// What the columns of pasted rows mean, and the claim that each row asks for.
+// What the columns of a pasted table mean, and what a row says besides its addresses.
+//
+// The rules are a subset of those of `ipamctl import`, and tests/console/test_paste_agreement.py compares the results. A row
+// that needs any other rule is unclear, and then nothing is added.
 
 /** @import {SheetRow} from "../lib/csv.js" */
-/** @import {Labels, Pool} from "../types.js" */
-/** @import {Row} from "./rows.js" */
+/** @import {Labels} from "../types.js" */
+/** @import {placesIn} from "./paste-addresses.js" */
 
 import { parseDnsName, parseMac } from "../lib/host.js";
-import * as ip from "../lib/ip.js";
-import { nameFrom, settle } from "./rows.js";
+import { findMention, networkOf, readMask, readSpans } from "./paste-addresses.js";
+import { FREE_WORDS, isAmong, meaningOf, nameFrom, plain, USED_WORDS } from "./paste-words.js";
 
-/** @typedef {{index: number, title: string, sample?: string, field: string, key: string}} Column `key` is for a label. */
-/** @typedef {Row & {written: string}} HostRow `written` is the cell of the address. */
+/**
+ * @typedef {object} Column
+ * @property {number} index
+ * @property {string} heading
+ * @property {string} title
+ * @property {string[]} values The cells that are not empty.
+ * @property {string} meaning A field of `--column`; empty if the column is not known.
+ * @property {string} [standard] The meaning for `ipamctl import` without that flag, unless that is in doubt.
+ */
+/** @typedef {{column: Column, text: string}} Cell */
+/** @typedef {{number: number, cells: Cell[]}} TableRow Only the cells that are not empty. */
 
-/** @type {[field: string, label: string, heading?: RegExp][]} Headings are matched as letters in lower case. */
-export const FIELDS = [
-  ["", "Ignore"],
-  ["address", "Address", /^((host)?ip(v[46])?(addr|address|adresse)?|addr|address|adresse|cidr|block)$/],
-  ["name", "Name", /^((host|device|server|computer|machine|rechner|gerate?)(name)?|name|claim)$/],
-  ["dns-name", "DNS name", /^(dns|dnsname|fqdn)$/],
-  ["mac", "MAC address", /^(mac|(mac|hw|hardware|physical)(addr|address|adresse))$/],
-  ["owner", "Owner", /^(owner|besitzer|verantwortlich)$/],
-  ["description", "Note", /^(notes?|description|comments?|remarks?|beschreibung|kommentar|bemerkung|notiz)$/],
-  ["label", "A label"],
-  ["labels", "Labels as key=value", /^labels$/],
-];
-/** @type {Record<string, (cell: string) => unknown>} */
-const CONTENTS = {
-  address: readAddress,
-  mac: (cell) => /\D/.test(cell) && parseMac(cell).value,
-  "dns-name": (cell) => parseDnsName(cell).value,
-};
-const HOST_LABELS = { "dns-name": parseDnsName, mac: parseMac };
-const NO_VALUE = /^([-–—]|n\/a)$/i;
+export const ADDRESS_COLUMNS = ["cidr", "first", "last", "network", "mask", "gateway"];
+/** The meanings of the columns that a table can be about. */
+const ADDRESS_MEANINGS = ["cidr", "network", "first"];
+/** Headings of addresses that a host only uses. */
+const REFERENCES = /dns|nameserver|ntp|use?able/i;
+const RANGE_WORDS = /dhcp|pool|scope|dynamic|reserv|exclu/i;
+/** Cells of ARP tables and of the exports of clouds and Infoblox, which have rules of their own. */
+const FOREIGN_CELL = /^([(<]?incomplete[)>]?|failed|(vpc|subnet|eni)-[\da-f]{2,})$/i;
+/** `ipamctl import` cuts a longer name. */
+const NAME_LENGTH_MAX = 199;
+
+/** @param {string} cell */
+export const hasValue = (cell) => !/^[-–—#]*(n\/a)?[-–—#]*$/i.test(cell);
+/** @param {string} cell A prefix length, which asks for any free subnet. */
+export const isSize = (cell) => /^\/\d+$/.test(cell);
+/** @param {string} cell */
+export const isBlock = (cell) => isSize(cell) || readSpans(cell).length > 0;
+/** @param {Column} column */
+export const needsFlag = ({ meaning, standard }) => meaning !== standard;
 
 /**
  * The row that seems to have the headings. Titles may come before it.
  * @param {SheetRow[]} rows
  */
 export function guessHeader(rows) {
-  const firstHost = rows.findIndex(({ cells }) => cells.some(readAddress));
-  const candidates = rows.slice(0, firstHost < 0 ? 10 : firstHost);
-  const known = candidates.map(({ cells }) => cells.filter(fieldOfHeading).length);
-  const best = candidates[known.indexOf(Math.max(1, ...known))];
-  // In another language, a heading is a word above an address.
-  const column = rows[firstHost]?.cells.findIndex(readAddress) ?? -1;
-  return best ?? candidates.findLast(({ cells }) => cells.length > 1 && /^(\D|v[46]){2,}$/.test(cells[column] ?? ""));
+  const filled = (/** @type {SheetRow} */ { cells }) => cells.filter(Boolean).length;
+  const known = (/** @type {SheetRow} */ { cells }) => cells.filter(meaningOf).length;
+  const [data = [], texts = []] = [true, false].map((is) => rows.slice(0, 200).filter(({ cells }) => cells.some(isBlock) === is));
+  const first = data.find((row) => filled(row) > 1) ?? data[0];
+  if (!first) return texts.slice(0, 10).find(known);
+  const named = texts.find((row) => isHeader(row.cells));
+  const above = texts.filter((row) => row.number < first.number && (filled(row) > 1 || filled(first) === 1));
+  const hasAddresses = (/** @type {SheetRow} */ { cells }) => cells.some((cell) => ADDRESS_MEANINGS.includes(meaningOf(cell)));
+  const rank = (/** @type {SheetRow} */ row) => (hasAddresses(row) ? known(row) : 0);
+  return above.sort((one, other) => rank(one) - rank(other) || filled(one) - filled(other)).at(-1) ?? named;
+}
+
+/** @param {string[]} cells */
+export function isHeader(cells) {
+  const known = cells.map(meaningOf).filter(Boolean);
+  const least = known.some((meaning) => ADDRESS_MEANINGS.includes(meaning)) ? 2 : 3;
+  return known.length >= least && known.length * 2 > cells.filter(Boolean).length && !cells.some(isBlock);
 }
 
 /**
- * The columns that are not empty, each with a guess from its heading or else from its cells.
- * @param {SheetRow[]} rows
- * @param {SheetRow} [header]
- * @returns {Column[]}
+ * The columns that are not empty, each with a meaning from its heading or else from its cells.
+ * @param {SheetRow[]} rows Those below the headings.
+ * @param {string[] | undefined} headings
+ * @param {"cidr" | "network"} subject What the rows are about.
  */
-export function guessColumns(rows, header) {
-  const hosts = rows.filter(({ number }) => number > (header?.number ?? 0));
-  const columns = Array.from({ length: Math.max(0, ...rows.map(({ cells }) => cells.length)) }, (_, index) => {
-    const heading = header?.cells[index] ?? "";
-    const values = hosts.map(({ cells }) => cells[index] ?? "").filter(Boolean);
-    const key = nameFrom(heading).toLowerCase();
-    return { index, heading, values, title: heading || `Column ${index + 1}`, sample: values[0], field: "", key };
-  }).filter(({ heading, sample }) => heading || sample);
-  /** @type {(field: string, fits: (column: (typeof columns)[number]) => unknown) => void} */
-  const assign = (field, fits) => {
-    const column = columns.find((column) => !column.field && fits(column));
-    if (column && !columns.some((other) => other.field === field)) column.field = field;
-  };
-  /** @type {(values: string[], test: (cell: string) => unknown) => boolean} */
-  const mostly = (values, test) => values.filter(test).length > values.length / 2;
-  for (const [field] of FIELDS) assign(field, ({ heading }) => fieldOfHeading(heading) === field);
-  // A column such as "Gateway" repeats its value, which the addresses and names of hosts do not.
-  for (const [field, test] of Object.entries(CONTENTS))
-    assign(field, ({ values }) => mostly(values, (cell) => test(cell)) && new Set(values).size > values.length / 2);
-  if (!header) assign("name", ({ values }) => mostly(values, (cell) => /^\p{L}/u.test(cell)));
+export function guessColumns(rows, headings, subject) {
+  const width = Math.max(headings?.length ?? 0, ...rows.map(({ cells }) => cells.length));
+  /** @type {Column[]} */
+  const columns = Array.from({ length: width }, (_, index) => {
+    const heading = headings?.[index] ?? "";
+    const values = rows.map(({ cells }) => cells[index] ?? "").filter(hasValue);
+    const meaning = correctMeaning(heading, values);
+    return { index, heading, values, title: heading || `Column ${index + 1}`, meaning, standard: meaning };
+  }).filter(({ heading, values }) => heading || values.length > 0);
+  const has = (/** @type {string} */ meaning) => columns.some((column) => column.meaning === meaning);
+  /** @type {(test: (cell: string) => unknown) => Column[]} */
+  const unknown = (test) => columns.filter(({ meaning, values }) => !meaning && mostly(values, test));
+  /** @type {(column: Column | undefined, meaning: string) => unknown} */
+  const recognize = (column, meaning) => column && !has(meaning) && Object.assign(column, { meaning, standard: meaning });
+  /** @type {(column: Column | undefined, meaning: string) => unknown} */
+  const propose = (column, meaning) => column && !has(meaning) && Object.assign(column, { meaning });
+
+  const isNamed = ADDRESS_MEANINGS.some(has);
+  recognize(unknown((cell) => readSpans(cell).some(networkOf))[0], "network");
+  if (subject === "network") {
+    // Under this heading, `ipamctl import` claims the blocks.
+    for (const column of columns) if (column.meaning === "cidr" && plain(column.heading) === "cidr") column.meaning = "network";
+    if (!has("cidr")) propose(unknown(isBlock)[0] ?? columns.find(({ meaning }) => meaning === "mask"), "network");
+  } else if (!has("cidr") && !has("first")) {
+    // A column such as "Gateway" repeats its value, which the addresses of hosts do not.
+    const [best, ...others] = unknown(isBlock).sort((one, other) => new Set(other.values).size - new Set(one.values).size);
+    const isV6 = (/** @type {Column | undefined} */ column) => column?.values[0]?.includes(":");
+    const partner = others.find((other) => !headings && isV6(other) !== isV6(best));
+    if (partner) for (const column of [best, partner]) Object.assign(column ?? {}, { meaning: "cidr" });
+    else recognize(best, "cidr");
+  }
+  const isDomain = (/** @type {string} */ cell) => /^[\w.-]*\.[a-z]{2,}$/i.test(cell);
+  recognize(
+    columns.find((column) => column.meaning === "label:device" || (!isNamed && unknown(isDomain).includes(column))),
+    "name",
+  );
+  // A column "Subnet" of words.
+  const isWords = (/** @type {Column} */ { meaning, heading, values }) =>
+    meaning === "ignore" && meaningOf(heading) === "network" && values.length > 0 && new Set(values).size === values.length;
+  recognize(columns.find(isWords), "name");
+  if (headings) return columns;
+
+  // Without headings, `ipamctl import` needs a flag for each of these.
+  const isText = (/** @type {string} */ cell) => /\p{L}/u.test(cell) && !isBlock(cell);
+  propose(unknown((cell) => isAmong(`${FREE_WORDS} ${USED_WORDS}`, cell))[0], "state");
+  propose(unknown(isText)[0], "name");
+  if (subject === "network") {
+    if (!columns.some(({ values }) => values.some((cell) => cell.includes("/")))) propose(unknown(readMask)[0], "mask");
+    propose(unknown((cell) => /^(vlan[\s=]*)?\d+$/i.test(cell))[0], "label:vlan");
+    propose(unknown(isBlock)[0], "gateway");
+  }
+  propose(unknown(isText)[0], "description");
   return columns;
 }
 
 /**
- * The claim that a row asks for. The row is refused if a cell cannot be read.
- * @param {SheetRow} sheetRow
- * @param {Column[]} columns
- * @param {Pool} pool
- * @returns {HostRow}
+ * The meaning of a heading, unless the cells below it contradict it or say more.
+ * @param {string} heading
+ * @param {string[]} values
  */
-export function readHost({ number, cells }, columns, { name: pool, status }) {
-  const filled = columns.map((column) => ({ ...column, text: cells[column.index] ?? "" })).filter(({ text }) => text);
-  /** @param {string} field */
-  const cell = (field) => filled.find((column) => column.field === field && !NO_VALUE.test(column.text))?.text ?? "";
-  const written = cell("address");
-  const block = readAddress(written);
-  const problems = [];
-  const notes = [];
-  const cidrs = status.allocatedCIDRs.map(ip.prefix);
-  if (written && !block) problems.push(`"${written}" is not an IP address.`);
-  else if (block && !cidrs.some((cidr) => ip.contains(cidr, block))) problems.push(`${written} is outside ${pool}.`);
-  else if (block && block.length < block.bits && cidrs.some((cidr) => ip.contains(block, cidr)))
-    problems.push(`${written} is the pool's own network.`);
-  if (!written) notes.push("The row has no address.");
-  const laterLines = cells.flatMap((text) => text.split("\n").slice(1));
-  if (laterLines.length > 0) notes.push("A quoted cell has several lines.");
-  // A stray quote, as in "19 inch, takes in the rows up to the next one.
-  const enclosed = laterLines.flatMap((line) => line.split(/[,;|\t]/)).find((part) => readAddress(part.trim()));
-  if (enclosed) problems.push(`A quoted cell contains the row of ${enclosed.trim()}. Check the quotes.`);
+function correctMeaning(heading, values) {
+  const meaning = meaningOf(heading);
+  const isForAddresses = ADDRESS_MEANINGS.includes(meaning);
+  const isLengths = mostly(values, (cell) => /^\/?\d{1,3}$/.test(cell));
+  const isAddresses = mostly(values, (cell) => readSpans(cell).length > 0);
+  if ((isForAddresses || !meaning) && mostly(values, (cell) => /^(255\.|\/)/.test(cell) && readMask(cell))) return "mask";
+  if (isLengths && (meaning === "network" || /mask|length|cidr/i.test(heading))) return "mask";
+  if (isForAddresses && !values.some((cell) => /\d[.:]|::|^\d+$|^\/\d/.test(cell)))
+    return meaning === "cidr" && values.length > 0 ? `label:${nameFrom(heading).toLowerCase()}` : "ignore";
+  if (meaning) return meaning === "name" && isAddresses && REFERENCES.test(heading) ? "" : meaning;
+  if (isAddresses && /gateway|\bgw\b/i.test(heading)) return "gateway";
+  if (plain(heading) === "tag" && mostly(values, (cell) => isAmong(`${FREE_WORDS} ${USED_WORDS}`, cell))) return "state";
+  if (/^(parent)?namespace(name)?$/.test(plain(heading))) return "space";
+  return mostly(values, (cell) => /^\w+([:.-]\w+){2,}$/.test(cell) && parseMac(cell).value) ? "label:mac" : "";
+}
 
+/** @type {(values: string[], test: (cell: string) => unknown) => boolean} */
+function mostly(values, test) {
+  return values.filter((cell) => test(cell)).length > values.length / 2;
+}
+
+/**
+ * @param {Cell[]} cells
+ * @param {string} meaning
+ */
+export function textsOf(cells, meaning) {
+  return cells.filter(({ column }) => column.meaning === meaning).map(({ text }) => text);
+}
+
+/**
+ * The name, owner, note and labels of a row. A second column with the same meaning becomes a label.
+ * @param {Cell[]} cells
+ */
+export function readDetails(cells) {
   /** @type {Map<string, string>} */
   const labels = new Map();
-  /** @type {(key: string, value: string) => unknown} */
-  const setLabel = (key, value) =>
-    (labels.get(key) ?? value) === value ? labels.set(key, value) : problems.push(`The label ${key} has two values.`);
-  for (const { field, key, text } of filled) if (field === "label") setLabel(key, text);
-  for (const pair of cell("labels")
-    .split(/[,;\n]\s*(?=[^,;=\n]+=)/)
-    .filter(Boolean)) {
-    const [, key, value = ""] = /^([^=]+)=(.*)$/s.exec(pair) ?? [];
-    if (key) setLabel(key, value);
-    else problems.push(`"${pair}" is not of the form key=value.`);
+  const kept = cells.filter(({ column }) => /^(name|owner|label:.*)$/.test(column.meaning));
+  const firstOf = (/** @type {Cell} */ cell) => kept.find(({ column }) => column.meaning === cell.column.meaning) ?? cell;
+  for (const { column, text } of kept.filter((cell) => cell === firstOf(cell) && cell.column.meaning.startsWith("label:")))
+    labels.set(column.meaning.slice(6), column.meaning === "label:vlan" ? text.replace(/^0*(\d+)(\.00?)?$/, "$1") : text);
+  for (const { column, text } of kept.filter((cell) => cell.text.toLowerCase() !== firstOf(cell).text.toLowerCase())) {
+    const key = nameFrom(column.title).toLowerCase().replace(/^$/, plain(column.title));
+    labels.set(key, [...new Set([labels.get(key) ?? text, text])].join(", "));
   }
-  for (const [key, parse] of Object.entries(HOST_LABELS)) {
-    const { value, problem } = cell(key) ? parse(cell(key)) : {};
-    if (value) setLabel(key, value);
-    if (problem) problems.push(`"${cell(key)}" is not a ${key === "mac" ? "MAC address" : "DNS name"}: ${problem}.`);
-  }
-
-  // A name depends on nothing but its row, so that pasting the row again finds the same claim.
-  const identity = block ? ip.short(ip.cidr(block)).replace("/", "-") : labels.get("mac")?.replaceAll(":", "");
-  const name = nameFrom(cell("name")) || labels.get("dns-name") || (identity && `host-${identity}`);
-  const owner = /^[!-~]*$/.test(cell("owner")) ? cell("owner") : cell("owner").split("/").map(nameFrom).join("/");
-  if (!name && problems.length === 0) problems.push("A row needs an address, a name, a DNS name or a MAC address.");
+  const [[written = ""], [owner = ""]] = [textsOf(cells, "name"), textsOf(cells, "owner")];
   /** @type {Labels} */
   const annotations = {};
-  if (cell("name") && name !== cell("name")) annotations.writtenName = cell("name");
-  if (owner !== cell("owner")) annotations.writtenOwner = cell("owner");
-  notes.push(...Object.values(annotations).map((text) => `"${text}" is kept as an annotation.`));
-  const description = filled.flatMap(({ field, text }) => (field === "description" ? text : [])).join("; ");
-  const { bits } = ip.prefix(status.allocatedCIDRs[0] ?? "");
-  const prefixLength = status.maxPrefixLength === bits ? bits : (status.defaultPrefixLength ?? status.maxPrefixLength);
-  const place = block ? { cidr: ip.cidr(block) } : { prefixLength };
-  const body = { name, pool, ...place, owner: owner || undefined, description, labels: Object.fromEntries(labels), annotations };
-  return { number, state: problems.length > 0 ? "refused" : "new", detail: problems.join(" "), notes, body, written };
+  return {
+    written,
+    owner,
+    description: textsOf(cells, "description").join("\n"),
+    labels: Object.fromEntries(labels),
+    annotations,
+  };
 }
 
 /**
- * Refuses each row that repeats the address or the name of an earlier row, and notes repeated MAC addresses.
- * @param {Row[]} rows
+ * The first name with a domain. A column that says that it has DNS names goes first.
+ * @param {Cell[]} cells
  */
-export function markRepeats(rows) {
-  /** @type {Map<string, number>} */
-  const seen = new Map();
-  for (const row of rows) {
-    const { cidr, name, labels } = row.body;
-    for (const [what, value] of Object.entries({ address: cidr, name, "MAC address": labels?.mac })) {
-      const earlier = value && seen.get(`${what} ${value}`);
-      if (!earlier) seen.set(`${what} ${value}`, row.number);
-      else if (what === "MAC address") row.notes.push(`Row ${earlier} has the same MAC address.`);
-      else if (row.state === "new") settle(row, "refused", `Row ${earlier} has the same ${what}.`);
-    }
+export function readDnsName(cells) {
+  const names = cells.filter(({ column }) => column.meaning === "name");
+  const stated = names.filter(({ column }) => /dns|fqdn/i.test(column.heading));
+  const texts = [...textsOf(cells, "label:dns-name"), ...[...stated, ...names].map(({ text }) => text)];
+  return texts.map((text) => parseDnsName(text).value).find(Boolean);
+}
+
+/**
+ * Why the console cannot tell what `ipamctl import` would make of the cells that are not the row's addresses.
+ * @param {Cell[]} cells
+ * @param {string[]} read The meanings of the columns whose addresses the caller reads.
+ * @param {string} space
+ * @param {ReturnType<typeof placesIn>} placeAround
+ * @param {string[]} own Addresses and CIDRs that the row accounts for.
+ */
+export function findDoubt(cells, read, space, placeAround, own) {
+  for (const { column, text } of cells) {
+    const { meaning, title } = column;
+    if (meaning === "name" && nameFrom(text).length > NAME_LENGTH_MAX)
+      return `The name is longer than ${NAME_LENGTH_MAX} characters.`;
+    if (
+      meaning === "space" &&
+      nameFrom(text).replace(/^(global|default)$/i, "default") !== space &&
+      !isAmong("global default", text)
+    )
+      return `The row is in the space ${text}.`;
+    if (FOREIGN_CELL.test(text)) return `"${text}" may say whether the address is in use.`;
+    if (read.includes(meaning) || (meaning === "ignore" && needsFlag(column))) continue;
+    if (!meaning && REFERENCES.test(title) && isBlock(text)) continue;
+    const isOctets = !meaning && RANGE_WORDS.test(title) && /^[\d\s.–-]+$/.test(text);
+    const mention = isOctets || /^#\S+[!?]$/.test(text) ? text : findMention(text, placeAround, own);
+    if (mention) return `${title} has "${mention}", which may be an address in use. Remove it, or set the column to Ignore.`;
   }
-}
-
-/**
- * An address or a block. With host bits, as in 10.0.0.5/24, the length is only the host's mask.
- * @param {string} cell
- */
-export function readAddress(cell) {
-  // Sheets pad octets with zeros so that they sort.
-  const text = cell.includes(":") ? cell : cell.replace(/\b0+(?=\d)/g, "");
-  const [block, host] = [ip.parse(text), ip.parse(text.replace(/\/.*/, ""))];
-  return block && block.first !== host?.first ? host : block;
-}
-
-/** @param {string} heading */
-function fieldOfHeading(heading) {
-  const letters = nameFrom(heading.replace(/\(.*\)/, ""))
-    .toLowerCase()
-    .replace(/[^a-z\d]/g, "");
-  return FIELDS.find(([, , pattern]) => pattern?.test(letters))?.[0];
 }

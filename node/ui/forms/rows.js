@@ -38,8 +38,10 @@ const STATES = /** @type {const} */ ({
   added: ["Added", "good"],
   unchanged: ["Unchanged", "neutral"],
   different: ["Different", "warning"],
-  skipped: ["Skipped", "warning"],
+  skipped: ["Skipped", "neutral"],
   refused: ["Refused", "bad"],
+  /** The row may mean any address, so no row is added. */
+  unclear: ["Unclear", "bad"],
   unknown: ["Unknown", "warning"],
 });
 
@@ -68,7 +70,7 @@ export function openRowsDialog(title, introduction, spec) {
       const { length } = rows.filter(({ state }) => state === name);
       return length > 0 ? `${count(length)} ${label.toLowerCase()}` : [];
     });
-    return `${plural(rows.length, "row")}: ${counts.join(", ")}.`;
+    return `${plural(new Set(rows.map(({ number }) => number)).size, "row")}: ${counts.join(", ")}.`;
   }
 
   function render() {
@@ -84,7 +86,8 @@ export function openRowsDialog(title, introduction, spec) {
     const filter = h("button", { type: "button", onclick: toggle }, onlyProblems ? "All rows" : "Only problems");
     const advice = isInDoubt ? "Unknown rows may or may not have been added. It is safe to try again." : "";
     const label = isInDoubt ? "Try again" : `Add ${pending().length > 0 ? plural(pending().length, spec.noun) : `${spec.noun}s`}`;
-    const isOff = isBusy || pending().length === 0;
+    const unclear = rows.find(({ state }) => state === "unclear");
+    const isOff = isBusy || pending().length === 0 || Boolean(unclear);
     inputs.disabled = phase === "sending";
     results.ariaBusy = String(isBusy);
     patch(results, rows.length > 0 && rowsTable(spec, canFilter && onlyProblems ? problems : rows));
@@ -92,6 +95,13 @@ export function openRowsDialog(title, introduction, spec) {
     patch(
       status,
       failure && h("p", { class: "callout bad" }, failure),
+      !isBusy &&
+        unclear &&
+        h(
+          "p",
+          { class: "callout bad" },
+          `Row ${unclear.number}: ${unclear.detail} Correct the unclear rows, or use ipamctl import.`,
+        ),
       isBusy && (phase === "sending" ? "Adding…" : "Checking…"),
       !isBusy &&
         rows.length > 0 && [h("strong", {}, summary()), h("small", {}, phase === "sent" ? advice : "This is a dry run.")],
@@ -115,7 +125,7 @@ export function openRowsDialog(title, introduction, spec) {
     timer = setTimeout(async () => {
       const found = await spec.check(isLatest).catch(problemOf);
       if (!isLatest()) return;
-      [rows, failure] = Array.isArray(found) ? [found, ""] : [[], explain(found)];
+      [rows, failure] = Array.isArray(found) ? [found.sort((one, other) => one.number - other.number), ""] : [[], explain(found)];
       phase = "checked";
       render();
     }, CHECK_DELAY_MS);
@@ -163,6 +173,43 @@ export function settle(row, state, detail) {
 }
 
 /**
+ * The result of a row that asks for nothing. It shows the row's cells.
+ * @param {{number: number, cells: {text: string}[]}} row
+ * @param {Row["state"]} state
+ * @param {string} detail
+ * @returns {Row}
+ */
+export function leftOut({ number, cells }, state, detail) {
+  return { number, state, detail, notes: [cells.map(({ text }) => text).join(", ")], body: {} };
+}
+
+/**
+ * Refuses each row that repeats the name of an earlier row, and notes repeated MAC addresses.
+ * @param {Row[]} rows
+ */
+export function markRepeats(rows) {
+  /** @type {Map<string, Row>} */
+  const seen = new Map();
+  for (const row of rows.filter(({ state }) => state === "new")) {
+    for (const [what, value] of Object.entries({ name: row.body.name, "MAC address": row.body.labels?.mac })) {
+      const earlier = value && seen.get(`${what} ${value}`)?.number;
+      if (!earlier) seen.set(`${what} ${value}`, row);
+      else if (what === "name") settle(row, "refused", `Row ${earlier} has the same name.`);
+      else if (earlier !== row.number) row.notes.push(`Row ${earlier} has the same MAC address.`);
+    }
+  }
+}
+
+/**
+ * Records that the node refuses a row. A value that it cannot store, such as a long note, must be corrected first.
+ * @param {Row} row
+ * @param {Problem} problem
+ */
+export function settleRefusal(row, problem) {
+  settle(row, problem.fields?.length ? "unclear" : "refused", explain(problem));
+}
+
+/**
  * Records that the request to create a row failed as a whole. That says nothing about an earlier attempt.
  * @param {Row} row
  * @param {Problem} problem
@@ -179,16 +226,6 @@ export function explain({ code, detail, fields = [] }) {
     ({ field, problem, allowed }) => `${field.split("createClaim.").at(-1)}: ${problem}. Allowed: ${allowed}.`,
   );
   return invalid.join(" ") || detail;
-}
-
-/**
- * A valid name for what people write: "Müller PC" becomes Muller-PC, as in `ipamctl import`.
- * @param {string} text
- */
-export function nameFrom(text) {
-  if (/^[a-z\d][\w.:~-]*$/i.test(text)) return text;
-  const plain = text.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss").replace(/æ/gi, "ae").replace(/ø/gi, "o");
-  return plain.replace(/[^\w.:~]+/g, "-").replace(/^[^a-z\d]+|-$/gi, "");
 }
 
 /**

@@ -1,4 +1,4 @@
-// The dialog that creates several child pools, one for each line.
+// The dialog that creates several child pools, one for each row.
 
 /** @import {Pool} from "../types.js" */
 /** @import {Row} from "./rows.js" */
@@ -7,17 +7,15 @@ import { h } from "../lib/dom.js";
 import { pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { decode, get, isTemporary, open, problemOf, tenantPath } from "../state/api.js";
+import { chips } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
-import { parseVlan } from "./fields.js";
-import { refusal } from "./form.js";
-import { markRepeats } from "./paste-columns.js";
-import { claimBatch, explain, nameFrom, openRowsDialog, settle, settleFailure } from "./rows.js";
+import { createSheet } from "./paste-sheet.js";
+import { readSubnets, readTypedLines } from "./paste-subnets.js";
+import { claimBatch, explain, markRepeats, openRowsDialog, settle, settleFailure, settleRefusal } from "./rows.js";
 
-/** Each line takes a request of its own. */
-const LINES_MAX = 100;
-const LINE =
-  /^(?<name>.*?)[\s,;]*?(?<block>(?<=[\s,;])[\da-f.:]+\/\d+|\/\d+)(?:[\s,;]+(?:(?:vlan[\s=]*)?(?<vlan>\d+)(?:[\s,;]+|$))?(?<note>.*))?$/i;
-const GATEWAYS = { first: "First address of each subnet", last: "Last address of each subnet", off: "None" };
+/** Each row takes a request of its own. */
+const ROWS_MAX = 100;
+const GATEWAYS = { "": "From the row or the parent", first: "First address of each subnet", last: "Last address of each subnet" };
 
 /**
  * @param {string} tenant
@@ -26,33 +24,44 @@ const GATEWAYS = { first: "First address of each subnet", last: "Last address of
 export function addSubnets(tenant, parent) {
   const block = ip.prefix(parent.status.allocatedCIDRs[0] ?? "");
   const length = Math.min(block.bits, Math.max(block.length + 2, block.bits === 32 ? 24 : 64));
-  const placeholder = `office ${ip.cidr(ip.resize(block, length))} 10\nvoice /${length} 20\nguests /${length}`;
-  const text = h("textarea", { "aria-label": "Subnets", placeholder, wrap: "off", spellcheck: "false", autofocus: true });
   const gateway = h(
     "select",
     {},
     Object.entries(GATEWAYS).map(([value, label]) => h("option", { value }, label)),
   );
-  const introduction = `One subnet per line: its name, then its CIDR or a size such as /${length}, then its VLAN and a note if it has them. A size gets the next free block. Each subnet becomes a child pool.`;
-  openRowsDialog(`Add subnets to ${parent.name}`, introduction, {
+  const sheet = createSheet({
+    label: "Subnets",
+    placeholder: `office ${ip.cidr(ip.resize(block, length))} 10\nvoice /${length} 20\nguests /${length}`,
+    subject: "network",
+    meanings: { network: "Subnet or size", cidr: "Address" },
+    rowsMax: ROWS_MAX,
+    space: parent.status.space,
+    option: h("label", {}, "Gateway", gateway),
+    readTyped: readTypedLines,
+  });
+  // `ipamctl import` has no sizes, and takes gateways only from the rows.
+  let isImportable = true;
+  const introduction = `Paste cells from a spreadsheet, or type one subnet per line: its name, its CIDR or a size such as /${length}, and optionally its VLAN and a note. A size gets the next free block.`;
+  const dialog = openRowsDialog(`Add subnets to ${parent.name}`, introduction, {
     noun: "subnet",
-    inputs: h("div", {}, text, h("div", { class: "actions" }, h("label", {}, "Gateway", gateway))),
+    inputs: sheet.element,
     columns: {
       Name: ({ body }) => body.name,
       CIDR: ({ body }) => body.cidr && h("span", { class: "address" }, body.cidr),
-      VLAN: ({ body }) => body.parameters?.vlan,
+      Parent: ({ body }) => body.parent !== parent.name && body.parent,
+      VLAN: ({ body }) => body.labels?.vlan,
+      Gateway: ({ body }) => body.gateway && h("span", { class: "address" }, body.gateway),
       Note: ({ body }) => body.description,
+      Labels: ({ body }) => chips(Object.fromEntries(Object.entries(body.labels ?? {}).filter(([key]) => key !== "vlan"))),
     },
     check: async (isLatest) => {
-      const common = { parent: parent.name, gateway: gateway.value, usableOnly: gateway.value !== "off" };
-      const rows = text.value
-        .split("\n")
-        .flatMap((line, index) => (line.trim() ? readLine(line.trim(), index + 1, common, parent.status.parameters) : []));
-      if (rows.length > LINES_MAX) throw refusal("", `Add at most ${LINES_MAX} subnets at a time.`);
+      const table = sheet.read();
+      const rows = readSubnets(table.rows, parent, gateway.value);
+      isImportable = !table.isTyped && !gateway.value && !rows.some(({ body }) => body.prefixLength || body.parameters);
       markRepeats(rows);
       for (const row of rows) if (row.state === "new" && isLatest()) await check(tenant, row);
       await place(tenant, parent, rows);
-      return rows;
+      return [...table.others, ...rows];
     },
     apply: async (rows) => {
       for (const row of rows) {
@@ -67,45 +76,23 @@ export function addSubnets(tenant, parent) {
       }
     },
     footnote: (rows) => {
-      const commands = rows.map(({ body: { name, parent, cidr, gateway, usableOnly, description, parameters } }) =>
+      if (isImportable || rows.length === 0) return sheet.command(tenant);
+      const commands = rows.map(({ body: { name, parent, cidr, gateway, description, labels, annotations, parameters } }) =>
         ipamctl(tenant, ["pool", "create", name], {
           parent,
           cidr,
           gateway,
-          "usable-only": usableOnly,
+          "usable-only": true,
           description,
+          label: pairs(labels),
+          annotation: pairs(annotations),
           parameter: pairs(parameters),
         }),
       );
-      return rows.length > 0 && h("div", { class: "command" }, "Same as", h("code", {}, commands.join("\n")));
+      return h("div", { class: "command" }, "Same as", h("code", {}, commands.join("\n")));
     },
   });
-}
-
-/**
- * @param {string} line
- * @param {number} number
- * @param {object} common
- * @param {Pool["labels"]} inherited The parameters of the parent.
- * @returns {Row}
- */
-function readLine(line, number, common, inherited) {
-  const { name: written = "", block = "", vlan, note } = LINE.exec(line)?.groups ?? {};
-  const name = nameFrom(written);
-  const isSize = block.startsWith("/");
-  const notes = !vlan && /\s\d+$/.test(written) ? ["A VLAN goes after the CIDR or size."] : [];
-  try {
-    if (!name || ip.parse(written)) throw refusal("", `"${line}" is not a name followed by a CIDR or a size such as /24.`);
-    const place = isSize ? { prefixLength: Number(block.slice(1)) } : { cidr: block };
-    return {
-      number,
-      state: "new",
-      notes,
-      body: { name, ...common, ...place, parameters: parseVlan(vlan, inherited), description: note || undefined },
-    };
-  } catch (error) {
-    return { number, state: "refused", detail: problemOf(error).detail, notes: [], body: { name, cidr: !isSize && block } };
-  }
+  sheet.acceptDrops(dialog);
 }
 
 /**
@@ -130,26 +117,18 @@ async function check(tenant, row) {
         return check(tenant, row);
       }
     }
-    settle(row, "refused", explain(problemOf(error)));
+    settleRefusal(row, problemOf(error));
   }
 }
 
 /**
- * Gives each size its block, and finds overlaps. Pools have no batch, so a dry run of reservations stands in for them.
+ * Gives each size its block. Pools have no batch, so a dry run of reservations stands in for them.
  * @param {string} tenant
  * @param {Pool} parent
  * @param {Row[]} rows
  */
 async function place(tenant, parent, rows) {
-  const exact = rows.filter(({ body }) => body.cidr && ip.parse(body.cidr));
-  for (const row of exact.filter(({ state }) => state === "new")) {
-    const block = ip.prefix(row.body.cidr);
-    const overlaps = (/** @type {ip.Prefix} */ other) => ip.contains(other, block) || ip.contains(block, other);
-    const other = exact.find(
-      ({ number, state, body }) => number < row.number && state === "new" && overlaps(ip.prefix(body.cidr)),
-    );
-    if (other) settle(row, "refused", `It overlaps row ${other.number}.`);
-  }
+  const exact = rows.filter(({ body }) => body.cidr);
   const sized = rows.filter(({ state, body }) => state === "new" && !body.cidr);
   if (sized.length === 0) return;
   const claims = [

@@ -90,7 +90,8 @@ export function readRows(text, separator, limit) {
       );
       isLast = !after || after === "\n";
     }
-    if (cells.some(Boolean)) rows.push({ number, cells });
+    // A rule under the headings, as in Markdown, counts as empty.
+    if (!cells.every((text) => /^([:+]*---[-:+]*)?$/.test(text))) rows.push({ number, cells });
   }
   return rows;
 }

@@ -31,12 +31,16 @@
  * @property {string[]} [dhcpRanges]
  * @property {boolean} [returnByName]
  * @property {string[]} [sharedWith]
+ * @property {PoolStatus["dns"]} [dns]
+ * @property {PoolStatus["routes"]} [routes]
+ * @property {Labels} [parameters]
  * @property {PoolStatus} status
  */
 
 /**
  * @typedef {object} PoolStatus
  * @property {string} phase
+ * @property {"IPv4" | "IPv6"} family
  * @property {string} space
  * @property {string[]} allocatedCIDRs
  * @property {{name: string}[]} [aliases]
@@ -50,6 +54,8 @@
  * @property {number} minPrefixLength
  * @property {number} maxPrefixLength
  * @property {number} children
+ * @property {number} outOfPolicy
+ * @property {number} contentRevision
  * @property {{allocated: number, released: number}} claims
  * @property {{nameservers?: string[], domain?: string}} [dns]
  * @property {{dst: string, gw?: string}[]} [routes]

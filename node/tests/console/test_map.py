@@ -42,7 +42,9 @@ def test_the_keyboard_alone_zooms_and_selects(visit):
     expect(cell(page, "10.20.3.0/32")).to_be_focused()
     for key in ["ArrowDown"] * 10 + ["Shift+ArrowDown"]:
         page.keyboard.press(key)
-    expect(selection(page)).to_contain_text(re.compile(r"10\.20\.3\.160/27.*Free"))
+    expect(selection(page)).to_contain_text(re.compile(r"10\.20\.3\.160-10\.20\.3\.176.*Select 10\.20\.3\.160/27"))
+    page.keyboard.press("Shift+ArrowUp")
+    expect(selection(page)).to_contain_text(re.compile(r"10\.20\.3\.160Free"))
     page.keyboard.press("-")
     expect(cell(page, "10.20.3.0/24")).to_be_focused()
 

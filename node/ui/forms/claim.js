@@ -1,7 +1,8 @@
 // Forms that claim, reserve, edit and release blocks.
 
 /** @import {Allocation, Claim, Pool} from "../types.js" */
-/** @import {Field, FormSpec, Values} from "./form.js" */
+/** @import {Field, FormSpec, Values, Write} from "./form.js" */
+/** @import {Setting} from "./settings.js" */
 
 import { h } from "../lib/dom.js";
 import { duration, pairs } from "../lib/format.js";
@@ -13,10 +14,30 @@ import { blockHref, go, hrefWith, replace } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
-import { labelsEdit, labelsField, NAME, noteField, parseLabels, parseNumber, sizeOptions } from "./fields.js";
-import { createForm, openDialog, refusal } from "./form.js";
-import { hostEdit, hostFields, repeatedLabelsWarning, subnetWarning } from "./host.js";
+import { NAME, parseDuration, parseLabels, sizeOptions } from "./fields.js";
+import { createForm, inSequence, openDialog, refusal } from "./form.js";
+import { hostEdit, hostFields, othersField, repeatedLabelsWarning, subnetWarning } from "./host.js";
 import { offerUndo } from "./restore.js";
+import { ANNOTATIONS, GRACE, LABELS, MANAGER, NOTE, RECLAIM_POLICY, settingFields, settingsEdit } from "./settings.js";
+
+/** @type {Field} */
+const OWNER = { name: "owner", label: "Owner", placeholder: "optional, such as team/host" };
+/** @type {Setting} */
+const LEASE = { name: "ttlSeconds", label: "Lease", kind: "duration", flag: "ttl", advanced: true };
+/** @type {Setting[]} With the owner, the DNS name and the MAC address, these are the API's editable fields, as a test checks. */
+const SETTINGS = [
+  NOTE,
+  LABELS,
+  LEASE,
+  ...[{ ...GRACE, placeholder: "that of the pool" }, RECLAIM_POLICY, ANNOTATIONS, MANAGER].map((it) => ({
+    ...it,
+    advanced: true,
+  })),
+  { name: "router", label: "This is the router", kind: "switch", flag: "router", advanced: true },
+  { name: "inDhcpRange", label: "Fixed host in a DHCP range", kind: "switch", flag: "in-dhcp-range", advanced: true },
+];
+/** The fields that the claims of a dual-stack host have in common. */
+const SHARED = ["dns-name", "mac", "owner", "description"];
 
 /**
  * Opens the dialog that claims a pool's next free block.
@@ -33,54 +54,6 @@ export function claimNext(tenant, pool) {
     "You get the block that is next when you press Claim. To get an exact block, select it on the map.",
     { ...spec, submit: "Claim" },
   );
-}
-
-/**
- * Whether the user may claim a single address of a pool.
- * @param {string} tenant
- * @param {Pool} pool
- */
-export function canAddHost(tenant, { status }) {
-  return hasRole("user", tenant) && status.maxPrefixLength === ip.prefix(status.allocatedCIDRs[0] ?? "").bits;
-}
-
-/**
- * Opens the dialog that claims one address: the next free one, or one that the user enters.
- * @param {string} tenant
- * @param {Pool} pool
- * @param {string} [address]
- */
-export function addHost(tenant, pool, address) {
-  const prefixLength = pool.status.maxPrefixLength;
-  const spec = claimSpec(tenant, pool, prefixLength, () => ({}));
-  const placeholder = "empty: the next free one";
-  openDialog("Add a host", `Records a server or another device as a claim of one address in ${pool.name}.`, {
-    ...spec,
-    fields: [
-      NAME,
-      { name: "cidr", label: "Address", value: address, placeholder, codes: ["address_taken", "pool_exhausted"] },
-      ...spec.fields.filter(({ name }) => !["name", "prefixLength", "purpose"].includes(name)),
-    ],
-    submit: "Add host",
-    request: (values, edited) => {
-      if (!values.cidr) return claimRequest(tenant, pool.name, values, edited, { prefixLength });
-      const block = ip.parse(values.cidr);
-      if (!block || block.length < block.bits) throw refusal("cidr", "Enter one address, without a prefix length.");
-      return claimRequest(tenant, innermostPool(pool, block).name, values, edited, { cidr: ip.cidr(block) });
-    },
-  });
-}
-
-/**
- * The descendant of a pool that allocates a block, or the pool itself.
- * @param {Pool} pool
- * @param {ip.Prefix} block
- * @returns {Pool}
- */
-function innermostPool(pool, block) {
-  const children = pools.children.get(pool.name);
-  const child = children?.find(({ status }) => status.allocatedCIDRs.some((cidr) => ip.contains(ip.prefix(cidr), block)));
-  return child ? innermostPool(child, block) : pool;
 }
 
 /**
@@ -132,17 +105,15 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
   const fields = [
     NAME,
     { name: "prefixLength", label: "Size", options, value: String(length), codes: ["pool_exhausted", "address_taken"] },
-    ...hostFields().map((field) => ({ ...field, advanced: maxPrefixLength < bits })),
-    noteField(),
-    { name: "owner", label: "Owner", placeholder: "optional, such as team/host" },
+    ...holderFields().map((field) =>
+      field.name === "dns-name" || field.name === "mac" ? { ...field, advanced: maxPrefixLength < bits } : field,
+    ),
     { name: "purpose", label: "Reserve only, so that nobody gets it", type: "checkbox" },
-    { ...labelsField(), advanced: true },
-    { name: "ttlSeconds", label: "Lease", placeholder: "seconds", advanced: true },
   ];
   return {
     fields,
     submit: "Claim this block",
-    request: (values, edited) => claimRequest(tenant, pool.name, values, edited, block(Number(values.prefixLength))),
+    request: (values) => claimRequest(tenant, pool.name, values, block(Number(values.prefixLength))),
     preview: (/** @type {Claim} */ claim, status) => {
       const cidr = ip.short(claim.status.allocatedCIDR);
       // The API treats a repeated claim as a success, but the user asked for a new block.
@@ -159,15 +130,22 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
 }
 
 /**
+ * The fields that describe the holder of a new claim.
+ * @returns {Field[]}
+ */
+export function holderFields() {
+  return [...hostFields(), NOTE, OWNER, ...settingFields([{ ...LABELS, advanced: true }, LEASE])];
+}
+
+/**
  * @param {string} tenant
  * @param {string} pool
  * @param {Values} values
- * @param {Values} edited
- * @param {{cidr?: string, prefixLength?: number}} block
+ * @param {{cidr?: string, prefixLength?: number, router?: boolean, inDhcpRange?: boolean}} block
  */
-function claimRequest(tenant, pool, values, edited, block) {
+export function claimRequest(tenant, pool, values, block) {
   const labels = parseLabels(values.labels);
-  const host = hostEdit(edited, labels);
+  const host = hostEdit(Object.fromEntries(Object.entries(values).filter(([, text]) => text)), labels);
   const body = {
     name: values.name || undefined,
     pool,
@@ -176,12 +154,14 @@ function claimRequest(tenant, pool, values, edited, block) {
     owner: values.owner || undefined,
     description: values.description || undefined,
     labels: { ...labels, ...host.patch },
-    ttlSeconds: parseNumber(values, "ttlSeconds"),
+    ttlSeconds: values.ttlSeconds ? parseDuration(values.ttlSeconds, "ttlSeconds") : undefined,
   };
   const command = ipamctl(tenant, ["claim", "create", body.name ?? "NAME"], {
     pool,
     cidr: body.cidr,
     length: body.prefixLength,
+    router: body.router,
+    "in-dhcp-range": body.inDhcpRange,
     reservation: Boolean(body.purpose),
     owner: body.owner,
     description: body.description,
@@ -195,24 +175,22 @@ function claimRequest(tenant, pool, values, edited, block) {
 /**
  * @param {string} tenant
  * @param {Claim} claim
+ * @param {Claim[]} others The host's claims in the other address family.
  */
-export function editClaim(tenant, claim) {
-  // Overwriting the field keeps the label that declares the claim's manager (allocator/src/legacy.rs).
-  const { "from-pod-ip": _, ...others } = splitLabels(claim.labels).others;
+export function editClaim(tenant, claim, others) {
+  // Only an operator can make a claim a router or a fixed host.
+  const settings = SETTINGS.filter(({ kind }) => kind !== "switch" || hasRole("operator", tenant));
+  const shown = { ...claim, labels: splitLabels(claim.labels).others, manager: claim.status.manager };
+  const owner = { ...OWNER, value: claim.owner };
+  const both = othersField(others, "Apply changes of DNS name, MAC address, owner and note also to", "true");
   openDialog(`Edit ${claim.name}`, `The claim keeps ${ip.short(claim.status.allocatedCIDR)}.`, {
-    fields: [...hostFields(claim.labels), noteField(claim.description), labelsField(others)],
+    fields: [...hostFields(claim.labels), owner, ...settingFields(settings, shown), ...both],
     submit: "Save",
-    request: (_, { description, ...edited }) => {
-      const labels = labelsEdit(others, edited.labels);
-      const host = hostEdit(edited, labels.patch);
-      const isEdited = description !== undefined || Object.keys(edited).length > 0;
-      return {
-        method: "PATCH",
-        path: tenantPath(tenant, "claims", claim.name),
-        headers: { "If-Revision": String(claim.status.revision) },
-        body: { description, labels: { ...labels.patch, ...host.patch } },
-        command: isEdited ? ipamctl(tenant, ["claim", "edit", claim.name], { description, ...host.flags, ...labels.flags }) : "",
-      };
+    request: (values, edited) => {
+      if (edited.owner === "") throw refusal("owner", "An owner can be replaced, but not removed.");
+      const shared = Object.fromEntries(Object.entries(edited).filter(([name]) => SHARED.includes(name)));
+      const rest = values.others && Object.keys(shared).length > 0 ? others : [];
+      return inSequence([editWrites(tenant, claim, edited), ...rest.map((other) => editWrites(tenant, other, shared))].flat());
     },
     warn: (edited) => repeatedLabelsWarning(tenant, edited),
     done: (_, warning) => toast(`Saved ${claim.name}. ${warning}`),
@@ -220,31 +198,62 @@ export function editClaim(tenant, claim) {
 }
 
 /**
+ * A handover cannot name a revision, so the patch comes first even if it is empty.
+ * @param {string} tenant
+ * @param {Claim} claim
+ * @param {Values} edited
+ * @returns {Write[]}
+ */
+function editWrites(tenant, { name, status: { revision, generation }, ...claim }, { owner, others: _, ...edited }) {
+  const { body, flags } = settingsEdit(SETTINGS, edited, { ...claim, labels: splitLabels(claim.labels).others });
+  const host = hostEdit(edited, body.labels);
+  const path = tenantPath(tenant, "claims", name);
+  const patch = {
+    method: "PATCH",
+    path,
+    headers: { "If-Revision": String(revision) },
+    body: { ...body, labels: { ...body.labels, ...host.patch } },
+    command: Object.keys(edited).length > 0 ? ipamctl(tenant, ["claim", "edit", name], { ...host.flags, ...flags }) : "",
+  };
+  if (!owner || owner === claim.owner) return [patch];
+  const command = ipamctl(tenant, ["claim", "handover", name], { to: owner, generation });
+  return [patch, { method: "POST", path: `${path}/handover`, body: { owner, generation }, command }];
+}
+
+/**
  * Releases the generation that is on screen. If the name was claimed again meanwhile, the new claim stays.
  * @param {string} tenant
  * @param {Claim} claim
+ * @param {Claim[]} others The host's claims in the other address family.
  */
-export function releaseClaim(tenant, { name, status }) {
+export function releaseClaim(tenant, claim, others) {
+  const { name, status } = claim;
   const { generation, pool } = status;
   const cidr = ip.short(status.allocatedCIDR);
   const grace = typeof pool === "string" && pools.byName.get(pool)?.graceSeconds;
+  let released = [{ name, cidr: status.allocatedCIDR, generation }];
   openDialog(`Release ${name}?`, `The claim gives up ${cidr}. A newer claim of the same name is not affected.`, {
-    fields: [],
+    fields: othersField(others, "Also release", ""),
     submit: "Release",
     danger: true,
-    request: () => ({
-      method: "DELETE",
-      path: tenantPath(tenant, "claims", name),
-      query: { generation },
-      command: ipamctl(tenant, ["claim", "release", name], { generation, yes: true }),
-    }),
+    request: (values) => {
+      const claims = values.others ? [claim, ...others] : [claim];
+      released = claims.map(({ name, status }) => ({ name, cidr: status.allocatedCIDR, generation: status.generation }));
+      const commands = released.map(({ name, generation }) =>
+        ipamctl(tenant, ["claim", "release", name], { generation, yes: true }),
+      );
+      const command = commands.join(" && ");
+      if (!values.others) return { method: "DELETE", path: tenantPath(tenant, "claims", name), query: { generation }, command };
+      const operations = released.map(({ name, generation }) => ({ releaseClaim: { name, generation } }));
+      return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
+    },
     preview: () =>
       grace ? `The pool has a grace period of ${duration(grace)}.` : "Make sure that nothing uses the block any more.",
     done: async () => {
       // Releasing an ended generation also succeeds, so only the claim's present state tells the two cases apart.
       const newer = await get(tenantPath(tenant, "claims", name)).catch(() => undefined);
       if (newer) toast(`Generation ${generation} had already ended. A newer claim ${name} keeps its block.`);
-      else offerUndo(tenant, [{ name, cidr: status.allocatedCIDR, generation }]);
+      if (!newer || released.length > 1) offerUndo(tenant, released.slice(newer ? 1 : 0));
     },
   });
 }

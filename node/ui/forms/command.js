@@ -4,16 +4,18 @@ import { root } from "../state/api.js";
 
 const DEFAULT_ENDPOINT = "http://127.0.0.1:7400";
 
+/** @typedef {Record<string, string | number | boolean | string[] | undefined>} Flags An array repeats its flag. */
+
 /**
  * A command line, quoted for a POSIX shell.
  * @param {string} tenant Empty for a command that is not about one tenant.
  * @param {string[]} words The subcommand and its arguments.
- * @param {Record<string, string | number | boolean | string[] | undefined>} [flags] An array repeats its flag.
+ * @param {Flags} [flags] With `editor`, the others are left out, because they would make only a part of the change.
  */
 export function ipamctl(tenant, words, flags = {}) {
   const endpoint = root.href.replace(/\/$/, "");
   /** @type {typeof flags} */
-  const all = { ...flags, endpoint: endpoint !== DEFAULT_ENDPOINT && endpoint };
+  const all = { ...(flags.editor ? { editor: true } : flags), endpoint: endpoint !== DEFAULT_ENDPOINT && endpoint };
   const options = Object.entries(all).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
     if (value === true) return [`--${name}`];

@@ -3,34 +3,15 @@
 /** @import {Labels} from "../types.js" */
 /** @import {Field} from "./form.js" */
 
-import { count, pairs, plural } from "../lib/format.js";
+import { count, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { refusal } from "./form.js";
 
 /** @type {Field} */
 export const NAME = { name: "name", label: "Name", required: true, codes: ["already_exists", "claim_mismatch"] };
 
-/**
- * @param {string} [value]
- * @returns {Field}
- */
-export function noteField(value) {
-  return { name: "description", label: "Note", placeholder: "optional", value };
-}
-
-/**
- * @param {Labels} [labels]
- * @returns {Field}
- */
-export function labelsField(labels) {
-  return {
-    name: "labels",
-    label: "Labels",
-    type: "lines",
-    placeholder: "key=value, one per line",
-    value: pairs(labels).join("\n"),
-  };
-}
+/** @type {Record<string, number>} */
+const SECONDS = { second: 1, minute: 60, hour: 3600, day: 86400, week: 604800 };
 
 /**
  * The prefix lengths from `shortest` to `longest`, as options of a select.
@@ -61,33 +42,43 @@ export function lines(text = "") {
 
 /**
  * @param {string} [text]
+ * @param {string} [field]
  * @returns {Labels}
  */
-export function parseLabels(text) {
+export function parseLabels(text, field = "labels") {
   const entries = lines(text).map((line) => {
     const split = line.indexOf("=");
-    if (split < 1) throw refusal("labels", `"${line}" is not of the form key=value.`);
+    if (split < 1) throw refusal(field, `"${line}" is not of the form key=value.`);
     return [line.slice(0, split), line.slice(split + 1)];
   });
   const labels = Object.fromEntries(entries);
-  if (Object.keys(labels).length < entries.length) throw refusal("labels", "A key is used twice.");
+  if (Object.keys(labels).length < entries.length) throw refusal(field, "A key is used twice.");
   return labels;
 }
 
 /**
- * An edit of the labels field as a merge patch and as `ipamctl` flags. Labels that were not edited are left out.
- * @param {Labels | undefined} labels
- * @param {string | undefined} text Undefined if the field was not edited.
+ * An edit of a field of labels as a merge patch. Labels that were not edited are left out.
+ * @param {Labels} labels
+ * @param {string} text
+ * @param {string} field
  */
-export function labelsEdit(labels, text) {
-  if (text === undefined) return {};
-  const wanted = parseLabels(text);
-  const removed = Object.keys(labels ?? {}).filter((key) => !Object.hasOwn(wanted, key));
-  const set = Object.fromEntries(Object.entries(wanted).filter(([key, value]) => labels?.[key] !== value));
-  return {
-    patch: { ...Object.fromEntries(removed.map((key) => [key, null])), ...set },
-    flags: { label: pairs(set), "remove-label": removed },
-  };
+export function labelsEdit(labels, text, field) {
+  const wanted = parseLabels(text, field);
+  const removed = Object.keys(labels).filter((key) => !Object.hasOwn(wanted, key));
+  const set = Object.entries(wanted).filter(([key, value]) => labels[key] !== value);
+  return Object.fromEntries([...removed.map((key) => [key, null]), ...set]);
+}
+
+/**
+ * The seconds of a duration such as "90", "2h" or "1 day".
+ * @param {string} text
+ * @param {string} field
+ */
+export function parseDuration(text, field) {
+  const [, number, word = ""] = /^(\d{1,10}) *([a-z]*)$/i.exec(text) ?? [];
+  const unit = Object.keys(SECONDS).find((name) => `${name}s`.startsWith(word.toLowerCase()));
+  if (!number || !unit) throw refusal(field, "Enter a duration, such as 30 minutes, 2 hours or 1 day.");
+  return Number(number) * (SECONDS[unit] ?? 1);
 }
 
 /**

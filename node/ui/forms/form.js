@@ -21,19 +21,23 @@ import { button, toast } from "../widgets/parts.js";
  * @property {string} [placeholder]
  * @property {string} [hint]
  * @property {boolean} [required]
- * @property {boolean} [advanced] Shown under "More options".
+ * @property {boolean | string} [advanced] Shown under "More options", or in a folded section with this title.
  * @property {string[]} [codes] Problem codes that concern this field, although the problem does not name it.
  */
 
 /** @typedef {Record<string, string>} Values A checkbox is "true" or "". */
 
 /**
+ * @typedef {Request & {command: string, further?: Request[]}} Write The command is empty while there is nothing to do. The
+ *   `further` requests follow one by one, if the API has no single request for the change. All are checked first.
+ */
+
+/**
  * @typedef {object} FormSpec
  * @property {Field[]} fields
  * @property {string} submit
  * @property {boolean} [danger]
- * @property {(values: Values, edited: Values) => Request & {command: string}} request The command is empty while there is
- *   nothing to do. May throw a `refusal`.
+ * @property {(values: Values, edited: Values) => Write | Promise<Write>} request May throw a `refusal`.
  * @property {(answer: any, status: number) => Content} [preview] Describes a dry run's result. May throw a `refusal`.
  * @property {(answer: any) => Content} [details] Shown below the preview.
  * @property {(answer: any) => Promise<string>} [warn] A warning about a dry run's result, or "". It does not prevent the write.
@@ -53,6 +57,7 @@ const EXPLANATIONS = new Map([
   ["claim_mismatch", "A claim with this name already exists."],
 ]);
 const OUTDATED = "Something changed since the last preview, so nothing was saved. Check the new preview and try again.";
+const PARTIAL = "The first part of the change was saved. The message below concerns the rest.";
 let nextId = 0;
 
 /**
@@ -65,21 +70,33 @@ export function refusal(field, detail) {
 }
 
 /**
+ * Several writes as one.
+ * @param {Write[]} writes At least one.
+ * @returns {Write}
+ */
+export function inSequence(writes) {
+  const command = writes.flatMap((write) => write.command || []).join(" && ");
+  return { .../** @type {Write} */ (writes[0]), further: writes.slice(1), command };
+}
+
+/**
  * @param {FormSpec} spec
  * @param {() => void} [close] Closes the form's dialog.
  */
 export function createForm(spec, close) {
   const fields = spec.fields.map(createField);
-  const advanced = fields.filter(({ field }) => field.advanced).map(({ row }) => row);
-  const more = h("details", {}, h("summary", {}, "More options"), advanced);
+  const folded = Map.groupBy(fields, ({ field }) => (field.advanced === true ? "More options" : field.advanced || ""));
+  const sections = [...folded].map(([title, members]) => {
+    const rows = members.map(({ row }) => row);
+    return title ? h("details", {}, h("summary", {}, title), rows) : rows;
+  });
   const outcome = h("div", { class: "outcome", "aria-live": "polite" });
   const command = h("code");
   const submit = h("button", { type: "submit", class: spec.danger ? "primary danger" : "primary" }, spec.submit);
   const element = h(
     "form",
     { class: "form", novalidate: true, onsubmit },
-    fields.filter(({ field }) => !field.advanced).map(({ row }) => row),
-    advanced.length > 0 && more,
+    sections,
     outcome,
     h("div", { class: "actions" }, submit, close && button("Cancel", close)),
     h(
@@ -95,22 +112,36 @@ export function createForm(spec, close) {
   let isSending = false;
   /** The last write may have been applied. Its repeat then skips the dry run, which would report a conflict. */
   let isInDoubt = false;
+  /** @type {Request[]} The requests of the last write. A repeat sends the same ones, from the first without an answer. */
+  let requests = [];
+  /** @type {unknown[]} */
+  let answers = [];
   /** @type {object | undefined} The result of `spec.pin` for the preview of the current input. */
   let pinned;
   let warning = "";
 
-  function buildRequest() {
+  /** @param {() => boolean} isLatest */
+  async function buildRequest(isLatest) {
     /** @param {typeof fields} some */
     const values = (some) => Object.fromEntries(some.map(({ field, read }) => [field.name, read()]));
-    // Input that cannot be parsed has no command.
-    patch(command);
-    const request = spec.request(values(fields), values(fields.filter(({ read, initial }) => read() !== initial)));
+    let text = "";
+    try {
+      const request = await spec.request(values(fields), values(fields.filter(({ read, initial }) => read() !== initial)));
+      text = request.command;
+      return [request, ...(request.further ?? [])];
+    } finally {
+      // Input that cannot be parsed has no command.
+      if (isLatest()) showCommand(text);
+    }
+  }
+
+  /** @param {string} text */
+  function showCommand(text) {
     // Each word stays on one line if it fits, so that it is not broken at a dash.
     patch(
       command,
-      request.command.split(/( )/).map((word) => (word.includes("-") && word.length < 32 ? h("span", {}, word) : word)),
+      text.split(/( )/).map((word) => (word.includes("-") && word.length < 32 ? h("span", {}, word) : word)),
     );
-    return request;
   }
 
   /** @param {Problem} [problem] */
@@ -119,7 +150,7 @@ export function createForm(spec, close) {
     for (const { field, control, error } of fields) {
       error.textContent = messages.get(field.name) ?? "";
       control.ariaInvalid = String(messages.has(field.name));
-      if (field.advanced && messages.has(field.name)) more.open = true;
+      if (messages.has(field.name)) control.closest("details")?.setAttribute("open", "");
     }
     patch(outcome, messages.has("") && h("p", { class: "callout bad" }, messages.get("")));
   }
@@ -131,10 +162,13 @@ export function createForm(spec, close) {
     /** @param {Problem} problem */
     const isUnfilled = (problem) => missing().some(({ field }) => messagesOf(problem, spec.fields).has(field.name));
     try {
-      const request = buildRequest();
-      const response = await open({ ...request, query: { ...request.query, dryRun: true } });
-      const answer = await decode(response);
-      const preview = spec.preview?.(answer, response.status);
+      const results = [];
+      for (const request of await buildRequest(isLatest)) {
+        const response = await open({ ...request, query: { ...request.query, dryRun: true } });
+        results.push({ answer: await decode(response), status: response.status });
+      }
+      const { answer, status = 0 } = results[0] ?? {};
+      const preview = spec.preview?.(answer, status);
       const found = (await spec.warn?.(answer)) ?? "";
       if (!isLatest()) return true;
       warning = found;
@@ -174,14 +208,17 @@ export function createForm(spec, close) {
     // A pinned write is only sent once its preview has been on screen.
     if (spec.pin && !pinned) return void (await check());
     if (!spec.pin && !isInDoubt && !(await check())) return;
+    if (!isInDoubt) [requests, answers] = [[], []];
     try {
-      const request = buildRequest();
-      const answer = await decode(await open(pinned ? { ...request, body: { ...request.body, ...pinned } } : request));
+      if (!isInDoubt) requests = await buildRequest(() => true);
+      for (const request of requests.slice(answers.length)) {
+        answers.push(await decode(await open(pinned ? { ...request, body: { ...request.body, ...pinned } } : request)));
+      }
       close?.();
-      await spec.done(answer, warning);
+      await spec.done(answers[0], warning);
     } catch (error) {
       const problem = problemOf(error);
-      isInDoubt = isTemporary(problem);
+      isInDoubt = isTemporary(problem) && answers.length < requests.length;
       if (pinned && !isInDoubt) {
         pinned = undefined;
         if (await check()) outcome.prepend(h("p", { class: "callout warning" }, OUTDATED));
@@ -189,6 +226,7 @@ export function createForm(spec, close) {
       }
       const advice = isInDoubt ? " The change may or may not have been made. It is safe to try again." : "";
       showProblem({ ...problem, detail: problem.detail + advice });
+      if (answers.length > 0 && answers.length < requests.length) outcome.prepend(h("p", { class: "callout warning" }, PARTIAL));
     }
     changed();
   }
@@ -249,7 +287,8 @@ function createField(field) {
         options.map(([value, label]) => h("option", { value }, label)),
       )
     : h(type === "lines" ? "textarea" : "input", { ...common, type: type === "checkbox" && type });
-  if (field.value !== undefined) control.value = field.value;
+  if (type === "checkbox") control.toggleAttribute("checked", Boolean(field.value));
+  else if (field.value !== undefined) control.value = field.value;
   const read = () => (type === "checkbox" ? (control.matches(":checked") ? "true" : "") : control.value.trim());
   const error = h("p", { class: "error", "aria-live": "polite" });
   const help = h("div", { id: `${id}-help` }, error, field.hint && h("small", {}, field.hint));
@@ -265,7 +304,7 @@ function createField(field) {
  */
 function messagesOf(problem, fields) {
   /** @param {string} [path] Such as `labels.team` or `cidrs[1]`. */
-  const named = (path) => fields.find(({ name }) => name === path?.split(/[.[]/)[0]);
+  const named = (path) => fields.find(({ name }) => `${path}.`.replace("[", ".").startsWith(`${name}.`));
   /** @type {Map<string, string>} */
   const messages = new Map();
   for (const { field, problem: text, allowed } of problem.fields ?? []) {

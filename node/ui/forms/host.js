@@ -30,9 +30,21 @@ export function hostFields(labels) {
 }
 
 /**
+ * The checkbox that extends a change to a host's claims in the other address family, if it has any.
+ * @param {Claim[]} others
+ * @param {string} action
+ * @param {"true" | ""} value
+ * @returns {Field[]}
+ */
+export function othersField(others, action, value) {
+  const addresses = others.map(({ status }) => ip.short(status.allocatedCIDR)).join(", ");
+  return addresses ? [{ name: "others", label: `${action} ${addresses}`, type: "checkbox", value }] : [];
+}
+
+/**
  * The fields that were edited, as a merge patch of the labels and as `ipamctl` flags. An emptied field removes its label.
  * @param {Values} edited
- * @param {object} [typed] What was typed into the field for all other labels.
+ * @param {object} [typed] What was changed in the field for all other labels.
  */
 export function hostEdit(edited, typed = {}) {
   const entries = FIELDS.flatMap(({ name, label, parse }) => {

@@ -1,10 +1,10 @@
 // Forms that create, edit, drain and delete pools, and create tenants.
 
 /** @import {Pool} from "../types.js" */
-/** @import {Field, Values} from "./form.js" */
+/** @import {Field} from "./form.js" */
 
 import { h } from "../lib/dom.js";
-import { pairs, plural } from "../lib/format.js";
+import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { tenantPath } from "../state/api.js";
 import { parentOf } from "../state/pools.js";
@@ -12,25 +12,11 @@ import { go, href, poolHref } from "../state/route.js";
 import { loadTenants } from "../state/session.js";
 import { button, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
-import { labelsEdit, labelsField, lines, NAME, noteField, parseLabels, parseNumber, parseVlan, sizeOptions } from "./fields.js";
+import { lines, NAME, sizeOptions } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
+import { poolEdit, poolFields } from "./pool-fields.js";
+import { NOTE } from "./settings.js";
 import { addSubnets } from "./subnets.js";
-
-/** @type {[string, string][]} */
-export const STRATEGIES = [
-  ["FirstFit", "Lowest free block"],
-  ["BestFit", "Smallest gap that fits"],
-  ["NextFit", "After the previous claim"],
-  ["LeastUtilized", "From the least used CIDR"],
-];
-
-/** The numeric settings, with their `ipamctl` flags. */
-const NUMBER_FLAGS = {
-  defaultPrefixLength: "default-length",
-  minPrefixLength: "min-length",
-  maxPrefixLength: "max-length",
-  graceSeconds: "grace",
-};
 
 /** @type {Field} */
 const CIDRS = {
@@ -41,85 +27,6 @@ const CIDRS = {
   placeholder: "10.0.0.0/16, one per line",
   codes: ["cidr_overlap", "family_mismatch", "not_private", "pool_in_use"],
 };
-
-/** @type {Field} */
-const VLAN = { name: "vlan", label: "VLAN", placeholder: "optional, 1 to 4094" };
-
-/**
- * The fields that both creating and editing a pool have.
- * @param {Pool} [pool]
- * @returns {Field[]}
- */
-function settingsFields(pool) {
-  /** @type {(name: keyof typeof NUMBER_FLAGS, label: string, placeholder: string) => Field} */
-  const number = (name, label, placeholder) => ({ name, label, placeholder, value: pool?.[name]?.toString() });
-  const excluded = pool?.exclude?.map(addressesOf).join("\n");
-  /** @type {Field[]} */
-  const advanced = [
-    labelsField(editableLabels(pool?.labels)),
-    {
-      name: "exclude",
-      label: "Excluded",
-      type: "lines",
-      placeholder: "address, CIDR or FIRST-LAST, one per line",
-      value: excluded,
-    },
-    number("minPrefixLength", "Largest claim", "prefix length"),
-    number("maxPrefixLength", "Smallest claim", "prefix length"),
-    number("graceSeconds", "Grace period", "seconds"),
-    { name: "strategy", label: "Strategy", options: STRATEGIES, value: pool?.strategy },
-  ];
-  return [
-    noteField(pool?.description),
-    number("defaultPrefixLength", "Default claim", "prefix length, such as 24"),
-    {
-      name: "gateway",
-      label: "Gateway",
-      placeholder: "first, last or an address",
-      value: pool?.gateway,
-      codes: ["gateway_not_in_subnet"],
-    },
-    ...advanced.map((field) => ({ ...field, advanced: true })),
-  ];
-}
-
-/**
- * Without the label that declares the pool's manager (allocator/src/legacy.rs), so that overwriting the field keeps it.
- * @param {Pool["labels"]} labels
- */
-function editableLabels({ "cni.network": _, ...others } = {}) {
-  return others;
-}
-
-/** @param {string | {addresses: string}} exclusion */
-function addressesOf(exclusion) {
-  return typeof exclusion === "string" ? exclusion : exclusion.addresses;
-}
-
-/**
- * The edited settings, other than labels, as body fields and as flags. An emptied field removes its setting.
- * @param {Values} edited
- * @param {Pool} [pool]
- */
-function settings(edited, pool) {
-  /** @type {Record<string, unknown>} */
-  const body = { description: edited.description, strategy: edited.strategy };
-  /** @type {NonNullable<Parameters<typeof ipamctl>[2]>} */
-  const flags = { description: edited.description, strategy: edited.strategy };
-  for (const [name, flag] of Object.entries({ ...NUMBER_FLAGS, gateway: "gateway" })) {
-    if (edited[name] === undefined) continue;
-    const value = name === "gateway" ? edited.gateway || undefined : parseNumber(edited, name);
-    body[name] = value ?? null;
-    flags[flag] = value ?? "none";
-  }
-  if (edited.exclude !== undefined) {
-    const entries = lines(edited.exclude);
-    // Entries that stay keep their reasons.
-    body.exclude = entries.map((entry) => pool?.exclude?.find((old) => addressesOf(old) === entry) ?? entry);
-    Object.assign(flags, { exclude: entries, "exclude-nothing": entries.length === 0 });
-  }
-  return { body, flags };
-}
 
 /**
  * Opens the dialog that creates a top-level pool, or a child pool of `parent`.
@@ -136,12 +43,12 @@ export function createPool(tenant, parent, selected) {
     ? ["A child pool takes a block of its parent and has its own rules. ", button("Add several subnets at once", several)]
     : "A pool is address space to claim blocks from.";
   openDialog(parent ? `New child pool in ${parent.name}` : "New pool", introduction, {
-    fields: [NAME, ...placementFields(parent, selected), VLAN, ...settingsFields()],
+    fields: [NAME, ...placementFields(parent, selected), ...poolFields(undefined, parent?.status)],
     submit: "Create pool",
     request: (values, edited) => {
-      const { body, flags } = settings(edited);
-      const labels = parseLabels(values.labels);
-      const parameters = parseVlan(values.vlan, parent?.status.parameters);
+      const { graceSeconds = "", returnByName = "" } = values;
+      const { body, flags } = poolEdit({ ...edited, graceSeconds, returnByName }, undefined, parent?.status);
+      const owner = values.owner || undefined;
       const cidr = values.cidr || undefined;
       const prefixLength = parent && !cidr ? Number(values.prefixLength) : undefined;
       if (cidr && edited.prefixLength && !cidr.endsWith(`/${edited.prefixLength}`))
@@ -151,13 +58,14 @@ export function createPool(tenant, parent, selected) {
       // As with `ipamctl pool create`, a pool of single addresses with a gateway reserves those that no host can use.
       const lengths = [body.defaultPrefixLength, body.maxPrefixLength];
       const hasGateway = values.gateway && values.gateway !== "off";
-      if (hasGateway && lengths.every((length) => !length || length === 32 || length === 128)) body.usableOnly = true;
-      const placement = { parent: parent?.name, cidr: cidrs ?? cidr, length: prefixLength, space, parameter: pairs(parameters) };
+      if (hasGateway && !body.allAddresses && lengths.every((length) => !length || length === 32 || length === 128))
+        body.usableOnly = true;
+      const placement = { parent: parent?.name, cidr: cidrs ?? cidr, length: prefixLength, space, owner };
       return {
         method: "POST",
         path: tenantPath(tenant, "pools"),
-        body: { name: values.name, parent: parent?.name, cidr, cidrs, prefixLength, space, labels, parameters, ...body },
-        command: ipamctl(tenant, ["pool", "create", values.name || "NAME"], { ...placement, ...flags, label: pairs(labels) }),
+        body: { name: values.name, parent: parent?.name, cidr, cidrs, prefixLength, space, owner, ...body },
+        command: ipamctl(tenant, ["pool", "create", values.name || "NAME"], { ...placement, ...flags }),
       };
     },
     preview: (/** @type {Pool} */ pool, status) => {
@@ -189,7 +97,8 @@ function placementFields(parent, cidr) {
   const options = sizeOptions(ip.prefix(allocatedCIDRs[0] ?? "").bits, minPrefixLength, maxPrefixLength);
   const value = String(Math.min(maxPrefixLength, minPrefixLength + 4));
   const codes = ["address_taken", "family_mismatch"];
-  if (cidr) return [{ name: "cidr", label: "CIDR", value: cidr, required: true, codes }];
+  const owner = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
+  if (cidr) return [{ name: "cidr", label: "CIDR", value: cidr, required: true, codes }, owner];
   return [
     { name: "cidr", label: "CIDR", placeholder: `within ${allocatedCIDRs[0]}`, codes },
     {
@@ -200,6 +109,7 @@ function placementFields(parent, cidr) {
       hint: "Without a CIDR, the pool gets the next free block of this size.",
       codes: ["pool_exhausted"],
     },
+    owner,
   ];
 }
 
@@ -209,13 +119,13 @@ function placementFields(parent, cidr) {
  */
 export function editPool(tenant, pool) {
   const { name, status } = pool;
+  const inherited = parentOf(pool)?.status;
   const cidrsField = pool.parent ? [] : [{ ...CIDRS, value: status.allocatedCIDRs.join("\n") }];
   openDialog(`Edit ${name}`, "Existing claims keep their blocks.", {
-    fields: [...cidrsField, ...settingsFields(pool)],
+    fields: [...cidrsField, ...poolFields(pool, inherited)],
     submit: "Save",
     request: (_, edited) => {
-      const { body, flags } = settings(edited, pool);
-      const labels = labelsEdit(editableLabels(pool.labels), edited.labels);
+      const { body, flags } = poolEdit(edited, pool, inherited);
       const cidrs = edited.cidrs === undefined ? status.allocatedCIDRs : lines(edited.cidrs);
       const add = cidrs.filter((cidr) => !status.allocatedCIDRs.includes(cidr));
       const remove = status.allocatedCIDRs.filter((cidr) => !cidrs.includes(cidr));
@@ -223,16 +133,17 @@ export function editPool(tenant, pool) {
       // CIDRs that stay keep their own gateways and subnets.
       if (isResized)
         body.cidrs = cidrs.map((cidr) => pool.cidrs?.find((old) => typeof old !== "string" && old.cidr === cidr) ?? cidr);
-      const hasOtherEdits = Object.keys(edited).some((field) => field !== "cidrs");
+      const hasOtherEdits = Object.keys(edited).some((field) => field !== "cidrs" && field !== "drain");
       const commands = [
         isResized && ipamctl(tenant, ["pool", "resize", name], { add, remove }),
-        hasOtherEdits && ipamctl(tenant, ["pool", "edit", name], { ...flags, ...labels.flags }),
+        hasOtherEdits && ipamctl(tenant, ["pool", "edit", name], { ...flags, drain: undefined }),
+        "drain" in body && ipamctl(tenant, ["pool", "drain", name], { end: !body.drain }),
       ];
       return {
         method: "PATCH",
         path: tenantPath(tenant, "pools", name),
         headers: { "If-Revision": String(status.revision) },
-        body: { ...body, labels: labels.patch },
+        body,
         command: commands.filter(Boolean).join(" && "),
       };
     },
@@ -289,7 +200,7 @@ export function deletePool(tenant, pool) {
 
 export function createTenant() {
   openDialog("New tenant", "A tenant owns pools and claims, and is isolated from other tenants.", {
-    fields: [NAME, noteField()],
+    fields: [NAME, NOTE],
     submit: "Create tenant",
     request: ({ name }, { description }) => ({
       method: "POST",

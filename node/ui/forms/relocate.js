@@ -1,36 +1,52 @@
 // Forms that rename a claim and move it to another block. Both name the generation that is on screen.
 
 /** @import {Claim} from "../types.js" */
+/** @import {Write} from "./form.js" */
 
 import { h } from "../lib/dom.js";
 import { duration } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { tenantPath } from "../state/api.js";
+import { furtherName, hostName } from "../state/dual-stack.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
-import { openDialog, refusal } from "./form.js";
-import { repeatedLabelsWarning } from "./host.js";
+import { inSequence, openDialog, refusal } from "./form.js";
+import { othersField, repeatedLabelsWarning } from "./host.js";
 
 const MANIFESTS = "Update any manifest or playbook that names this claim.";
 
 /**
  * @param {string} tenant
  * @param {Claim} claim
+ * @param {Claim[]} others The host's claims in the other address family.
  */
-export function renameClaim(tenant, { name, labels, status: { generation, allocatedCIDR } }) {
+export function renameClaim(tenant, claim, others) {
+  const { name, labels } = claim;
+  const { allocatedCIDR } = claim.status;
+  const namesakes = others.filter((other) => hostName(other.name) === hostName(name));
+  /** @type {(from: Claim, to: string) => Write} */
+  const rename = ({ name, status: { generation } }, to) => ({
+    method: "POST",
+    path: tenantPath(tenant, "claims", name, "rename"),
+    body: { name: to, generation },
+    command: ipamctl(tenant, ["claim", "rename", name, to], { generation }),
+  });
   const { dnsName } = splitLabels(labels);
   const kept = `${ip.short(allocatedCIDR)}${dnsName ? ` and the DNS name ${dnsName}` : ""}`;
   openDialog(`Rename ${name}`, `The claim keeps ${kept}. ${MANIFESTS}`, {
-    fields: [{ name: "name", label: "New name", required: true }],
+    fields: [{ name: "name", label: "New name", required: true }, ...othersField(namesakes, "Also rename the claim of", "true")],
     submit: "Rename",
     request: (values) => {
       if (!values.name || values.name === name) throw refusal("name", "Enter a name other than the current one.");
-      const command = ipamctl(tenant, ["claim", "rename", name, values.name], { generation });
-      const body = { name: values.name, generation };
-      return { method: "POST", path: tenantPath(tenant, "claims", name, "rename"), body, command };
+      const host = hostName(values.name);
+      const rest = values.others && host !== hostName(name) ? namesakes : [];
+      return inSequence([
+        rename(claim, values.name),
+        ...rest.map((it) => rename(it, furtherName(host, it.status.allocatedCIDR))),
+      ]);
     },
     preview: (renamed) => [`${name} becomes `, h("strong", {}, renamed.name), ". The old name is free at once."],
     done: (renamed) => toast(`Renamed ${name} to ${renamed.name}.`),

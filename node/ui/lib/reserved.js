@@ -7,6 +7,7 @@ const KINDS = {
   NetworkAddress: "network address",
   BroadcastAddress: "broadcast address",
   AnycastAddress: "subnet-router anycast address",
+  EndReservation: "reserved at the pool's end",
   DhcpRange: "DHCP range",
   FormerDhcpRange: "former DHCP range",
 };

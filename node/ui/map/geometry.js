@@ -2,6 +2,8 @@
 //
 // The map zooms one octet at a time. Cells are in address order, 16 per row, so every prefix is a rectangle.
 
+/** @import {Range} from "../lib/range.js" */
+
 import * as ip from "../lib/ip.js";
 
 export const COLUMNS = 16;
@@ -63,6 +65,26 @@ export function rectangle(view, length, block) {
     rows: Math.ceil(cells / COLUMNS),
     columns: Math.min(cells, COLUMNS),
   };
+}
+
+/**
+ * The cells that a range in a view touches: the rest of its first row, its whole rows, and the start of its last row.
+ * @param {ip.Prefix} view
+ * @param {number} length The prefix length of a cell.
+ * @param {Range} range
+ * @returns {ReturnType<typeof rectangle>[]}
+ */
+export function rectangles(view, length, range) {
+  const [first = 0, last = 0] = [range.first, range.last].map((it) => Number((it - view.first) >> BigInt(view.bits - length)));
+  const shapes = [];
+  for (let index = first; index <= last; ) {
+    const [column, left] = [index % COLUMNS, last + 1 - index];
+    const columns = Math.min(left, COLUMNS - column);
+    const rows = columns === COLUMNS ? Math.floor(left / COLUMNS) : 1;
+    shapes.push({ index, cells: rows * columns, row: Math.floor(index / COLUMNS), column, rows, columns });
+    index += rows * columns;
+  }
+  return shapes;
 }
 
 /**

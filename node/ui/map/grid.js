@@ -1,13 +1,15 @@
 // Draws the cells of one view, with child pools, multi-cell claims and the selection on top.
 
+/** @import {Range} from "../lib/range.js" */
 /** @import {Cell, Grid} from "../types.js" */
 
 import { h } from "../lib/dom.js";
 import { percent, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { asPrefix, between, covers } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
 import { poolHref } from "../state/route.js";
-import { COLUMNS, lastOctet, rectangle } from "./geometry.js";
+import { COLUMNS, lastOctet, rectangle, rectangles } from "./geometry.js";
 
 /** Even one used address in a huge cell must be visible. */
 const FILL_MIN = 0.14;
@@ -16,17 +18,19 @@ const SHARED_CHARACTERS_MAX = 21;
 
 /**
  * @param {Grid} grid
- * @param {ip.Prefix | undefined} selected
+ * @param {Range | undefined} range The selection.
  * @param {string | undefined} cursor The CIDR of the cell that was focused last.
  */
-export function drawGrid(grid, selected, cursor) {
+export function drawGrid(grid, range, cursor) {
   const view = ip.prefix(grid.cidr);
   const columns = Math.min(COLUMNS, grid.items.length);
-  const selection = selected && ip.contains(view, selected) ? rectangle(view, grid.prefixLength, selected) : undefined;
+  const shapes = range && covers(between(view), range) ? rectangles(view, grid.prefixLength, range) : [];
+  const [selection] = shapes;
+  const selected = range && asPrefix(range);
   const cursorIndex = grid.items.findIndex((cell) => cell.cidr === cursor);
   const tabStop = cursorIndex >= 0 ? cursorIndex : (selection?.index ?? 0);
   const cells = grid.items.map((cell, index) => {
-    const isSelected = selection !== undefined && index >= selection.index && index < selection.index + selection.cells;
+    const isSelected = shapes.some((shape) => index >= shape.index && index < shape.index + shape.cells);
     return drawCell(cell, index === tabStop, isSelected);
   });
   const rows = [];
@@ -65,7 +69,7 @@ export function drawGrid(grid, selected, cursor) {
     h("div", { role: "grid", "aria-label": label, "aria-multiselectable": "true", "aria-describedby": "map-keys" }, rows),
     h("div", { "aria-hidden": "true" }, drawClaims(grid, view)),
     h("div", {}, drawPools(grid, view)),
-    selection && h("span", { class: "selection", style: area(selection) }, selectionLabel),
+    shapes.map((shape) => h("span", { class: "selection", style: area(shape) }, selectionLabel)),
   );
 }
 
@@ -115,7 +119,7 @@ function drawCell(cell, isTabStop, isSelected) {
   const text = block.length === block.bits && (cell.reserved_as === "Gateway" ? "gw" : octet);
   const attributes = {
     role: "gridcell",
-    class: `cell ${lookOf(cell)}`,
+    class: `cell ${lookOf(cell)}${cell.reserved_as === "DhcpRange" ? " dhcp" : ""}`,
     style: cell.state === "Mixed" && fillStyle(cell),
     tabindex: isTabStop ? 0 : -1,
     "data-cidr": cell.cidr,
@@ -183,7 +187,7 @@ function drawClaims(grid, view) {
     const shape = rectangle(view, grid.prefixLength, ip.prefix(block));
     const name = cell.claim ?? reservedFor(cell) ?? "another tenant";
     // The cells of an excluded range keep their addresses.
-    if (cell.reason !== undefined && grid.prefixLength === view.bits) return undefined;
+    if (reservedFor(cell) !== undefined && grid.prefixLength === view.bits) return undefined;
     const size = shape.columns >= 4 && h("small", {}, block.slice(block.indexOf("/")));
     // The name of a pool may take the upper half of a row.
     const isLow = shape.rows === 1 && grid.pools.some(({ name }) => name === cell.pool);

@@ -1,17 +1,19 @@
 // The Map tab: loads the cells of the current view, and handles zooming and selection by mouse and keyboard.
 
+/** @import {Range} from "../lib/range.js" */
 /** @import {Params} from "../state/route.js" */
 /** @import {Cell, Grid, Pool} from "../types.js" */
 
-import { addHost, canAddHost } from "../forms/claim.js";
 import { h, patch } from "../lib/dom.js";
 import * as ip from "../lib/ip.js";
+import { asPrefix, between, covers, ends, parseRange, rangeText } from "../lib/range.js";
 import { sequence } from "../lib/tasks.js";
 import { get, problemOf, tenantPath } from "../state/api.js";
 import { parentOf } from "../state/pools.js";
-import { go, poolHref, replace } from "../state/route.js";
+import { currentRoute, go, poolHref, replace } from "../state/route.js";
 import { focusInspector, inspect, isClaiming } from "../widgets/inspector.js";
-import { button, toast } from "../widgets/parts.js";
+import { toast } from "../widgets/parts.js";
+import { addButtons } from "../widgets/reserved.js";
 import { COLUMNS, cellLength, viewOf, zoomLength, zoomPath } from "./geometry.js";
 import { describeCell, drawGrid } from "./grid.js";
 import { separateLabels } from "./labels.js";
@@ -39,6 +41,7 @@ export function loadGrid(tenant, pool, view) {
 
 /**
  * What the URL asks for. A view or selection outside the pool is dropped; a selection alone brings its own view.
+ * If the selection is a range that is no prefix, `selected` is the prefix around it.
  * @param {Pool} pool
  * @param {Params} params
  */
@@ -46,16 +49,18 @@ function resolve(pool, params) {
   const tops = pool.status.allocatedCIDRs.map(ip.prefix);
   /** @param {ip.Prefix | undefined} block */
   const topOf = (block) => block && tops.find((top) => ip.contains(top, block));
-  const [asked, selected] = [params.view, params.select]
-    .map((text) => ip.parse(text ?? ""))
-    .map((block) => topOf(block) && block);
+  const addresses = parseRange(params.select ?? "");
+  const [asked, selected] = [ip.parse(params.view ?? ""), addresses && ip.span(...ends(addresses))].map(
+    (block) => topOf(block) && block,
+  );
+  const range = selected && addresses && !asPrefix(addresses) ? addresses : undefined;
   const top = topOf(asked ?? selected);
   const isInView = asked && (!selected || ip.contains(asked, selected));
   const view = isInView ? asked : selected && viewOf(selected, topOf(selected) ?? selected);
   const path = view ? zoomPath(topOf(view) ?? view, view) : [];
   const shownTops = tops.slice(0, GRIDS_MAX);
   const isZoomed = view && (path.length > 1 || (top && !shownTops.includes(top)));
-  return { tops, selected, path: isZoomed ? path : [], views: isZoomed ? [view] : shownTops };
+  return { tops, selected, range, path: isZoomed ? path : [], views: isZoomed ? [view] : shownTops };
 }
 
 /** @param {string} tenant */
@@ -72,6 +77,10 @@ export function createMap(tenant) {
   let shown;
   /** @type {string | undefined} The cell that Enter is selecting. If it is free, its form takes over the focus. */
   let entered;
+  /** @type {ip.Prefix | undefined} The cell that the selection is extended from. */
+  let origin;
+  /** @type {{from: ip.Prefix, grid: Grid, range?: Range} | undefined} A drag of the mouse, with what it covers so far. */
+  let drag;
   const layOut = () => canvas.querySelectorAll(".grid").forEach(separateLabels);
 
   /**
@@ -90,7 +99,7 @@ export function createMap(tenant) {
       zoomingTo = undefined;
       /** @type {HTMLElement | null} */ (canvas.querySelector('.cell[tabindex="0"]'))?.focus({ preventScroll: true });
     });
-    await Promise.all([loading, inspect(tenant, pool, wanted.selected)]);
+    await Promise.all([loading, inspect(tenant, pool, wanted.selected, wanted.range)]);
     if (isLatest() && entered && entered === params.select) {
       entered = undefined;
       if (isClaiming()) focusInspector();
@@ -101,7 +110,7 @@ export function createMap(tenant) {
   }
 
   function render() {
-    const { pool, grids, selected, path, tops } = shown;
+    const { pool, grids, path, tops } = shown;
     /** @param {ip.Prefix} level */
     const link = (level) => h("a", { class: "address", href: poolHref(pool.name, { view: ip.cidr(level) }) }, ip.cidr(level));
     // An IPv6 path can have 15 levels.
@@ -113,10 +122,13 @@ export function createMap(tenant) {
     const others = isStacked ? tops.slice(GRIDS_MAX) : [];
     patch(
       canvas,
-      grids.map((grid) => [isStacked && h("h2", { class: "address" }, grid.cidr), drawGrid(grid, selected, cursor)]),
+      grids.map((grid) => [
+        isStacked && h("h2", { class: "address" }, grid.cidr),
+        drawGrid(grid, drag?.range ?? selectedRange(), cursor),
+      ]),
       others.length > 0 && h("p", { class: "more-cidrs" }, "More CIDRs of this pool:", others.map(link)),
     );
-    patch(tools, canAddHost(tenant, pool) && button("Add a host", () => addHost(tenant, pool)));
+    patch(tools, addButtons(tenant, pool));
     patch(legend, drawLegend(grids));
     layOut();
     showTooltip(canvas.querySelector(".cell:focus-visible") ?? canvas.querySelector(".cell:hover"));
@@ -153,12 +165,31 @@ export function createMap(tenant) {
     go(zoomingTo);
   }
 
+  function selectedRange() {
+    return shown.range ?? (shown.selected && between(shown.selected));
+  }
+
   /**
    * @param {Grid} grid
-   * @param {ip.Prefix} [block]
+   * @param {Range} [range]
    */
-  function select(grid, block) {
-    replace(poolHref(shown.pool.name, { view: grid.cidr, select: block && ip.cidr(block) }));
+  function select(grid, range) {
+    const block = range && asPrefix(range);
+    replace(poolHref(shown.pool.name, { view: grid.cidr, select: block ? ip.cidr(block) : range && rangeText(range) }));
+  }
+
+  /**
+   * Extends the selection to a cell.
+   * @param {Grid} grid
+   * @param {ip.Prefix} block
+   * @param {ip.Prefix} start Where it starts if nothing is selected.
+   */
+  function extendTo(grid, block, start) {
+    // The URL is ahead of the map while a key repeats.
+    const range = parseRange(currentRoute().params.select ?? "");
+    if (!range || !covers(between(ip.prefix(grid.cidr)), range)) origin = start;
+    else if (!origin || !covers(range, between(origin))) origin = asPrefix(range) ?? ends(range)[0];
+    select(grid, stretch(origin, block));
   }
 
   /**
@@ -168,11 +199,13 @@ export function createMap(tenant) {
    * @param {boolean} extend
    */
   function activate(grid, cell, extend) {
-    const [view, block, { selected }] = [ip.prefix(grid.cidr), ip.prefix(cell.cidr), shown];
-    const allocation = ip.prefix(cell.block ?? cell.cidr);
-    if (extend) select(grid, selected && ip.contains(view, selected) ? ip.span(selected, block) : block);
-    else if (cell.state === "Mixed") zoomIn(grid, cell).catch(report);
-    else select(grid, ip.contains(view, allocation) ? allocation : block);
+    const [view, block] = [ip.prefix(grid.cidr), ip.prefix(cell.cidr)];
+    // The prefixes into which the API divides a reserved range mean nothing to the user.
+    const allocation = ip.prefix(cell.reserved_as ? cell.cidr : (cell.block ?? cell.cidr));
+    if (extend) return extendTo(grid, block, block);
+    origin = undefined;
+    if (cell.state === "Mixed") zoomIn(grid, cell).catch(report);
+    else select(grid, between(ip.contains(view, allocation) ? allocation : block));
   }
 
   /** @param {EventTarget | null} target */
@@ -212,10 +245,10 @@ export function createMap(tenant) {
     if (move !== undefined) {
       const next = grid.items[index + move];
       if (next) /** @type {HTMLElement} */ (canvas.querySelector(`[data-cidr="${next.cidr}"]`)).focus();
-      if (next && event.shiftKey) select(grid, ip.span(ip.prefix(next.cidr), anchor(grid) ?? ip.prefix(cell.cidr)));
+      if (next && event.shiftKey) extendTo(grid, ip.prefix(next.cidr), ip.prefix(cell.cidr));
     } else if (event.key === "Enter" && !event.shiftKey && cell.state !== "Mixed") {
-      const selected = anchor(grid);
-      if (selected && ip.contains(selected, ip.prefix(cell.cidr))) focusInspector();
+      const selected = selectedRange();
+      if (selected && covers(selected, between(ip.prefix(cell.cidr)))) focusInspector();
       else {
         entered = cell.cidr;
         activate(grid, cell, false);
@@ -246,7 +279,30 @@ export function createMap(tenant) {
     if (at && event.detail < 2) activate(at.grid, at.cell, event.shiftKey);
     else if (at && at.cell.state !== "Mixed" && anchor(at.grid)) zoomIn(at.grid, at.cell).catch(report);
   });
-  canvas.addEventListener("pointerover", (event) => showTooltip(event.target));
+  canvas.addEventListener("pointerdown", (event) => {
+    const at = cellAt(event.target);
+    // A finger scrolls the page.
+    if (!at || event.pointerType !== "mouse" || event.button !== 0) return;
+    drag = { from: ip.prefix(at.cell.cidr), grid: at.grid };
+    const done = new AbortController();
+    const end = () => {
+      done.abort();
+      if (drag?.range) {
+        origin = drag.from;
+        select(drag.grid, drag.range);
+      }
+      drag = undefined;
+    };
+    for (const type of ["pointerup", "pointercancel"]) addEventListener(type, end, { signal: done.signal });
+  });
+  canvas.addEventListener("pointerover", (event) => {
+    const at = cellAt(event.target);
+    if (drag && at?.grid.cidr === drag.grid.cidr && (drag.range || at.cell.cidr !== ip.cidr(drag.from))) {
+      drag.range = stretch(drag.from, ip.prefix(at.cell.cidr));
+      render();
+    }
+    showTooltip(event.target);
+  });
   canvas.addEventListener("pointerleave", () => showTooltip(null));
   canvas.addEventListener("focusout", () => showTooltip(null));
   canvas.addEventListener("focusin", ({ target }) => {
@@ -258,6 +314,15 @@ export function createMap(tenant) {
     showTooltip(target);
   });
   return { element, update };
+}
+
+/**
+ * What is selected from one cell to another: exactly those addresses, or the prefix around larger cells.
+ * @param {ip.Prefix} from
+ * @param {ip.Prefix} to
+ */
+function stretch(from, to) {
+  return to.length === to.bits ? between(from, to) : between(ip.span(from, to));
 }
 
 /** @param {unknown} error */
@@ -285,6 +350,7 @@ function drawLegend(grids) {
       item("allocated", "allocated"),
       item("grace", "in grace period"),
       item("reserved", "reserved"),
+      grids.some(({ items }) => items.some((cell) => cell.reserved_as === "DhcpRange")) && item("reserved dhcp", "DHCP range"),
     ),
     h(
       "p",

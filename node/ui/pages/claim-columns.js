@@ -6,9 +6,11 @@
 /** @import {ClaimRow} from "./claim-rows.js" */
 
 import { h, patch } from "../lib/dom.js";
+import { rangeText } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
-import { hrefWith, replace } from "../state/route.js";
+import { blockHref, hrefWith, replace } from "../state/route.js";
 import { badge, blockLink, checkbox, chips, freeSubnets, poolLink, stateOf, syncCheckboxes, time } from "../widgets/parts.js";
+import { rangeButtons, reservedHostButton } from "../widgets/reserved.js";
 
 /** @typedef {{heading: string, cell: (row: ClaimRow) => Content, label?: string}} Column `label` is the key that it shows. */
 
@@ -17,14 +19,14 @@ const LABEL = "label:";
 
 /**
  * @param {string} tenant
- * @param {Pool} pool
+ * @param {() => Pool} pool As it is now.
  */
 export function claimColumns(tenant, pool) {
   const storageKey = `ipamd.columns.${tenant}`;
-  const usual = freeSubnets(pool) ? "name,state,owner,note,labels,since" : "name,state,dns-name,mac,owner,note,labels";
+  const usual = freeSubnets(pool()) ? "name,state,owner,note,labels,since" : "name,state,dns-name,mac,owner,note,labels";
   /** @type {Map<string, Column>} */
   const fixed = new Map([
-    ["name", { heading: "Name", cell: holder }],
+    ["name", { heading: "Name", cell: (row) => [holder(row), reservedActions(row)] }],
     ["state", { heading: "State", cell: (row) => badge(...stateOf(row)) }],
     ["dns-name", labelColumn("DNS name", "dns-name")],
     ["mac", labelColumn("MAC address", "mac", "address")],
@@ -56,6 +58,18 @@ export function claimColumns(tenant, pool) {
     return chips(
       Object.fromEntries(Object.entries(row.snapshot?.labels ?? {}).filter(([key]) => !chosen.includes(labelId(key)))),
     );
+  }
+
+  /** @param {ClaimRow} row */
+  function reservedActions(row) {
+    const buttons = row.entry ? rangeButtons(tenant, pool(), row.entry) : [reservedHostButton(tenant, pool(), row, row.cidr)];
+    return buttons.some(Boolean) && h("span", { class: "row-actions" }, buttons);
+  }
+
+  /** @param {ClaimRow} row */
+  function block({ cidr, entry }) {
+    if (!entry) return blockLink(pool().name, cidr);
+    return h("a", { class: "address", href: blockHref(pool().name, cidr) }, rangeText(entry.range));
   }
 
   /** @param {string[]} ids */
@@ -102,7 +116,7 @@ export function claimColumns(tenant, pool) {
       });
       patch(options, boxes);
       syncCheckboxes(options);
-      return [{ heading: "Block", cell: (row) => blockLink(pool.name, row.cidr) }, ...chosen.map(column)];
+      return [{ heading: "Block", cell: block }, ...chosen.map(column)];
     },
     /** The CSV columns for the labels that have a column of their own. */
     csv() {

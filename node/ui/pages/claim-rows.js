@@ -1,11 +1,14 @@
 // Reads the rows of a pool's Claims tab. They are allocations rather than claims, since those are indexed by pool and
 // come in address order. Notes and labels are added from the claims.
 
+/** @import {PoolRange} from "../lib/range.js" */
 /** @import {Params} from "../state/route.js" */
 /** @import {Allocation, Claim, Labels} from "../types.js" */
 /** @import {Rows} from "../widgets/paged-table.js" */
 
 import { count } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { rangeOfBlock, rangeText } from "../lib/range.js";
 import { get, list, problemOf, tenantPath } from "../state/api.js";
 
 /**
@@ -19,7 +22,10 @@ import { get, list, problemOf, tenantPath } from "../state/api.js";
  * @property {number} revision
  */
 
-/** @typedef {Allocation & {snapshot?: Snapshot}} ClaimRow Only the tenant's own, unreleased claims get a snapshot. */
+/**
+ * @typedef {Allocation & {snapshot?: Snapshot, entry?: PoolRange}} ClaimRow Only the tenant's own, unreleased claims get a
+ *   snapshot. A row with an `entry` stands for that whole range.
+ */
 
 /** Most requests about claims take one each, and the browser has few connections. */
 export const PARALLEL_REQUESTS = 3;
@@ -30,35 +36,55 @@ const SEARCHED_MAX = 10_000;
 /**
  * @param {string} tenant
  * @param {string} pool
+ * @param {() => PoolRange[]} ranges Those that the pool has now.
  */
-export function claimRows(tenant, pool) {
+export function claimRows(tenant, pool, ranges) {
   /** @type {Map<number, Snapshot | undefined>} The claims on screen, by generation. */
   let shown = new Map();
 
   /**
    * @param {Params} filters
-   * @param {string | undefined} pageToken
+   * @param {string | undefined} position The API's page token, followed by the ranges that began on earlier pages.
    * @param {number} limit
    * @returns {Promise<Rows<ClaimRow>>}
    */
-  async function load({ state, name, ...filters }, pageToken, limit) {
+  async function load({ state, name, ...filters }, position, limit) {
     const by = state === "InUse" || state === "Released" ? "phase" : "purpose";
+    let [pageToken, ...begun] = position?.split(" ") ?? [];
     /** @param {number} rows */
     const read = (rows) => list(tenantPath(tenant, "allocations"), { ...filters, [by]: state, pool, pageToken }, rows);
-    if (!name) return read(limit);
-    /** @param {ClaimRow} row */
-    const matches = (row) => (row.claim ?? row.child)?.toLowerCase().includes(name.toLowerCase());
+    const entries = ranges();
+    /** @param {ClaimRow[]} rows */
+    const wanted = (rows) => {
+      if (name) return rows.filter((row) => (row.claim ?? row.child)?.toLowerCase().includes(name.toLowerCase()));
+      const seen = new Set(begun);
+      return rows.filter((row) => {
+        row.entry = rangeOfBlock(entries, row);
+        const text = row.entry && rangeText(row.entry.range);
+        return !text || (!seen.has(text) && seen.add(text));
+      });
+    };
+    /** @type {ClaimRow[]} */
     const items = [];
-    for (let searched = 0; searched < SEARCHED_MAX; searched += PAGE_MAX) {
-      let page = await read(PAGE_MAX);
-      const surplus = page.items.filter(matches)[limit - items.length];
+    const size = name ? PAGE_MAX : limit;
+    let searched = 0;
+    do {
+      let page = await read(size);
+      const surplus = wanted(page.items)[limit - items.length];
       // Reading again, up to the first match that does not fit, gives a page token for that place.
       if (surplus) page = await read(page.items.indexOf(surplus));
-      items.push(...page.items.filter(matches));
+      const found = wanted(page.items);
+      items.push(...found);
       pageToken = page.nextPageToken;
-      if (!pageToken || items.length >= limit) return { items, nextPageToken: pageToken };
-    }
-    return { items, nextPageToken: pageToken, note: `Searched ${count(SEARCHED_MAX)} rows. Next searches further.` };
+      const reached = ip.parse(page.items.at(-1)?.cidr ?? "")?.first ?? 0n;
+      const unfinished = new Set(entries.filter(({ range }) => range.last > reached).map(({ range }) => rangeText(range)));
+      begun = [...begun, ...found.flatMap(({ entry }) => (entry ? rangeText(entry.range) : []))].filter((it) =>
+        unfinished.has(it),
+      );
+      searched += size;
+    } while (pageToken && items.length < limit && searched < SEARCHED_MAX);
+    const note = pageToken && items.length < limit ? `Searched ${count(SEARCHED_MAX)} rows. Next searches further.` : undefined;
+    return { items, nextPageToken: pageToken && [pageToken, ...begun].join(" "), note };
   }
 
   /** @param {ClaimRow} row */

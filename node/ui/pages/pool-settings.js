@@ -1,21 +1,25 @@
 // The Settings tab of a pool.
 
 /** @import {Content} from "../lib/dom.js" */
+/** @import {PoolRange} from "../lib/range.js" */
 /** @import {Pool} from "../types.js" */
 
-import { deletePool, STRATEGIES, toggleDrain } from "../forms/pool.js";
+import { deletePool, toggleDrain } from "../forms/pool.js";
+import { STRATEGIES } from "../forms/pool-fields.js";
 import { h, patch } from "../lib/dom.js";
 import { count, duration, plural } from "../lib/format.js";
+import { poolRanges } from "../lib/range.js";
 import { formerUse } from "../lib/reserved.js";
 import { hasRole } from "../state/session.js";
 import { button, chips, facts, poolLink, time } from "../widgets/parts.js";
+import { rangeButtons } from "../widgets/reserved.js";
 
 /** @param {string} tenant */
 export function createSettings(tenant) {
   const element = h("div", { class: "cards settings" });
   /** @type {(params: unknown, pool: Pool) => void} */
   const update = (_, pool) =>
-    patch(element, general(pool), rules(pool), network(pool), hasRole("operator", tenant) && retire(tenant, pool));
+    patch(element, general(pool), rules(tenant, pool), network(pool), hasRole("operator", tenant) && retire(tenant, pool));
   return { element, update };
 }
 
@@ -61,16 +65,22 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
   );
 }
 
-/** @param {Pool} pool */
-function rules({ strategy, graceSeconds, returnByName, maxTtlSeconds, exclude = [], dhcpRanges, status }) {
-  const exclusions = exclude.map((entry) => {
-    const { addresses, reason } = typeof entry === "string" ? { addresses: entry, reason: undefined } : entry;
-    return h("div", {}, h("span", { class: "address" }, addresses), reason && h("small", {}, reason));
-  });
-  const former = (status.formerAddresses ?? []).map(({ addresses, was, reclaimAt }) => {
-    const end = reclaimAt ? [", free from ", time(reclaimAt)] : ", until an operator reclaims it";
-    return h("div", {}, h("span", { class: "address" }, addresses), h("small", {}, formerUse(was), end));
-  });
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+function rules(tenant, pool) {
+  const { strategy, graceSeconds, returnByName, maxTtlSeconds, status } = pool;
+  const lists = Map.groupBy(poolRanges(pool), ({ list }) => list);
+  /** @param {PoolRange["list"]} list */
+  const entries = (list) =>
+    lists.get(list)?.map((entry) => {
+      const { addresses, reason, was, reclaimAt } = entry;
+      const end = reclaimAt ? [", free from ", time(reclaimAt)] : ", until an operator frees it";
+      const note = was ? h("small", {}, formerUse(was), end) : reason && h("small", {}, reason);
+      const actions = h("span", { class: "row-actions" }, rangeButtons(tenant, pool, entry));
+      return h("div", {}, h("span", { class: "address" }, addresses), note, actions);
+    });
   return card(
     "Allocation",
     facts([
@@ -81,9 +91,9 @@ function rules({ strategy, graceSeconds, returnByName, maxTtlSeconds, exclude = 
       ["Grace period", graceSeconds ? duration(graceSeconds) : "None"],
       ["Blocks return to", returnByName && "The same name and owner only"],
       ["Longest lease", maxTtlSeconds ? duration(maxTtlSeconds) : "Unlimited"],
-      ["Excluded", exclusions.length > 0 ? exclusions : "Nothing"],
-      ["DHCP ranges", addresses(dhcpRanges)],
-      ["Still reserved", former.length > 0 && former],
+      ["Excluded", entries("exclude") ?? "Nothing"],
+      ["DHCP ranges", entries("dhcpRanges")],
+      ["Still reserved", entries("former")],
     ]),
   );
 }

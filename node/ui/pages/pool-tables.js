@@ -7,15 +7,18 @@
 
 import { sizeOptions } from "../forms/fields.js";
 import { releasedClaim, restoreButton } from "../forms/restore.js";
-import { h } from "../lib/dom.js";
+import { h, patch } from "../lib/dom.js";
 import { count, pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { poolRanges, rangeText } from "../lib/range.js";
+import { reservedFor } from "../lib/reserved.js";
 import { get, list, tenantPath } from "../state/api.js";
 import { blockHref } from "../state/route.js";
 import { actorName, hasRole } from "../state/session.js";
 import { endingOf, holderName } from "../widgets/block.js";
 import { fixedColumns, pagedTable } from "../widgets/paged-table.js";
 import { badge, blockLink, stateOf, table, time } from "../widgets/parts.js";
+import { addButtons } from "../widgets/reserved.js";
 import { historyReach, inWords, valuesDuring } from "../widgets/values.js";
 import { claimColumns } from "./claim-columns.js";
 import { claimRows } from "./claim-rows.js";
@@ -30,8 +33,9 @@ const FREE_BLOCKS_MAX = 1000;
  * @param {Pool} pool
  */
 export function claimsTable(tenant, pool) {
-  const rows = claimRows(tenant, pool.name);
-  const columns = claimColumns(tenant, pool);
+  const rows = claimRows(tenant, pool.name, () => poolRanges(pool));
+  const columns = claimColumns(tenant, () => pool);
+  const tools = h("div", { class: "actions table-tools" });
   const selection = hasRole("user", tenant)
     ? claimSelection(
         tenant,
@@ -79,11 +83,12 @@ export function claimsTable(tenant, pool) {
       );
     },
     csv: () => ({
-      cidr: (row) => row.cidr,
+      cidr: (row) => (row.entry ? rangeText(row.entry.range) : row.cidr),
       name: (row) => row.claim ?? row.child,
       state: (row) => stateOf(row)[0],
       owner: (row) => row.owner,
-      description: (row) => row.snapshot?.description ?? row.reason,
+      description: (row) =>
+        row.snapshot?.description ?? (row.reservedAs === "Exclusion" && row.reason ? row.reason : reservedFor(row)),
       labels: (row) => pairs(row.snapshot?.labels).join(","),
       allocatedAt: (row) => row.allocatedAt,
       expiresAt: (row) => row.expiresAt,
@@ -94,9 +99,11 @@ export function claimsTable(tenant, pool) {
   };
   const paged = pagedTable(spec);
   return {
-    element: paged.element,
-    /** @param {Params} params */
-    update(params) {
+    element: h("div", {}, tools, paged.element),
+    /** @type {(params: Params, current: Pool) => unknown} */
+    update(params, current) {
+      pool = current;
+      patch(tools, addButtons(tenant, pool));
       columns.update(params.columns);
       return paged.update(params);
     },

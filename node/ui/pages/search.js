@@ -4,7 +4,7 @@
 /** @import {Route} from "../state/route.js" */
 /** @import {Lookup, Page, SearchHit} from "../types.js" */
 
-import { addHost, canAddHost } from "../forms/claim.js";
+import { addHost, canAddHost } from "../forms/add-host.js";
 import { restoreButton } from "../forms/restore.js";
 import { h, patch } from "../lib/dom.js";
 import * as ip from "../lib/ip.js";
@@ -13,7 +13,7 @@ import { get, list, tenantPath } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go, href, hrefWith } from "../state/route.js";
-import { blockActions, blockFacts, blockHeading, blockHistory, earlierHolders, isFree } from "../widgets/block.js";
+import { blockActions, blockDetails, blockFacts, blockHeading, earlierHolders, isFree } from "../widgets/block.js";
 import { PAGE_ROWS } from "../widgets/paged-table.js";
 import {
   badge,
@@ -96,7 +96,7 @@ async function holderCards(tenant, block) {
   const first = await get(tenantPath(tenant, "lookup", ip.cidr(block)));
   const known = [first, ...(first.elsewhere ?? [])].filter((lookup) => lookup.pools.length > 0 || lookup.allocation);
   const cards = (known.length > 0 ? known : [first]).map(async (lookup) => {
-    const history = await blockHistory(tenant, lookup);
+    const details = await blockDetails(tenant, lookup);
     const pool = lookup.allocation?.pool ?? lookup.pools.at(-1);
     const onMap = typeof pool === "string" && blockHref(pool, lookup.allocation?.cidr ?? lookup.cidr);
     const source = typeof pool === "string" && isFree(lookup) && pools.byName.get(pool);
@@ -107,15 +107,15 @@ async function holderCards(tenant, block) {
       (known.length > 1 || lookup.space !== "default") &&
         h("p", { class: "space" }, h("strong", {}, `In routing space ${lookup.space}`)),
       blockHeading(lookup),
-      blockFacts(lookup, history),
+      blockFacts(lookup, details),
       h(
         "div",
         { class: "actions" },
         onMap && h("a", { class: "button", href: onMap }, "Show on map"),
         canAdd && button("Add a host here…", () => addHost(tenant, source, ip.address(block))),
-        blockActions(tenant, lookup, history),
+        blockActions(tenant, lookup, details),
       ),
-      earlierHolders(tenant, lookup, history),
+      earlierHolders(tenant, lookup, details.history),
     );
   });
   return Promise.all(cards);

@@ -1,8 +1,9 @@
 // What is known about one address or block: its state, its holder and its earlier holders.
 
 /** @import {Content} from "../lib/dom.js" */
-/** @import {Allocation, Holding, Lookup, Page} from "../types.js" */
+/** @import {Allocation, Claim, Holding, Lookup, Page} from "../types.js" */
 
+import { addSecondAddress, canAddHost, otherName, otherSubnets } from "../forms/add-host.js";
 import { editClaim, reclaimBlock, releaseClaim } from "../forms/claim.js";
 import { moveClaim, renameClaim } from "../forms/relocate.js";
 import { releasedClaim, restoreButton } from "../forms/restore.js";
@@ -10,10 +11,13 @@ import { h } from "../lib/dom.js";
 import { age, dateTime, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
+import { poolRanges, rangeOfBlock, rangeSize, rangeText } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
 import { list, tenantPath } from "../state/api.js";
+import { isHost, otherClaims, poolOf } from "../state/dual-stack.js";
 import { actorName, hasRole } from "../state/session.js";
-import { badge, button, chips, facts, logLink, poolLink, stateOf, time } from "./parts.js";
+import { badge, blockLink, button, chips, facts, logLink, poolLink, stateOf, time } from "./parts.js";
+import { rangeButtons, reservedHostButton } from "./reserved.js";
 import { valuesDuring } from "./values.js";
 
 const HISTORY_ROWS_MAX = 1000;
@@ -29,30 +33,57 @@ export function isFree(lookup) {
   return lookup.pools.length > 0 && !lookup.allocation && !lookup.heldInPart;
 }
 
+/** @typedef {{history?: Page<Holding>, others: Claim[]}} Details `others` are a host's claims in the other address family. */
+
+/**
+ * @param {string} tenant
+ * @param {Lookup} lookup
+ * @returns {Promise<Details>}
+ */
+export async function blockDetails(tenant, { cidr, space, heldInPart, claim }) {
+  const [history, others] = await Promise.all([
+    // The history of a partly allocated block lists every allocation inside it.
+    heldInPart ? undefined : list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX),
+    otherClaims(tenant, claim),
+  ]);
+  return { history, others };
+}
+
+/**
+ * The DHCP range, exclusion or former address that an allocation is part of.
+ * @param {Allocation} [allocation]
+ */
+function reservedRange(allocation) {
+  const pool = poolOf(allocation?.pool);
+  return allocation?.reservedAs && pool ? rangeOfBlock(poolRanges(pool), allocation) : undefined;
+}
+
 /** @param {Lookup} lookup */
 export function blockHeading(lookup) {
   const { allocation, heldInPart } = lookup;
   const cidr = allocation?.cidr ?? lookup.cidr;
-  const size = ip.size(ip.prefix(cidr));
+  const range = reservedRange(allocation)?.range;
+  const size = range ? rangeSize(range) : ip.size(ip.prefix(cidr));
   const vacant = isFree(lookup) ? badge("Free", "good") : badge(heldInPart ? "Partly allocated" : "Not in any pool", "neutral");
   return [
-    h("h2", { class: "address" }, ip.short(cidr)),
+    h("h2", { class: "address" }, range ? rangeText(range) : ip.short(cidr)),
     h("p", { class: "subtitle" }, allocation ? badge(...stateOf(allocation)) : vacant, size > 1n && plural(size, "address")),
   ];
 }
 
 /**
  * @param {Lookup} lookup
- * @param {Page<Holding>} [history]
+ * @param {Details} details
  */
-export function blockFacts({ allocation, claim, by, pools }, history) {
+export function blockFacts({ allocation, claim, by, pools }, { history, others: otherFamily }) {
   const pool = allocation?.pool ?? pools.at(-1);
   if (!allocation) return pool && facts([["Pool", poolLink(pool)]]);
   const isReleased = allocation.phase === "Released";
-  const isExcluded = allocation.purpose === "Reservation" && allocation.reason !== undefined;
+  const isExcluded = allocation.purpose === "Reservation" && reservedFor(allocation) !== undefined;
   const { dnsName, mac, others } = splitLabels(claim?.labels);
   return facts([
     holderFact(allocation),
+    ...(claim && otherFamily.length > 0 ? addressFacts([claim, ...otherFamily]) : []),
     ["Kind", claim?.router ? "Router" : claim?.inDhcpRange && "Fixed host in a DHCP range"],
     ["Managed by", claim?.status.manager],
     ["DNS name", dnsName],
@@ -73,6 +104,20 @@ export function blockFacts({ allocation, claim, by, pools }, history) {
 }
 
 /**
+ * The addresses of a dual-stack host, IPv4 first.
+ * @param {Claim[]} claims
+ * @returns {[string, Content][]}
+ */
+function addressFacts(claims) {
+  return [32, 128].map((bits) => [
+    bits === 32 ? "IPv4 address" : "IPv6 address",
+    claims
+      .filter(({ status }) => ip.prefix(status.allocatedCIDR).bits === bits)
+      .map(({ status }) => h("div", {}, blockLink(status.pool, status.allocatedCIDR))),
+  ]);
+}
+
+/**
  * @param {Allocation} allocation
  * @returns {[string, Content]}
  */
@@ -87,17 +132,29 @@ function holderFact({ claim, child, phase, ...block }) {
  * The buttons for an allocated block that the user's role allows.
  * @param {string} tenant
  * @param {Lookup} lookup
- * @param {Page<Holding>} [history]
+ * @param {Details} details
  */
-export function blockActions(tenant, { allocation, claim }, history) {
+export function blockActions(tenant, { allocation, claim, cidr: selected }, { history, others }) {
+  const pool = poolOf(allocation?.pool);
   if (claim && hasRole("user", tenant)) {
+    const editable = others.filter(({ status }) => {
+      const source = poolOf(status.pool);
+      return source && canAddHost(tenant, source);
+    });
+    const isSingleStack = pool && isHost(claim) && others.length === 0 && otherSubnets(tenant, pool).length > 0;
     return [
-      button("Edit", () => editClaim(tenant, claim)),
-      button("Rename…", () => renameClaim(tenant, claim)),
+      button("Edit", () => editClaim(tenant, claim, editable)),
+      button("Rename…", () => renameClaim(tenant, claim, editable)),
       // The API does not move a reservation.
       ...(claim.purpose === "Reservation" ? [] : [button("Move…", () => moveClaim(tenant, claim))]),
-      button("Release…", () => releaseClaim(tenant, claim), "danger"),
+      button("Release…", () => releaseClaim(tenant, claim, editable), "danger"),
+      isSingleStack &&
+        !claim.status.manager &&
+        button(`Add an ${otherName(pool)} address…`, () => addSecondAddress(tenant, pool, claim)),
     ];
+  }
+  if (pool && allocation?.reservedAs) {
+    return [...rangeButtons(tenant, pool, reservedRange(allocation)), reservedHostButton(tenant, pool, allocation, selected)];
   }
   if (allocation?.phase !== "Released") return [];
   const { claim: name, cidr, generation, releasedAt } = allocation;
@@ -114,15 +171,6 @@ export function blockActions(tenant, { allocation, claim }, history) {
  */
 function isMovedAway({ generation }, history) {
   return history?.items.some((holding) => holding.generation === generation && holding.replacedBy === "move");
-}
-
-/**
- * @param {string} tenant
- * @param {Lookup} lookup
- */
-export async function blockHistory(tenant, { cidr, space, heldInPart }) {
-  // The history of a partly allocated block lists every allocation inside it.
-  return heldInPart ? undefined : list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX);
 }
 
 /**

@@ -1,18 +1,23 @@
 // The panel next to the map: the selected block, with a form to claim it if it is free.
 
+/** @import {Range} from "../lib/range.js" */
 /** @import {Lookup, Pool} from "../types.js" */
 
+import { addHost, canAddHost, otherSubnets } from "../forms/add-host.js";
 import { claimBlockForm } from "../forms/claim.js";
 import { createPool } from "../forms/pool.js";
 import { byId, h, patch } from "../lib/dom.js";
+import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { between, rangeSize, rangeText } from "../lib/range.js";
 import { sequence } from "../lib/tasks.js";
 import { get, tenantPath } from "../state/api.js";
 import { pools } from "../state/pools.js";
 import { href, hrefWith, replace } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { blockActions, blockFacts, blockHeading, blockHistory, earlierHolders, isFree } from "./block.js";
-import { button } from "./parts.js";
+import { blockActions, blockDetails, blockFacts, blockHeading, earlierHolders, isFree } from "./block.js";
+import { button, facts, poolLink } from "./parts.js";
+import { newRangeButtons } from "./reserved.js";
 
 const summary = h("div", { "aria-live": "polite" });
 const formSlot = h("div");
@@ -66,11 +71,12 @@ export function clearInspector() {
  * @param {string} tenant
  * @param {Pool} pool
  * @param {ip.Prefix | undefined} selected
+ * @param {Range} [range] The addresses that are selected, if they are only a part of that block.
  */
-export async function inspect(tenant, pool, selected) {
+export async function inspect(tenant, pool, selected, range) {
   const isLatest = begin();
   if (!selected) {
-    const hint = `Select a cell to see who holds it${hasRole("user", tenant) ? ", or a free cell to claim it" : ""}.`;
+    const hint = `Select a cell to see who holds it${hasRole("user", tenant) ? ", or a free cell to claim it" : ""}. Drag across cells to select a range.`;
     byId("inspector").classList.remove("open");
     showForm();
     patch(summary, h("p", { class: "hint" }, hint));
@@ -79,27 +85,45 @@ export async function inspect(tenant, pool, selected) {
   }
   /** @type {Lookup} */
   const lookup = await get(tenantPath(tenant, "lookup", ip.cidr(selected)), { space: pool.status.space });
-  const history = await blockHistory(tenant, lookup);
+  const details = range ? { others: [] } : await blockDetails(tenant, lookup);
   if (!isLatest()) return;
   const innermost = lookup.pools.at(-1);
   const source = innermost === pool.name ? pool : typeof innermost === "string" ? pools.byName.get(innermost) : undefined;
-  const claimable = isFree(lookup) && hasRole("user", tenant) ? source : undefined;
-  const isDivisible = !lookup.allocation && selected.length < selected.bits;
-  const actions = [
-    ...blockActions(tenant, lookup, history),
-    isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
-    isDivisible &&
-      claimable &&
-      hasRole("operator", tenant) &&
-      button("Make it a pool…", () => createPool(tenant, claimable, lookup.cidr)),
-  ];
   const close = h(
     "button",
     { type: "button", class: "close quiet", "aria-label": "Clear the selection", onclick: deselect },
     "×",
   );
   byId("inspector").classList.add("open");
-  patch(summary, close, blockHeading(lookup), blockFacts(lookup, history));
+  if (range) {
+    const heading = [
+      h("h2", { class: "address" }, rangeText(range)),
+      h("p", { class: "subtitle" }, plural(rangeSize(range), "address")),
+    ];
+    const whole = h("a", { class: "button", href: hrefWith({ select: lookup.cidr }) }, `Select ${lookup.cidr}`);
+    showForm();
+    patch(summary, close, heading, innermost && facts([["Pool", poolLink(innermost)]]));
+    patch(footer, h("div", { class: "actions" }, source && newRangeButtons(tenant, source, range), whole));
+    return;
+  }
+  const claimable = isFree(lookup) && hasRole("user", tenant) ? source : undefined;
+  const isDivisible = !lookup.allocation && selected.length < selected.bits;
+  const actions = [
+    ...blockActions(tenant, lookup, details),
+    isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
+    isDivisible &&
+      claimable &&
+      hasRole("operator", tenant) &&
+      button("Make it a pool…", () => createPool(tenant, claimable, lookup.cidr)),
+  ];
+  const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;
+  // These come before the claim form, which fills a small screen.
+  const alternatives = [
+    isDualStack && button("Add a dual-stack host…", () => addHost(tenant, claimable, ip.address(selected))),
+    ...(source && !lookup.allocation ? newRangeButtons(tenant, source, between(selected)) : []),
+  ];
+  const offered = alternatives.some(Boolean) && h("div", { class: "actions" }, alternatives);
+  patch(summary, close, blockHeading(lookup), blockFacts(lookup, details), offered);
   if (claimable && claiming?.pool !== claimable.name) {
     const form = claimBlockForm(tenant, claimable, selected, () => {
       if (claiming?.form !== form && document.activeElement !== byId("inspector")) return;
@@ -110,7 +134,7 @@ export async function inspect(tenant, pool, selected) {
   } else if (claimable) claiming?.form.select(selected);
   else showForm();
   const past = h("a", { href: href({ page: "search", params: { q: ip.short(lookup.cidr) } }) }, "Who held it on a date?");
-  const holders = earlierHolders(tenant, lookup, history);
+  const holders = earlierHolders(tenant, lookup, details.history);
   const hadFocus = footer.contains(document.activeElement);
   patch(footer, actions.some(Boolean) && h("div", { class: "actions" }, actions), holders, h("p", { class: "past-link" }, past));
   // A release removes the button that had the focus.

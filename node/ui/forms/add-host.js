@@ -1,0 +1,294 @@
+// The form that records a host: one address, or one of each family in an atomic batch.
+
+/** @import {Allocation, Claim, Lookup, Pool} from "../types.js" */
+/** @import {Field, Values} from "./form.js" */
+
+import { h } from "../lib/dom.js";
+import { splitLabels } from "../lib/host.js";
+import * as ip from "../lib/ip.js";
+import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
+import { furtherName, hostName, matchingSubnet, otherFamily } from "../state/dual-stack.js";
+import { pools } from "../state/pools.js";
+import { blockHref, go } from "../state/route.js";
+import { hasRole } from "../state/session.js";
+import { toast } from "../widgets/parts.js";
+import { claimRequest, holderFields } from "./claim.js";
+import { NAME } from "./fields.js";
+import { openDialog, refusal } from "./form.js";
+import { repeatedLabelsWarning } from "./host.js";
+import { canEditPool } from "./range.js";
+
+/** @typedef {{cidr?: string, prefixLength?: number, router?: boolean, inDhcpRange?: boolean}} Block */
+/** @typedef {{pool: Pool, block: Block}} Placement */
+/** @typedef {"router" | "inDhcpRange"} Kind */
+
+const NEXT_FREE = "the next free one";
+const RELEASED_MAX = 1000;
+/** @type {Record<string, Kind>} The field with which a claim may take a reserved address, by `reservedAs`. */
+export const KINDS = { Gateway: "router", DhcpRange: "inDhcpRange", FormerDhcpRange: "inDhcpRange" };
+const KIND_FIELDS = {
+  router: { label: "This is the router", place: "a gateway" },
+  inDhcpRange: { label: "Fixed host in a DHCP range: no other client leases the address", place: "in a DHCP range" },
+};
+
+/**
+ * Whether the user may claim a single address of a pool.
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function canAddHost(tenant, pool) {
+  return hasRole("user", tenant) && pool.status.maxPrefixLength === ip.prefix(pool.status.allocatedCIDRs[0] ?? "").bits;
+}
+
+/**
+ * The subnets from which the user may give a host of this pool an address of the other family.
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function otherSubnets(tenant, pool) {
+  return otherFamily(pool).filter((other) => other.status.children === 0 && canAddHost(tenant, other));
+}
+
+/**
+ * Opens the dialog that records a host at the next free address, or at one that the user enters.
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {string} [address]
+ * @param {Kind} [kind] What a host at that address has to be.
+ */
+export function addHost(tenant, pool, address, kind) {
+  const second = secondFields(tenant, pool, [["", `None: ${pool.status.family} only`]], kind);
+  const label = second.length > 0 ? `${pool.status.family} address` : "Address";
+  const [title, what] = kind === "router" ? ["Record the router", "the router"] : ["Add a host", "a server or another device"];
+  openDialog(title, `Records ${what} in ${pool.name}.`, {
+    fields: [
+      NAME,
+      { name: "cidr", label, value: address, placeholder: NEXT_FREE, codes: ["address_taken", "pool_exhausted"] },
+      ...second,
+      ...holderFields(),
+      ...kindFields(tenant, pool, kind),
+    ],
+    submit: kind === "router" ? "Record router" : "Add host",
+    async request(values, edited) {
+      const first = await place(tenant, pool, values, "cidr");
+      const address = ip.parse(first.block.cidr ?? "");
+      if (address && !pool.status.allocatedCIDRs.some((cidr) => ip.contains(ip.prefix(cidr), address)))
+        throw refusal("cidr", `This address is in ${first.pool.name}, not in ${pool.name}.`);
+      const other = await placeSecond(tenant, pool, values, edited);
+      checkKinds(values, [first, other]);
+      const one = claimRequest(tenant, first.pool.name, values, first.block);
+      if (!other) return one;
+      // Alone, each claim is refused at its own field.
+      await dryRun(one);
+      const two = await secondRequest(tenant, other, values);
+      const operations = [one, two].map(({ body }) => ({ createClaim: body }));
+      const command = `${one.command} && ${two.command}`;
+      return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
+    },
+    ...outcome(tenant),
+  });
+}
+
+/**
+ * Opens the dialog that gives a host an address of the other family.
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {Claim} claim
+ */
+export function addSecondAddress(tenant, pool, { name, owner = "", description = "", labels, router }) {
+  const { dnsName = "", mac = "" } = splitLabels(labels);
+  const kind = router ? "router" : undefined;
+  const host = { name: hostName(name), owner, description, "dns-name": dnsName, mac };
+  openDialog(`Add an ${otherName(pool)} address to ${host.name}`, "It gets the same owner, note, DNS name and MAC address.", {
+    fields: [...secondFields(tenant, pool, [["", "Choose by address"]], kind), ...kindFields(tenant, pool, kind)],
+    submit: "Add address",
+    async request(values, edited) {
+      const other = await placeSecond(tenant, pool, values, edited.otherPool ? edited : {});
+      if (!other) throw refusal("otherCidr", "Enter an address, or choose a subnet.");
+      checkKinds(values, [other]);
+      return secondRequest(tenant, other, host);
+    },
+    ...outcome(tenant),
+  });
+}
+
+/**
+ * The address family that a pool does not have.
+ * @param {Pool} pool
+ */
+export function otherName({ status }) {
+  return status.family === "IPv4" ? "IPv6" : "IPv4";
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {[string, string][]} options
+ * @param {Kind} [kind]
+ * @returns {Field[]}
+ */
+function secondFields(tenant, pool, options, kind) {
+  const subnets = otherSubnets(tenant, pool);
+  if (subnets.length === 0) return [];
+  const match = matchingSubnet(pool);
+  const value = subnets.find((subnet) => subnet === match && subnet.status.phase === "Ready")?.name;
+  for (const { name, status } of subnets) options.push([name, `${name} · ${status.allocatedCIDRs[0]}`]);
+  return [
+    { name: "otherPool", label: `${otherName(pool)} subnet`, options, value, hint: value && "Proposed by its VLAN or name." },
+    { name: "otherCidr", label: `${otherName(pool)} address`, placeholder: kind === "router" ? "its gateway" : NEXT_FREE },
+  ];
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {Kind} [expected]
+ * @returns {Field[]}
+ */
+function kindFields(tenant, pool, expected) {
+  if (!canEditPool(tenant, pool)) return [];
+  return Object.entries(KIND_FIELDS).map(([name, { label }]) => ({
+    name,
+    label,
+    type: "checkbox",
+    // Only the user can confirm that an address is not leased.
+    value: name === expected && name === "router" ? "true" : "",
+    advanced: name !== expected,
+  }));
+}
+
+/**
+ * Where the address in a field comes from, and whether it is one that only a router or a fixed host can have.
+ * @param {string} tenant
+ * @param {Pool} pool Allocates the address if the field is empty.
+ * @param {Values} values
+ * @param {string} field
+ * @returns {Promise<Placement>}
+ */
+async function place(tenant, pool, values, field) {
+  const { family, space, maxPrefixLength, cidrs } = pool.status;
+  const gateway = cidrs.find(({ cidr, gateway }) => gateway && ip.contains(ip.prefix(cidr), ip.prefix(gateway)))?.gateway;
+  const text = values[field] || (values.router && gateway);
+  if (!text) return { pool, block: { prefixLength: maxPrefixLength } };
+  const address = ip.parse(text);
+  if (!address || address.length < address.bits) throw refusal(field, "Enter one address, without a prefix length.");
+  if (address.bits !== maxPrefixLength) throw refusal(field, `Enter an ${family} address.`);
+  /** @type {Lookup} */
+  const lookup = await get(tenantPath(tenant, "lookup", ip.cidr(address)), { space });
+  const innermost = lookup.pools.at(-1);
+  const source = typeof innermost === "string" && pools.byName.get(innermost);
+  if (!source) throw refusal(field, `No pool of this tenant contains ${ip.address(address)}.`);
+  const kind = KINDS[lookup.allocation?.reservedAs ?? ""];
+  if (kind && !values[kind]) {
+    const fact = `${ip.address(address)} is ${KIND_FIELDS[kind].place}`;
+    throw kind in values ? refusal(kind, `${fact}. Confirm this, or use another address.`) : refusal(field, `${fact}.`);
+  }
+  return { pool: source, block: { cidr: ip.cidr(address), ...(kind && { [kind]: true }) } };
+}
+
+/**
+ * A typed address overrides the proposed subnet, but not one that the user chose.
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {Values} values
+ * @param {Values} edited
+ */
+async function placeSecond(tenant, pool, values, edited) {
+  const subnet = pools.byName.get(values.otherPool ?? "") ?? (values.otherCidr ? otherFamily(pool)[0] : undefined);
+  if (!subnet && values.otherPool) throw refusal("otherPool", "This subnet no longer exists.");
+  const placed = subnet && (await place(tenant, subnet, values, "otherCidr"));
+  if (placed && edited.otherPool !== undefined && edited.otherPool !== placed.pool.name)
+    throw refusal("otherCidr", `This address is in ${placed.pool.name}. Choose that subnet, or empty the address.`);
+  return placed;
+}
+
+/**
+ * @param {Values} values
+ * @param {(Placement | undefined)[]} placements
+ */
+function checkKinds(values, placements) {
+  for (const [kind, { place }] of Object.entries(KIND_FIELDS)) {
+    if (values[kind] && !placements.some((it) => it && kind in it.block))
+      throw refusal(kind, `Enter an address that is ${place}.`);
+  }
+}
+
+/**
+ * The request for a host's second claim. Its name contains its address, which a dry run finds.
+ * @param {string} tenant
+ * @param {Placement} placement
+ * @param {Values} values
+ */
+async function secondRequest(tenant, { pool, block }, values) {
+  try {
+    // Only the name that it had gets an address back in its grace period.
+    const query = { pool: pool.name, phase: "Released", owner: values.owner };
+    /** @type {Allocation[]} */
+    const released = block.cidr ? [] : (await list(tenantPath(tenant, "allocations"), query, RELEASED_MAX)).items;
+    const former = released.find(({ claim, cidr }) => claim === furtherName(values.name ?? "", cidr))?.claim;
+    const known = block.cidr && values.name ? furtherName(values.name, block.cidr) : former;
+    const found = await dryRun(claimRequest(tenant, pool.name, { ...values, name: known ?? "" }, block));
+    const cidr = found.status.allocatedCIDR;
+    const name = furtherName(values.name || "NAME", cidr);
+    return claimRequest(tenant, pool.name, { ...values, name }, { ...block, prefixLength: undefined, cidr });
+  } catch (error) {
+    const problem = problemOf(error);
+    throw isTemporary(problem) ? error : refusal("otherCidr", problem.detail);
+  }
+}
+
+/**
+ * @param {ReturnType<typeof claimRequest>} request
+ * @returns {Promise<Claim>}
+ */
+async function dryRun(request) {
+  const response = await open({ ...request, query: { dryRun: true } });
+  return newClaim(await decode(response), response.status);
+}
+
+/**
+ * The API treats a repeated claim as a success, but the user asked for a new address.
+ * @param {Claim} claim
+ * @param {number} status
+ */
+function newClaim(claim, status) {
+  if (status === 200) throw refusal("name", `A claim with this name already holds ${ip.short(claim.status.allocatedCIDR)}.`);
+  return claim;
+}
+
+/**
+ * How the forms report the answer to one claim or to a batch.
+ * @param {string} tenant
+ */
+function outcome(tenant) {
+  /** @typedef {Claim | {results: {body: Claim, status: number}[]}} Answer */
+  /** @type {(answer: Answer, status?: number) => Claim[]} */
+  const claimsOf = (answer, status) =>
+    "results" in answer
+      ? answer.results.map((result) => newClaim(result.body, status ? result.status : 0))
+      : [newClaim(answer, status ?? 0)];
+  /** @param {Claim} claim */
+  const addressOf = (claim) => ip.short(claim.status.allocatedCIDR);
+  return {
+    /** @type {(answer: Answer, status: number) => (string | HTMLElement)[]} */
+    preview: (answer, status) => [
+      ...claimsOf(answer, status).flatMap((claim, index) => [
+        index > 0 ? " and " : "The host gets ",
+        h("strong", { class: "address" }, addressOf(claim)),
+      ]),
+      ".",
+    ],
+    /** @param {Answer} answer */
+    async warn(answer) {
+      const warnings = await Promise.all(claimsOf(answer).map((claim) => repeatedLabelsWarning(tenant, claim)));
+      return [...new Set(warnings)].filter(Boolean).join(" ");
+    },
+    /** @type {(answer: Answer, warning: string) => void} */
+    done(answer, warning) {
+      const [first, ...more] = claimsOf(answer);
+      if (!first) return;
+      go(blockHref(first.status.pool, first.status.allocatedCIDR));
+      toast(`Claimed ${[first, ...more].map(addressOf).join(" and ")} for ${hostName(first.name)}. ${warning}`);
+    },
+  };
+}

@@ -70,7 +70,7 @@ def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
     ]
     dialog = paste(page, [["IP Address", "Hostname", "MAC", "Comment", "Shelf"], *(row for row, _ in cases)])
     expect(dialog.locator("tbody tr").first).to_contain_text("SkippedIt has no address")
-    dialog.get_by_label("next free one").check()
+    dialog.get_by_label("Next free address").check()
     expect_rows(dialog, *(pattern for _, pattern in cases))
     expect(dialog).to_contain_text("Not imported: Shelf.")
     dialog.get_by_label("Import Shelf as").select_option("A label")
@@ -95,7 +95,7 @@ def test_500_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
 
 def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
     dialog = paste(page, [["a"], ["b"]])
-    dialog.get_by_label("next free one").check()
+    dialog.get_by_label("Next free address").check()
     page.route("**/batch", lambda route: (route.fetch(), route.abort()), times=1)
     press(dialog, "Add 2 hosts")
     expect(dialog.get_by_role("status")).to_contain_text("2 unknown")
@@ -163,6 +163,10 @@ def test_the_menu_works_by_keyboard_and_survives_a_live_update(visit, cluster, t
 def test_free_rows_and_totals_are_listed(page):
     dialog = paste(page, [["IP", "Hostname", "Status"], ["10.1.0.2", "web"], ["10.1.0.3", "", "Free"], ["Total: 45"]])
     expect_rows(dialog, "To add10.1.0.2web", 'SkippedIt says "Free".10.1.0.3', "SkippedIt has no address.Total: 45")
+
+
+def test_spaces_may_separate_an_address_and_a_name(page):
+    expect_rows(paste(page, [["10.1.0.5 web"], ["10.1.0.6   db"]]), "To add10.1.0.5web$", "To add10.1.0.6db$")
 
 
 def test_an_empty_cell_is_no_vlan(visit, tenant):

@@ -69,13 +69,14 @@ class Comparison:
         return dialog
 
     def paste(self, kind, file, tenant):
-        """Returns the numbers of the skipped rows, and the flags of the command that the dialog shows."""
+        """Returns the numbers of the skipped rows, the flags that the dialog shows, and whether it asks for headings."""
         dialog = self.preview(kind, file, tenant)
         try:
             status = dialog.get_by_role("status")
             if "ipamctl import" in status.inner_text():
                 raise Refusal(status.inner_text())
             command = shlex.split(dialog.locator(".command code").text_content())
+            needs_headings = '"column 1"' in dialog.locator(".command").text_content()
             if "to add" in status.inner_text():
                 dialog.get_by_role("button", name=re.compile(r"^Add \d")).click()
                 expect(status).to_contain_text("added")
@@ -83,7 +84,7 @@ class Comparison:
         finally:
             self.page.keyboard.press("Escape")
         skipped = {int(result.removesuffix("Skipped")) for result in results if result.endswith("Skipped")}
-        return skipped, [word for pair in itertools.pairwise(command) if pair[0] == "--column" for word in pair]
+        return skipped, [word for pair in itertools.pairwise(command) if pair[0] == "--column" for word in pair], needs_headings
 
     def run_import(self, file, tenant, flags):
         """Returns the numbers of the skipped rows."""
@@ -97,15 +98,20 @@ class Comparison:
 
     def assert_agreement(self, kind, file):
         pasted = self.new_tenant()
-        skipped, flags = self.paste(kind, file, pasted)
+        skipped, flags, needs_headings = self.paste(kind, file, pasted)
         imported = self.new_tenant()
         # Only columns without a heading, and blocks that the import would claim, need a flag.
         assert all(re.match(r"column \d+=|CIDR=network", flag) for flag in flags[1::2])
-        skipped_by_import = self.run_import(file, imported, flags)
+        lines = file.read_text(errors="replace").splitlines()
+        if needs_headings:
+            separator = max("\t;,", key=lambda it: sum(it in line for line in lines))
+            width = max(map(len, csv.reader(lines, delimiter=separator)))
+            file = self.report.with_name("table.csv")
+            file.write_text("\n".join([separator.join(f"column {n + 1}" for n in range(width)), *lines]))
+        skipped_by_import = {line - needs_headings for line in self.run_import(file, imported, flags)}
         console, command = self.stored(pasted), self.stored(imported)
         assert not console ^ command, f"console: {sorted(console - command)}\nimport: {sorted(command - console)}"
         # The console also lists titles and repeated headings.
-        lines = file.read_text(errors="replace").splitlines()
         assert skipped_by_import == {
             row for row in skipped if row in skipped_by_import or re.search(r"\d[.:]+\d", lines[row - 1])
         }

@@ -9,7 +9,7 @@ import { pools } from "../state/pools.js";
 /** @typedef {{pool: Pool, block: ip.Prefix, subnet: string, reserved: Map<bigint, string>}} Place A pool's CIDR. */
 
 const ITEM = /^([\da-f.:]+)(?:(?:-|–|—|to )([\da-f.:]+))?(?:(?:\/|\b (?=255\.))([\d.]+))?$/i;
-const MENTION = /\d+(\.\d+){3}(\/\d+)?|[\da-f]*:[\da-f]*:[\da-f:]+(\/\d+)?/gi;
+const MENTION = /(?<!\d)\d+(\.\d+){3}(\/\d+)?|[\da-f]{0,4}:[\da-f]{0,4}:[\da-f:]+(\/\d+)?/gi;
 /** Last octets, as in "also .81" and "DHCP 100-199". */
 const OCTETS = /(^|[\s(,/])\.\d{1,3}\b|dhcp.*\b\d{1,3}-\.?\d{1,3}\b/i;
 
@@ -20,7 +20,7 @@ const OCTETS = /(^|[\s(,/])\.\d{1,3}\b|dhcp.*\b\d{1,3}-\.?\d{1,3}\b/i;
  */
 export function readSpans(cell) {
   const spans = cell.split(/\s*[,;\n]\s*/).map((item) => {
-    const [, from = "", to, mask] = ITEM.exec(item.replace(/ *([-–—/]|to ) */g, "$1")) ?? [];
+    const [, from = "", to, mask] = ITEM.exec(item.replace(/\s+/g, " ").replace(/ ?([-–—/]|to ) ?/g, "$1")) ?? [];
     const [first, length] = [readAddress(from), readMask(mask ?? "")];
     const last = to ? readAddress(/^\.?\d+$/.test(to) ? from.replace(/\.\d+$/, `.${to.replace(".", "")}`) : to) : first;
     if (!first || last?.bits !== first.bits || (mask && !(Number(length) <= first.bits))) return undefined;

@@ -17,6 +17,7 @@ import { FREE_WORDS, isAmong, meaningOf, nameFrom, plain, USED_WORDS } from "./p
  * @property {string} heading
  * @property {string} title
  * @property {string[]} values The cells that are not empty.
+ * @property {boolean} hasGaps
  * @property {string} meaning A field of `--column`; empty if the column is not known.
  * @property {string} [standard] The meaning for `ipamctl import` without that flag, unless that is in doubt.
  */
@@ -29,8 +30,8 @@ const ADDRESS_MEANINGS = ["cidr", "network", "first"];
 /** Headings of addresses that a host only uses. */
 const REFERENCES = /dns|nameserver|ntp|use?able/i;
 const RANGE_WORDS = /dhcp|pool|scope|dynamic|reserv|exclu/i;
-/** Cells of ARP tables and of the exports of clouds and Infoblox, which have rules of their own. */
-const FOREIGN_CELL = /^([(<]?incomplete[)>]?|failed|(vpc|subnet|eni)-[\da-f]{2,})$/i;
+/** Cells of ARP tables and clouds' exports, and numbers escaped for a spreadsheet, which have rules of their own. */
+const FOREIGN_CELL = /^([(<]?incomplete[)>]?|failed|(vpc|subnet|eni)-[\da-f]{2,}|'[\d'].*)$/i;
 /** `ipamctl import` cuts a longer name. */
 const NAME_LENGTH_MAX = 199;
 
@@ -40,6 +41,8 @@ export const hasValue = (cell) => !/^[-–—#]*(n\/a)?[-–—#]*$/i.test(cell)
 export const isSize = (cell) => /^\/\d+$/.test(cell);
 /** @param {string} cell */
 export const isBlock = (cell) => isSize(cell) || readSpans(cell).length > 0;
+/** @param {Column} column */
+export const isSubject = ({ meaning }) => ADDRESS_MEANINGS.includes(meaning);
 /** @param {Column} column */
 export const needsFlag = ({ meaning, standard }) => meaning !== standard;
 
@@ -75,13 +78,23 @@ export function isHeader(cells) {
  */
 export function guessColumns(rows, headings, subject) {
   const width = Math.max(headings?.length ?? 0, ...rows.map(({ cells }) => cells.length));
+  // A section title says nothing about the column that it is in.
+  const counted = rows.filter(({ cells }) => width === 1 || cells.filter(Boolean).length > 1 || /\d/.test(String(cells)));
   /** @type {Column[]} */
   const columns = Array.from({ length: width }, (_, index) => {
     const heading = headings?.[index] ?? "";
-    const values = rows.map(({ cells }) => cells[index] ?? "").filter(hasValue);
+    const values = counted.map(({ cells }) => cells[index] ?? "").filter(hasValue);
     const meaning = correctMeaning(heading, values);
-    return { index, heading, values, title: heading || `Column ${index + 1}`, meaning, standard: meaning };
-  }).filter(({ heading, values }) => heading || values.length > 0);
+    return {
+      index,
+      heading,
+      values,
+      hasGaps: values.length < counted.length,
+      title: heading || `Column ${index + 1}`,
+      meaning,
+      standard: meaning,
+    };
+  }).filter(({ heading, index }) => heading || rows.some(({ cells }) => cells[index]));
   const has = (/** @type {string} */ meaning) => columns.some((column) => column.meaning === meaning);
   /** @type {(test: (cell: string) => unknown) => Column[]} */
   const unknown = (test) => columns.filter(({ meaning, values }) => !meaning && mostly(values, test));
@@ -118,7 +131,9 @@ export function guessColumns(rows, headings, subject) {
   // Without headings, `ipamctl import` needs a flag for each of these.
   const isText = (/** @type {string} */ cell) => /\p{L}/u.test(cell) && !isBlock(cell);
   propose(unknown((cell) => isAmong(`${FREE_WORDS} ${USED_WORDS}`, cell))[0], "state");
-  propose(unknown(isText)[0], "name");
+  const [short, long] = [unknown(isText)[0], columns.find(({ meaning }) => meaning === "name")];
+  if (short && long && short.index < long.index) long.meaning = "label:dns-name";
+  propose(short, "name");
   if (subject === "network") {
     if (!columns.some(({ values }) => values.some((cell) => cell.includes("/")))) propose(unknown(readMask)[0], "mask");
     propose(unknown((cell) => /^(vlan[\s=]*)?\d+$/i.test(cell))[0], "label:vlan");
@@ -219,11 +234,12 @@ export function findDoubt(cells, read, space, placeAround, own) {
       !isAmong("global default", text)
     )
       return `The row is in the space ${text}.`;
-    if (FOREIGN_CELL.test(text)) return `"${text}" may say whether the address is in use.`;
+    if (FOREIGN_CELL.test(text)) return `"${text}" has a special meaning in exports.`;
     if (read.includes(meaning) || (meaning === "ignore" && needsFlag(column))) continue;
     if (!meaning && REFERENCES.test(title) && isBlock(text)) continue;
     const isOctets = !meaning && RANGE_WORDS.test(title) && /^[\d\s.–-]+$/.test(text);
     const mention = isOctets || /^#\S+[!?]$/.test(text) ? text : findMention(text, placeAround, own);
-    if (mention) return `${title} has "${mention}", which may be an address in use. Remove it, or set the column to Ignore.`;
+    const advice = meaning ? "" : " If it is not, set the column to Ignore.";
+    if (mention) return `${title} has "${mention}", which may be an address in use.${advice}`;
   }
 }

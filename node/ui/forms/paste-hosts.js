@@ -26,7 +26,7 @@ import { leftOut, settle } from "./rows.js";
 
 /** @typedef {Row & {isRange?: boolean, isNameTaken?: boolean, written?: string}} HostRow One claim. `written` is the name in its row. */
 /** @typedef {TableRow & {spans: Span[]}} Host A row that is in use. */
-/** @typedef {{pool: Pool, columns: Column[], count: number, placeAround: ReturnType<typeof placesIn>}} Table */
+/** @typedef {{pool: Pool, columns: Column[],  placeAround: ReturnType<typeof placesIn>}} Table */
 
 /** A row such as "DHCP start", which makes a range with a later one. */
 const RANGE_START = /. start$|^(?=.* )(?=.*(dhcp|pool|range|reserv)).*\b(start|begin|first|from|min|von|anfang|erste)\b/i;
@@ -42,8 +42,12 @@ const MACS_MAX = 13;
 export function readHosts(rows, columns, pool, takesNextFree) {
   if (columns.some(({ meaning, heading }) => meaning === "cidr" && plain(heading) === "cidr"))
     throw refusal("", 'The heading "cidr" marks an export of ipamd. Use ipamctl import, or change the heading to "Address".');
+  const has = (/** @type {string} */ wanted) => columns.some(({ meaning }) => meaning === wanted);
+  const hasStart = has("first") || columns.some(({ meaning, heading }) => meaning === "cidr" && /start|begin/i.test(heading));
+  if (hasStart !== has("last") || (has("last") && has("cidr")))
+    throw refusal("", "Ranges need a first and a last address, and no other column of addresses. Use ipamctl import.");
   const placeAround = placesIn(pool.status.space);
-  const table = { pool, columns, count: rows.length, placeAround };
+  const table = { pool, columns, placeAround };
   const read = rows.map((row) => readRow(row, table, takesNextFree));
   const hosts = read.filter((row) => "spans" in row);
   const names = Map.groupBy(
@@ -138,10 +142,12 @@ function readRow(row, table, takesNextFree) {
   );
   if (doubt) return unclear(doubt);
   if (!own) return takesNextFree ? { ...row, spans } : leftOut(row, "skipped", "It has no address.");
-  if (network && spans.length === 1 && place?.block.length === network.length)
+  // Without a column of addresses, a number may be a host's last octet.
+  const hasAddresses = table.columns.some(({ meaning }) => meaning === "cidr");
+  if (network && hasAddresses && spans.length === 1 && place?.block.length === network.length)
     return leftOut(row, "unchanged", `It is the pool ${place.pool.name}.`);
   if (addresses.length === 0 || spans.some(networkOf))
-    return unclear(`${texts.join(", ")} is a network. Add it as a subnet first.`);
+    return unclear(`${texts.join(", ")} is not the address of a host. Add subnets first.`);
   if (new Set(texts.map((text) => text.includes(":"))).size < texts.length)
     return unclear("Two columns have addresses of one family. Paste one table at a time.");
   const stated = [...textsOf(cells, "mask").filter((text) => readMask(text) === undefined), ...textsOf(cells, "network")];
@@ -154,6 +160,9 @@ function readRow(row, table, takesNextFree) {
         `The mask of ${ip.address(first)} is /${length}, but ${pool ? `${pool.name} is ${subnet}` : "it is in no pool"}.`,
       );
   }
+  const pair = texts.find((text) => text.includes(".31/32"));
+  if (pair && cells.some(({ column }) => column.meaning === "cidr" && column.values.some((cell) => !cell.includes("/"))))
+    return unclear(`${pair} may be one address or two.`);
   const start = cells.find(({ column, text }) => column.meaning && RANGE_START.test(text));
   if (start && !isRange(own)) return unclear(`"${start.text}" may begin a range. Write the range in one cell, as FIRST-LAST.`);
   if (/^deprecated$/i.test(textsOf(cells, "state")[0] ?? "") && readDnsName(cells))
@@ -177,7 +186,7 @@ function freeWord(cells) {
  * @param {Cell[]} cells
  * @param {Table} table
  */
-function hasHolder(cells, { columns, count }) {
+function hasHolder(cells, { columns }) {
   const stated = columns.filter((column) => needsFlag(column) || meaningOf(column.heading)).map(({ meaning }) => meaning);
   const hasHolders = stated.some((meaning) => ["name", "description", "owner"].includes(meaning));
   if (!hasHolders && !stated.some((meaning) => meaning.startsWith("label:"))) return true;
@@ -194,8 +203,8 @@ function hasHolder(cells, { columns, count }) {
     if (isNo) return isAmong(`${FREE_WORDS} inactive`, heading);
     if (isFree || (isAmong(YES_WORDS, text) && isAmong(FREE_WORDS, heading))) return false;
     // A column with a number or the same text in every row says nothing about one of them.
-    const isUniform =
-      values.length === count && count > 1 && (new Set(values).size === 1 || values.every((cell) => !Number.isNaN(Number(cell))));
+    const isNumbers = values.every((cell) => /^[+-]?(\d*\.?\d+(e[+-]?\d+)?|nan|inf(inity)?)$/i.test(cell));
+    const isUniform = !column.hasGaps && values.length > 1 && (new Set(values).size === 1 || isNumbers);
     return isForeign || !isUniform || isAmong(USED_WORDS, isAmong(YES_WORDS, text) ? heading : text);
   });
 }

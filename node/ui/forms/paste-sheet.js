@@ -11,7 +11,7 @@ import { button } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { refusal } from "./form.js";
 import { findMention, placesIn, readSpans } from "./paste-addresses.js";
-import { ADDRESS_COLUMNS, guessColumns, guessHeader, hasValue, isHeader, needsFlag } from "./paste-columns.js";
+import { ADDRESS_COLUMNS, guessColumns, guessHeader, hasValue, isHeader, isSubject, needsFlag } from "./paste-columns.js";
 import { nameFrom, plain } from "./paste-words.js";
 
 /**
@@ -111,7 +111,7 @@ export function createSheet(spec) {
       columns = found;
       controls.replaceChildren(...columns.map((column) => columnControl(column, { ...spec.meanings, ...COMMON_MEANINGS })));
     }
-    for (const [index, column] of columns.entries()) column.values = found[index]?.values ?? [];
+    for (const [index, column] of columns.entries()) Object.assign(column, found[index], { meaning: column.meaning });
     const unused = columns
       .filter(({ meaning, values }) => ["", "ignore"].includes(meaning) && values.length > 0)
       .map(({ title }) => title);
@@ -119,6 +119,11 @@ export function createSheet(spec) {
     if (source.problem) throw refusal("", source.problem);
     if (all.length - Number(Boolean(header)) > rowsMax) throw refusal("", tooLarge);
     if (header && all.length === 1) throw refusal("", "There are no rows below the headings.");
+    if (!header && separator.value === " " && columns.some(({ meaning }) => ["", "description"].includes(meaning)))
+      throw refusal(
+        "",
+        "Spaces do not show which words belong together. Use tabs or commas, or ipamctl import for a hosts file.",
+      );
     checkColumns(columns);
     /** @type {TableRow[]} */
     const rows = below.map(({ number, cells }) => ({
@@ -137,7 +142,12 @@ export function createSheet(spec) {
     return h(
       "div",
       { class: "command" },
-      "To import a file with these columns, or a whole workbook, run this, and then again without --dry-run:",
+      "To import a file with these columns, or a whole workbook, run this, and then again without --dry-run.",
+      // Without them, `ipamctl import` may take the table for a hosts file, or close up its empty cells.
+      !assignments.hidden &&
+        !hasHeader.checked &&
+        columns.length > 1 &&
+        ' Give the file the headings "column 1", "column 2" and so on.',
       h(
         "code",
         {},
@@ -179,6 +189,11 @@ function outsideTable({ number, cells }, header, placeAround) {
 
 /** @param {Column[]} columns */
 function checkColumns(columns) {
+  const [left, right] = [columns.findIndex(isSubject), columns.findLastIndex(isSubject)];
+  const hasGap = Number(columns[right]?.index) - Number(columns[left]?.index) > right - left;
+  const names = columns.filter(({ meaning, heading }) => meaning === "name" && !/dns|fqdn/i.test(heading));
+  if (hasGap || (names.length > 1 && columns.filter(({ meaning }) => meaning === "cidr").length > 1))
+    throw refusal("", "These seem to be tables side by side. Paste one at a time, or use ipamctl import.");
   for (const { title, heading, meaning, index } of columns) {
     if (meaning === "label:") throw refusal("", `Enter a label key for ${title}.`);
     if (FOREIGN_HEADING.test(plain(heading)))

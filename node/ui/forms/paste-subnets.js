@@ -70,7 +70,12 @@ export function readSubnets(rows, parent, defaultGateway) {
       const same = subnets.find((other) => other.block && ip.compare(block, other.block) === 0);
       if (same && same !== row) return leftOut(row, "skipped", `Row ${same.number} has the same subnet.`);
       if (place?.block.length === block.length)
-        return { number, state: "unchanged", notes: [], body: { name: place.pool.name, cidr: ip.cidr(block) } };
+        return {
+          number,
+          state: "unchanged",
+          notes: ["The pool keeps its settings."],
+          body: { name: place.pool.name, cidr: ip.cidr(block) },
+        };
       if (!allocatedCIDRs.some((cidr) => ip.contains(ip.prefix(cidr), block)))
         return leftOut(row, "unclear", `${ip.cidr(block)} is outside ${parent.name}.`);
       if (inner?.block && inner.block.length > block.length)

@@ -40,6 +40,7 @@ export const FREE_WORDS =
 export const USED_WORDS = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
 export const YES_WORDS = "yes true ja x 1";
 export const NO_WORDS = "no false nein 0";
+const MEANINGS = new Map(Object.entries(HEADINGS).flatMap(([meaning, words]) => words.split(" ").map((word) => [word, meaning])));
 
 /** @param {string} text */
 export function plain(text) {
@@ -62,10 +63,8 @@ export function isAmong(words, text) {
  * @param {string} heading
  */
 export function meaningOf(heading) {
-  const label = [plain(heading), plain(heading).replace(/(id|number|nummer|nr|no)$/, "")].find((word) =>
-    isAmong(LABEL_HEADINGS, word),
-  );
-  return Object.entries(HEADINGS).find(([, words]) => isAmong(words, heading))?.[0] ?? (label ? `label:${label}` : "");
+  const label = plain(heading).replace(/(id|number|nummer|nr|no)$/, "");
+  return MEANINGS.get(plain(heading)) ?? (isAmong(LABEL_HEADINGS, label) ? `label:${label}` : "");
 }
 
 /**
@@ -80,11 +79,12 @@ export function nameFrom(text) {
 
 /** @param {string} text */
 export function ownerFrom(text) {
+  if (/^[!-~]+$/.test(text) && text.split("/").every(Boolean)) return text;
   const segments = text.split("/").map((segment) =>
     ascii(segment)
-      .replace(/-?[^!-~]+/g, " ")
-      .trim()
-      .replaceAll(" ", "-"),
+      .replace(/^[^!-~]+/, "")
+      .replace(/-?[^!-~]+/g, "-")
+      .replace(/-+$/, ""),
   );
   return segments.filter(Boolean).join("/");
 }

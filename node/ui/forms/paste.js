@@ -41,7 +41,7 @@ export function pasteHosts(tenant, pool) {
     meanings: MEANINGS,
     rowsMax: ROWS_MAX,
     space: pool.status.space,
-    option: h("label", {}, takesNextFree, "Give rows without an address the next free one"),
+    option: h("label", {}, takesNextFree, "Next free address for rows without one"),
   });
   const introduction = `Paste cells from a spreadsheet, or drop a CSV file: up to ${count(ROWS_MAX)} rows. Each host goes into the subnet of its address, and free rows are skipped.`;
   const dialog = openRowsDialog(`Paste hosts into ${pool.name}`, introduction, {

@@ -76,35 +76,39 @@ export function openRowsDialog(title, introduction, spec) {
   function render() {
     const isBusy = phase === "checking" || phase === "sending";
     const isInDoubt = rows.some(({ state }) => state === "unknown");
-    const problems = rows.filter(({ state }) => !["new", "added", "unchanged"].includes(state));
-    const canFilter = problems.length > 0 && problems.length < rows.length;
+    const problems = rows.filter(({ state }) => !["new", "added", "unchanged", "skipped"].includes(state));
+    const notable = problems.length > 0 ? problems : rows.filter(({ state }) => state === "skipped");
+    const canFilter = notable.length > 0 && notable.length < rows.length;
     const hadFocus = actions.contains(document.activeElement);
     const toggle = () => {
       onlyProblems = !onlyProblems;
       render();
     };
-    const filter = h("button", { type: "button", onclick: toggle }, onlyProblems ? "All rows" : "Only problems");
+    const filter = h(
+      "button",
+      { type: "button", onclick: toggle },
+      onlyProblems ? "All rows" : `Only ${notable === problems ? "problems" : "skipped"}`,
+    );
     const advice = isInDoubt ? "Unknown rows may or may not have been added. It is safe to try again." : "";
     const label = isInDoubt ? "Try again" : `Add ${pending().length > 0 ? plural(pending().length, spec.noun) : `${spec.noun}s`}`;
     const unclear = rows.find(({ state }) => state === "unclear");
     const isOff = isBusy || pending().length === 0 || Boolean(unclear);
     inputs.disabled = phase === "sending";
     results.ariaBusy = String(isBusy);
-    patch(results, rows.length > 0 && rowsTable(spec, canFilter && onlyProblems ? problems : rows));
+    patch(results, rows.length > 0 && rowsTable(spec, canFilter && onlyProblems ? notable : rows));
     patch(footnote, spec.footnote(pending()));
     patch(
       status,
       failure && h("p", { class: "callout bad" }, failure),
       !isBusy &&
         unclear &&
-        h(
-          "p",
-          { class: "callout bad" },
-          `Row ${unclear.number}: ${unclear.detail} Correct the unclear rows, or use ipamctl import.`,
-        ),
+        h("p", { class: "callout bad" }, `Row ${unclear.number}: ${unclear.detail} Correct it, or use ipamctl import.`),
       isBusy && (phase === "sending" ? "Adding…" : "Checking…"),
       !isBusy &&
-        rows.length > 0 && [h("strong", {}, summary()), h("small", {}, phase === "sent" ? advice : "This is a dry run.")],
+        rows.length > 0 && [
+          h("strong", {}, summary()),
+          h("small", {}, phase === "sent" ? advice : unclear ? "Nothing is added while a row is unclear." : "This is a dry run."),
+        ],
     );
     patch(
       actions,

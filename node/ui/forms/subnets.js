@@ -33,7 +33,7 @@ export function addSubnets(tenant, parent) {
     label: "Subnets",
     placeholder: `office ${ip.cidr(ip.resize(block, length))} 10\nvoice /${length} 20\nguests /${length}`,
     subject: "network",
-    meanings: { network: "Subnet or size", cidr: "Address" },
+    meanings: { network: "Subnet", cidr: "Address" },
     rowsMax: ROWS_MAX,
     space: parent.status.space,
     option: h("label", {}, "Gateway", gateway),
@@ -41,7 +41,7 @@ export function addSubnets(tenant, parent) {
   });
   // `ipamctl import` has no sizes, and takes gateways only from the rows.
   let isImportable = true;
-  const introduction = `Paste cells from a spreadsheet, or type one subnet per line: its name, its CIDR or a size such as /${length}, and optionally its VLAN and a note. A size gets the next free block.`;
+  const introduction = `Paste cells from a spreadsheet, or type one subnet per line: name, CIDR, and optionally VLAN and note. A size such as /${length} gets the next free block.`;
   const dialog = openRowsDialog(`Add subnets to ${parent.name}`, introduction, {
     noun: "subnet",
     inputs: sheet.element,

@@ -82,12 +82,7 @@ export function readRows(text, separator, limit) {
     for (let isLast = false; !isLast; ) {
       const [, quoted, plain = "", after] = cell.exec(text) ?? [];
       const value = (quoted?.replaceAll('""', '"') ?? plain).replace(/[\u200b\u200e\u200f\ufeff]/g, "");
-      cells.push(
-        value
-          .replace(/[\u00a0\u202f]/g, " ")
-          .replace(GUARD, "")
-          .trim(),
-      );
+      cells.push(value.replace(GUARD, "").trim());
       isLast = !after || after === "\n";
     }
     // A rule under the headings, as in Markdown, counts as empty.

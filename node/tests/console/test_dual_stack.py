@@ -160,3 +160,18 @@ def test_a_subnet_is_proposed_only_if_the_plan_is_unambiguous(visit: Visit, clus
             press(page, "Add a host")
             expect(page.get_by_label("IPv6 subnet")).to_have_value(proposal)
             page.keyboard.press("Escape")
+
+
+def test_an_edit_that_is_saved_in_part_says_so(visit: Visit, cluster: Cluster, tenant: str, claims: Claims) -> None:
+    for name, pool in ("web", "office"), ("web-fd00:1::2", "six"):
+        cluster.request("POST", f"tenants/{tenant}/claims", {"name": name, "pool": pool})
+    page = visit(f"{tenant}/pools/office?select=10.1.0.2/32", "user")
+    dialog = page.get_by_role("dialog")
+    page.route("**/claims/web/handover", lambda route: route.abort(), times=1)
+    press(page, "Edit")
+    fill(dialog, Note="Rack 4", Owner="ops")
+    press(dialog, "Save")
+    expect(dialog).to_contain_text(re.compile("first part of the change was saved.*safe to try again"))
+    press(dialog, "Save")
+    expect(dialog).to_be_hidden()
+    assert [(it["owner"], it["description"]) for it in claims().values()] == [("ops", "Rack 4")] * 2

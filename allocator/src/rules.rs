@@ -7,7 +7,7 @@
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `VersionedRule::NodeRoleFieldAllowlist`, `VersionedRule::RecoveryTokenOnce`. `VersionedRule::WallTimeIsCorrected`. The memory alarm, and `VersionedRule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `VersionedRule::RetryAcceptsResolvedFields`. `Gateway::Off`. |
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
-//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. |
+//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -91,6 +91,8 @@ pub(crate) enum VersionedRule {
     MergeJoinsEqualExclusions,
     /// A pool records when its allocations last changed. Before, it recorded only the revision.
     PoolContentIsDated,
+    /// The view of a pool has its fullness, which older nodes could not decode in a result.
+    PoolsReportFullness,
 }
 
 impl VersionedRule {
@@ -121,7 +123,8 @@ impl VersionedRule {
             | Self::NewRootsStartClosed
             | Self::ReplacedValuesAreKept
             | Self::MergeJoinsEqualExclusions
-            | Self::PoolContentIsDated => 6,
+            | Self::PoolContentIsDated
+            | Self::PoolsReportFullness => 6,
         }
     }
 }

@@ -12,9 +12,9 @@ use crate::rules::VersionedRule;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
     Address, AllocationView, Blocks, Capacity, ClaimCounts, ClaimFrom, ClaimLifecycle, ClaimSpec,
-    ClaimView, Count, ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Inherited, Labels,
-    Name, NetworkConfig, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix, Range, ReservedAs,
-    TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
+    ClaimView, Count, ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Fullness,
+    Inherited, Labels, Name, NetworkConfig, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix,
+    Range, ReservedAs, TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
 };
 
 use super::State;
@@ -54,20 +54,13 @@ impl State {
         let capacity = pool_address_capacity(index);
         let largest = index.largest_free_length();
         let content = self.tables.pool_statuses.get(id);
-        let skipped = self
-            .skipped_special_addresses(id)
-            .filter(|_| pool.defaults_to_single_address())
-            .count();
         PoolView {
             network_config: self.effective_network_config(pool),
             capacity,
             blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
                 prefix_length,
                 total: total_block_count(&pool.blocks, prefix_length),
-                available: subtract_counts(
-                    index.count_allocatable_blocks(prefix_length),
-                    Count::new(len_to_u64(skipped).into()),
-                ),
+                available: self.claimable_block_count(id, prefix_length),
             }),
             utilization_e4: utilization_e4(&capacity),
             fragmentation_e4: fragmentation_e4(pool.family.bits(), capacity.available, largest),
@@ -80,8 +73,49 @@ impl State {
             content_revision: content.map_or(pool.revision, |content| content.revision),
             content_changed_at_ms: content.and_then(|content| content.changed_at_ms),
             leasable_ranges: self.leasable_ranges(id),
+            fullness: self
+                .is_rule_active(VersionedRule::PoolsReportFullness)
+                .then(|| self.pool_fullness(id)),
             ..self.pool_view_without_usage(pool)
         }
+    }
+
+    /// How many more claims of this length the pool can serve.
+    fn claimable_block_count(&self, id: PoolId, length: u8) -> Count {
+        let pool = self.tables.pool(id);
+        let skipped = self
+            .skipped_special_addresses(id)
+            .filter(|_| pool.defaults_to_single_address() && length == pool.family.bits())
+            .count();
+        subtract_counts(
+            self.pool_index(id).count_allocatable_blocks(length),
+            Count::from(len_to_u64(skipped)),
+        )
+    }
+
+    /// The one definition of how full a pool is.
+    pub(super) fn pool_fullness(&self, id: PoolId) -> Fullness {
+        let (pool, usage) = (self.tables.pool(id), &self.pool_index(id).usage);
+        let (bits, children) = (pool.family.bits(), &self.index.child_blocks);
+        let planned = children.planned_addresses(id, bits);
+        let used = add_counts(usage.allocated, usage.released)
+            .checked_sub(add_counts(planned, usage.placed))
+            .unwrap_or_default();
+        let is_site = !planned.is_zero();
+        // A host whose block is full gets another, so it is the parent that runs out.
+        if pool.is_host_block() || (is_site && used.is_zero()) {
+            return Fullness::default();
+        }
+        // Until a site's claims amount to one default block, that length is only the size of its subnets.
+        let default = pool.default_prefix_length.filter(|length| {
+            !is_site || Count::power_of_two(bits.saturating_sub(*length)) <= Some(used)
+        });
+        let length = children.carved_length(id).or(default).unwrap_or(bits);
+        let free = self
+            .claimable_block_count(id, length)
+            .checked_shl(bits.saturating_sub(length))
+            .expect("the free blocks lie in the address space");
+        Fullness { used, free }
     }
 
     /// The part of a pool's view that follows from its own record, which may be a past one.
@@ -122,6 +156,7 @@ impl State {
             children: 0,
             claims: ClaimCounts::default(),
             leasable_ranges: Vec::new(),
+            fullness: None,
         }
     }
 

@@ -15,6 +15,7 @@ mod event;
 mod field_change;
 pub mod filter;
 mod former;
+mod fullness;
 pub mod history;
 pub mod lifecycle;
 mod manager;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::claim::ClaimSpec;
 use super::count::Count;
 use super::former::FormerAddresses;
+pub use super::fullness::Fullness;
 use super::name::{Labels, Name, Owner};
 use super::network_config::NetworkConfig;
 use super::pool::Inherited;
@@ -213,6 +214,17 @@ pub struct PoolView {
     /// The time of `content_revision`, if that is from state version 6 or later.
     #[serde(with = "crate::versioned::v6")]
     pub content_changed_at_ms: Option<u64>,
+    /// How close it is to refusing claims. Set from state version 6 on.
+    #[serde(with = "crate::versioned::v6")]
+    pub fullness: Option<Fullness>,
+}
+
+impl PoolView {
+    /// See [`Fullness::ratio_e4`]. Before state version 6 this is the utilization.
+    pub fn fullness_e4(&self) -> Option<u32> {
+        self.fullness
+            .map_or(Some(self.utilization_e4), Fullness::ratio_e4)
+    }
 }
 
 /// One CIDR of a pool, with the subnet and gateway for its holders.
@@ -438,6 +450,8 @@ pub struct TreeNode {
     pub capacity: Capacity,
     /// See [`PoolView::utilization_e4`].
     pub utilization_e4: u32,
+    /// See [`Fullness::ratio_e4`].
+    pub fullness_e4: Option<u32>,
     /// The addresses allocated to claims, in this pool and its descendants.
     pub held_below: Count,
     /// Its labels.

@@ -19,6 +19,8 @@ mod edits;
 #[cfg(test)]
 mod free_space;
 #[cfg(test)]
+mod fullness;
+#[cfg(test)]
 mod gateways;
 #[cfg(test)]
 mod grace;

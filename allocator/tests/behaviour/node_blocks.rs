@@ -52,6 +52,23 @@ fn host_gets_node_blocks_on_demand_up_to_its_limit() {
 }
 
 #[test]
+fn node_blocks_fill_their_parent_and_are_never_full_themselves() {
+    let mut harness = StateHarness::new();
+    // The exclusion leaves three addresses free, but no fourth block.
+    harness.create_pool(with_exclusions(
+        root_pool_spec("net", "10.0.0.0/28"),
+        &[("10.0.0.15", "")],
+    ));
+    for (node, expected) in [("a", 3_333), ("b", 6_666), ("c", 10_000)] {
+        harness.claim_on_node(node, node);
+        assert_eq!(harness.pool_view("net").fullness_e4(), Some(expected));
+    }
+    harness.assert_rejected(node_block_claim_spec("d", "d", 30), "pool_exhausted");
+    let block = harness.claim_view("a").pool;
+    assert_eq!(harness.pool_view(block.as_str()).fullness_e4(), None);
+}
+
+#[test]
 fn node_block_and_address_are_allocated_atomically() {
     let mut harness = net_pool_harness("10.0.0.0/30");
     let before = harness.state.revision();

@@ -84,6 +84,10 @@ pub struct PoolStatus {
     pub blocks: Option<Blocks>,
     /// (allocated + released) / (total − reserved).
     pub utilization: Ratio,
+    /// How close it is to refusing claims: what claims have taken, divided by that plus what they can still get. Child pools count
+    /// only if claims carved them. Absent if it cannot run out, like a site with only subnets or a host's block.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fullness: Option<Ratio>,
     /// 1 − largest free block / free.
     pub fragmentation: Ratio,
     /// The prefix length of the largest free block. Absent if nothing is free.
@@ -274,6 +278,7 @@ impl From<&PoolView> for PoolStatus {
             capacity: Capacity::from(&view.capacity),
             blocks: view.blocks.as_ref().map(Blocks::from),
             utilization: Ratio(view.utilization_e4),
+            fullness: view.fullness_e4().map(Ratio),
             fragmentation: Ratio(view.fragmentation_e4),
             largest_free_prefix_length: view.largest_free_prefix_length,
             children: view.children,

@@ -132,6 +132,9 @@ pub struct TreeNode {
     pub capacity: Capacity,
     /// (allocated + released) / (total − reserved).
     pub utilization: Ratio,
+    /// How close it is to refusing claims, as in a pool's status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fullness: Option<Ratio>,
     /// Number of addresses allocated to claims in this pool and its descendants.
     pub held_below: Decimal,
     /// Its labels.
@@ -164,6 +167,7 @@ impl TreeNode {
             cidrs: node.cidrs.iter().copied().map(Cidr).collect(),
             capacity: Capacity::from(&node.capacity),
             utilization: Ratio(node.utilization_e4),
+            fullness: node.fullness_e4.map(Ratio),
             held_below: Decimal(node.held_below),
             labels: if seen {
                 Labels::from(&node.labels)

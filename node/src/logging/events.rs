@@ -139,13 +139,14 @@ pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
     );
 }
 
-/// A pool passed 0.8, 0.9 or 0.95 of its space on the way up.
+/// A pool's fullness passed 0.8, 0.9 or 0.95 on the way up.
 pub(crate) fn log_pool_near_exhaustion(
     tenant: &str,
     pool: &str,
     available: &str,
     total: &str,
     utilization: &str,
+    fullness: &str,
 ) {
     tracing::warn!(
         target: TARGET,
@@ -154,6 +155,7 @@ pub(crate) fn log_pool_near_exhaustion(
         available,
         total,
         utilization,
+        fullness,
         "pool approaching exhaustion"
     );
 }

@@ -1,8 +1,8 @@
 //! Logs a warning when a pool is close to exhaustion.
 //!
-//! 1. The leader warns when a pool's utilization rises past 0.8, 0.9 or 0.95. It reports only the highest threshold passed since
+//! 1. The leader warns when a pool's fullness rises past 0.8, 0.9 or 0.95. It reports only the highest threshold passed since
 //!    the last check.
-//! 2. Every node tracks utilization, so that a new leader does not repeat its predecessor's warnings. A node's first pass over the
+//! 2. Every node tracks fullness, so that a new leader does not repeat its predecessor's warnings. A node's first pass over the
 //!    pools logs nothing.
 //! 3. One check reads a bounded number of pools, so its cost does not grow with their number. A full pass may take several checks.
 
@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use allocator::name::Name;
 use allocator::view::PoolView;
+use api::scalar::Ratio;
 use raft_store::AppliedState;
 
 use super::pools::{PoolScanCursor, next_pool_page};
@@ -38,8 +39,9 @@ impl PoolExhaustionMonitor {
         for _ in 0..POOL_PAGES_PER_CHECK {
             for pool in &next_pool_page(applied, &mut self.cursor) {
                 let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
-                if self.crossed_threshold(tenant, name, pool.utilization_e4) && should_log {
-                    warn_near_exhaustion(pool);
+                let fullness_e4 = pool.fullness_e4().unwrap_or(0);
+                if self.crossed_threshold(tenant, name, fullness_e4) && should_log {
+                    warn_near_exhaustion(pool, fullness_e4);
                 }
             }
             if self.cursor.is_none() {
@@ -50,8 +52,8 @@ impl PoolExhaustionMonitor {
     }
 
     /// Whether the pool passed a threshold upwards since it was last seen.
-    fn crossed_threshold(&mut self, tenant: &Name, pool: &Name, utilization_e4: u32) -> bool {
-        let level = exhaustion_thresholds_reached(utilization_e4);
+    fn crossed_threshold(&mut self, tenant: &Name, pool: &Name, fullness_e4: u32) -> bool {
+        let level = exhaustion_thresholds_reached(fullness_e4);
         if level == 0 {
             return false;
         }
@@ -69,8 +71,8 @@ impl PoolExhaustionMonitor {
 }
 
 /// How many of 0.8, 0.9 and 0.95 are reached.
-fn exhaustion_thresholds_reached(utilization_e4: u32) -> u8 {
-    match utilization_e4 {
+fn exhaustion_thresholds_reached(fullness_e4: u32) -> u8 {
+    match fullness_e4 {
         9_500.. => 3,
         9_000.. => 2,
         8_000.. => 1,
@@ -78,7 +80,7 @@ fn exhaustion_thresholds_reached(utilization_e4: u32) -> u8 {
     }
 }
 
-fn warn_near_exhaustion(pool: &PoolView) {
+fn warn_near_exhaustion(pool: &PoolView, fullness_e4: u32) {
     let capacity = &pool.capacity;
     let (available, total) = match &pool.blocks {
         Some(blocks) => (blocks.available, blocks.total),
@@ -89,11 +91,8 @@ fn warn_near_exhaustion(pool: &PoolView) {
         pool.spec.name.as_str(),
         &available.to_string(),
         &total.to_string(),
-        &format!(
-            "{}.{:04}",
-            pool.utilization_e4 / 10_000,
-            pool.utilization_e4 % 10_000
-        ),
+        &Ratio(pool.utilization_e4).to_string(),
+        &Ratio(fullness_e4).to_string(),
     );
 }
 
@@ -104,7 +103,7 @@ mod tests {
     #[test]
     fn exhaustion_warning_is_logged_once_per_threshold_crossed() {
         let (tenant, pool) = (Name::new("t").unwrap(), Name::new("p").unwrap());
-        // The utilization in a round, and whether it is logged.
+        // The fullness in a round, and whether it is logged.
         let rounds: &[(u32, bool)] = &[
             (8_500, false), // The first round: who knows since when.
             (8_500, false),
@@ -119,8 +118,8 @@ mod tests {
             (9_700, false),
         ];
         let mut watch = PoolExhaustionMonitor::default();
-        for (index, (utilization_e4, told)) in rounds.iter().enumerate() {
-            let passed = watch.crossed_threshold(&tenant, &pool, *utilization_e4);
+        for (index, (fullness_e4, told)) in rounds.iter().enumerate() {
+            let passed = watch.crossed_threshold(&tenant, &pool, *fullness_e4);
             assert_eq!(passed, *told, "round {index}");
             watch.forget_unseen_pools();
         }

@@ -25,6 +25,8 @@ struct PoolGauges {
     largest_free_prefix_length: Option<u8>,
     fragmentation: f64,
     utilization: f64,
+    /// Of several pools, the highest.
+    fullness: Option<f64>,
     /// `None` for the sum of several.
     draining: Option<bool>,
 }
@@ -67,6 +69,11 @@ const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
         "ipam_utilization_ratio",
         "(allocated + released) / (total - reserved), 0 to 1.",
         |pool| Some(pool.utilization),
+    ),
+    (
+        "ipam_fullness_ratio",
+        "How close the pool is to refusing claims, 0 to 1; absent if it cannot run out.",
+        |pool| pool.fullness,
     ),
     (
         "ipam_draining",
@@ -213,6 +220,7 @@ impl PoolGauges {
             largest_free_prefix_length: pool.largest_free_prefix_length,
             fragmentation: f64::from(pool.fragmentation_e4) / 10_000.0,
             utilization: f64::from(pool.utilization_e4) / 10_000.0,
+            fullness: pool.fullness_e4().map(|it| f64::from(it) / 10_000.0),
             draining: Some(pool.draining_since_ms.is_some()),
         }
     }
@@ -242,6 +250,7 @@ impl OtherPoolsTotals {
             largest_free_prefix_length: None,
             fragmentation: 0.0,
             utilization: 0.0,
+            fullness: None,
             draining: None,
         };
         Self {
@@ -263,6 +272,12 @@ impl OtherPoolsTotals {
         self.sum.available_blocks = add(self.sum.available_blocks, one.available_blocks);
         self.sum.allocated_blocks += one.allocated_blocks;
         self.sum.released_blocks += one.released_blocks;
+        // A sum would hide one full pool among many. As in the alerts, draining pools and single blocks are meant to be full.
+        let is_single_block = view.blocks.is_some_and(|it| it.total == Count::new(1));
+        if view.draining_since_ms.is_none() && !is_single_block && one.fullness > self.sum.fullness
+        {
+            self.sum.fullness = one.fullness;
+        }
         if let Some(length) = one.largest_free_prefix_length {
             let largest = self
                 .sum
@@ -393,6 +408,7 @@ mod tests {
         let draining: Vec<_> = gauges.iter().map(|pool| pool.draining).collect();
         assert_eq!(draining, [Some(false), Some(true), None]);
         let other = &gauges[2];
+        assert_eq!(other.fullness, Some(1.0));
         assert_eq!(other.total_blocks, Some(768.0));
         assert_eq!(other.available_blocks, Some(512.0));
         assert_eq!(other.allocated_blocks.to_string(), "1");

@@ -50,6 +50,7 @@ async fn scrape_reports_claims_releases_rejections_requests_and_pools() {
         format!("ipam_largest_free_prefix_length{{{labels}}} 25"),
         format!("ipam_fragmentation_ratio{{{labels}}} 0"),
         format!("ipam_utilization_ratio{{{labels}}} 0.5"),
+        format!("ipam_fullness_ratio{{{labels}}} 0.5"),
         "# TYPE ipam_state_lock_seconds histogram".to_owned(),
     ] {
         assert!(

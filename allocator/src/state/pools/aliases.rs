@@ -216,6 +216,10 @@ fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
         available: add_counts(ours.available, theirs.available),
     };
     one.utilization_e4 = utilization_e4(&one.capacity);
+    one.fullness = one
+        .fullness
+        .zip(other.fullness)
+        .map(|(ours, theirs)| ours.sum(theirs));
     if let (Some(ours), Some(theirs)) = (&mut one.blocks, other.blocks) {
         ours.total = add_counts(ours.total, theirs.total);
         ours.available = add_counts(ours.available, theirs.available);

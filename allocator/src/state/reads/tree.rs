@@ -66,6 +66,7 @@ impl State {
             cidrs: pool.blocks.iter().map(|block| block.cidr).collect(),
             capacity,
             utilization_e4: utilization_e4(&capacity),
+            fullness_e4: self.pool_fullness(id).ratio_e4(),
             held_below: index.subtree_allocated,
             labels: pool.spec.labels.clone(),
             children_total: len_to_u64(index.usage.child_pools.len()),

@@ -6,6 +6,7 @@ use alloc::string::String;
 
 use crate::record::Holder;
 use crate::state::pools::network_config::check_network_config;
+use crate::state::store::index::children::ChildBlockIndex;
 use crate::state::store::index::cross_tenant::CrossTenantIndex;
 use crate::state::store::index::policy::PolicyViolationIndex;
 use crate::state::store::index::selectors::SelectorIndex;
@@ -77,7 +78,7 @@ impl State {
         Ok(())
     }
 
-    /// Invariant 7 for the indexes of cross-tenant allocations and of selectors.
+    /// Invariant 7 for the indexes of cross-tenant allocations, of child blocks and of selectors.
     pub(crate) fn verify_cross_pool_indexes(&self) -> Result<(), VerifyFailure> {
         let mut foreign = CrossTenantIndex::default();
         for (id, allocation) in self.tables.allocations.iter() {
@@ -91,9 +92,14 @@ impl State {
                 );
             }
         }
+        let mut children = ChildBlockIndex::default();
         for (_, pool) in self.tables.pools.iter() {
             foreign.add_or_remove_child_pool(&self.tables, pool, AddOrRemove::Add);
+            children.add_or_remove_pool(pool, AddOrRemove::Add);
         }
+        check_invariant(children == self.index.child_blocks, 7, || {
+            String::from("the blocks of child pools by length")
+        })?;
         check_invariant(foreign == self.index.cross_tenant, 7, || {
             String::from("the allocations in other tenants' pools")
         })?;

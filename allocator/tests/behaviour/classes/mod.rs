@@ -125,6 +125,20 @@ impl StateHarness {
 }
 
 #[test]
+fn carved_pools_fill_their_parent_and_can_be_full_themselves() {
+    let mut harness = class_chain_harness();
+    let first = harness.claim(class_claim_spec("a", "nic", "network=a location=x"));
+    assert_eq!(harness.pool_view("all").fullness_e4(), Some(5_000));
+    assert_eq!(
+        harness.pool_view(first.pool.as_str()).fullness_e4(),
+        Some(39)
+    );
+    harness.claim(class_claim_spec("b", "nic", "network=b location=x"));
+    assert_eq!(harness.pool_view("all").fullness_e4(), Some(10_000));
+    harness.expect_rejection(class_claim_spec("c", "nic", "network=c location=x"));
+}
+
+#[test]
 fn class_claim_uses_first_pool_in_scope_with_free_space() {
     let mut harness = StateHarness::new();
     harness.create_pool(pool_offering_classes(

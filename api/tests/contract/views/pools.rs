@@ -47,6 +47,7 @@ fn root_pool_is_rendered_as_json() {
                 "capacity": {"total": "65536", "allocated": "257", "inUse": "0", "released": "0", "reserved": "256", "available": "65023"},
                 "blocks": {"prefixLength": 32, "total": "65536", "available": "65023"},
                 "utilization": "0.0039",
+                "fullness": "0.0039",
                 "fragmentation": "0.4960",
                 "largestFreePrefixLength": 17,
                 "children": 0,
@@ -116,6 +117,7 @@ fn pool_tree_is_rendered_as_json() {
         cidrs: vec![parse_prefix("10.0.1.0/24")],
         capacity: sample_capacity(),
         utilization_e4: 10_000,
+        fullness_e4: None,
         held_below: Count::new(1),
         labels: sample_labels(),
         children_total: 0,
@@ -124,6 +126,7 @@ fn pool_tree_is_rendered_as_json() {
     let tree = TreeNode {
         tenant: parse_name("acme"),
         name: parse_name("p"),
+        fullness_e4: Some(39),
         children_total: 1,
         children: vec![leaf.clone()],
         ..leaf
@@ -136,6 +139,7 @@ fn pool_tree_is_rendered_as_json() {
               "cidrs": ["10.0.1.0/24"],
               "capacity": {"total": "65536", "allocated": "257", "inUse": "0", "released": "0", "reserved": "256", "available": "65023"},
               "utilization": "1.0000",
+              "fullness": "0.0039",
               "heldBelow": "1",
               "labels": {"env": "prod"},
               "childrenTotal": 1,

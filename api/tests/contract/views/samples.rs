@@ -155,6 +155,7 @@ pub(crate) fn sample_root_pool() -> PoolView {
         updated_at_ms: 1_772_366_400_000,
         former_addresses: None,
         leasable_ranges: Vec::new(),
+        fullness: None,
     }
 }
 
@@ -173,6 +174,7 @@ pub(crate) fn sample_child_pool() -> PoolView {
     view.spec.network_config = NetworkConfig::default();
     view.cidrs[0].cidr = parse_prefix("10.0.1.0/24");
     view.exhausted_since_ms = Some(1_772_366_460_000);
+    view.fullness = Some(allocator::view::Fullness::default());
     view
 }
 

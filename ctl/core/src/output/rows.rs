@@ -32,8 +32,8 @@ impl Row for Tenant {
 
 impl Row for Pool {
     const COLUMNS: &'static [Column] = columns!(
-        "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "UTIL" "PHASE" "AGE"
-        ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "LARGEST" "LABELS"
+        "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "FULL" "PHASE" "AGE"
+        ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "UTIL" "LARGEST" "LABELS"
         ; optional "CLASS" "SCOPE" "DHCP" "MANAGER"
         ; filled "DESCRIPTION"
     );
@@ -52,7 +52,7 @@ impl Row for Pool {
             blocks(|blocks| format!("/{}", blocks.prefix_length)),
             blocks(|blocks| blocks.available.to_string()),
             blocks(|blocks| blocks.total.to_string()),
-            format_percent(status.utilization),
+            shown(status.fullness.map(format_percent)),
             status.phase.to_string(),
             format_age(status.created_at, now_ms),
             status.space.to_string(),
@@ -61,6 +61,7 @@ impl Row for Pool {
             status.children.to_string(),
             status.claims.allocated.to_string(),
             self.strategy.to_string(),
+            format_percent(status.utilization),
             shown(
                 status
                     .largest_free_prefix_length
@@ -386,6 +387,7 @@ mod tests {
             }
             if !blocks.is_null() {
                 pool["status"]["blocks"] = blocks;
+                pool["status"]["fullness"] = "0.1250".into();
             }
             pool
         };
@@ -401,14 +403,14 @@ mod tests {
         assert_rendered_tables::<Pool>(
             items,
             &expect![[r#"
-            NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   UTIL     PHASE       AGE
-            p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     25.07%   Ready       5m
-            child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       25.07%   Exhausted   5m
+            NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   FULL     PHASE       AGE
+            p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     12.50%   Ready       5m
+            child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       -        Exhausted   5m
         "#]],
             &expect![[r#"
-                NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   UTIL     PHASE       AGE   SPACE     PARENT   OWNER   CHILDREN   CLAIMS   STRATEGY   LARGEST   LABELS     DESCRIPTION
-                p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     25.07%   Ready       5m    default   -        -       1          2        FirstFit   /16       env=prod   -
-                child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       25.07%   Exhausted   5m    default   p        -       1          2        FirstFit   /16       env=prod   -
+                NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   FULL     PHASE       AGE   SPACE     PARENT   OWNER   CHILDREN   CLAIMS   STRATEGY   UTIL     LARGEST   LABELS     DESCRIPTION
+                p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     12.50%   Ready       5m    default   -        -       1          2        FirstFit   25.07%   /16       env=prod   -
+                child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       -        Exhausted   5m    default   p        -       1          2        FirstFit   25.07%   /16       env=prod   -
             "#]],
         );
     }

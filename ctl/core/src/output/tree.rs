@@ -3,10 +3,10 @@
 use api::views::TreeNode;
 
 use super::rows::{format_labels, format_percent};
-use super::{Column, columns, joined, table};
+use super::{Column, columns, joined, shown, table};
 
 const POOL_TREE_COLUMNS: &[Column] =
-    columns!("NAME" "CIDRS" "UTIL" "AVAILABLE" "TOTAL" "HELD"; wide "LABELS");
+    columns!("NAME" "CIDRS" "FULL" "AVAILABLE" "TOTAL" "HELD"; wide "UTIL" "LABELS");
 
 /// The rows of a tree, parents before their children.
 #[derive(Debug, Default)]
@@ -39,14 +39,15 @@ impl TreeRows {
         self.rows.push(vec![
             format!("{branch}{name}"),
             joined(&node.cidrs),
-            format_percent(node.utilization),
+            shown(node.fullness.map(format_percent)),
             node.capacity.available.to_string(),
             node.capacity.total.to_string(),
             node.held_below.to_string(),
+            format_percent(node.utilization),
             format_labels(&node.labels),
         ]);
-        let shown = u64::try_from(node.children.len()).unwrap_or(u64::MAX);
-        let hidden = node.children_total.saturating_sub(shown);
+        let listed = u64::try_from(node.children.len()).unwrap_or(u64::MAX);
+        let hidden = node.children_total.saturating_sub(listed);
         let mut children = node.children.iter().peekable();
         while let Some(child) = children.next() {
             let last = children.peek().is_none() && hidden == 0;
@@ -76,7 +77,7 @@ mod tests {
 
     fn tree_node_json(name: &str, total: u64, children: &[Value]) -> Value {
         json!({
-            "name": name, "cidrs": ["10.0.0.0/24"], "utilization": "0.5000", "heldBelow": "3",
+            "name": name, "cidrs": ["10.0.0.0/24"], "utilization": "0.7500", "fullness": "0.5000", "heldBelow": "3",
             "capacity": {
                 "total": "256", "allocated": "128", "inUse": "0", "released": "0", "reserved": "0", "available": "128",
             },
@@ -94,7 +95,7 @@ mod tests {
         let root: TreeNode =
             serde_json::from_value(tree_node_json("root", 2, &[left, right])).unwrap();
         expect![[r#"
-            NAME                      CIDRS         UTIL     AVAILABLE   TOTAL   HELD
+            NAME                      CIDRS         FULL     AVAILABLE   TOTAL   HELD
             root                      10.0.0.0/24   50.00%   128         256     3
             ├─ left                   10.0.0.0/24   50.00%   128         256     3
             │  └─ leaf                10.0.0.0/24   50.00%   128         256     3

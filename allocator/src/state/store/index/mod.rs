@@ -4,6 +4,7 @@
 //! module.
 
 pub(crate) mod aliases;
+pub(crate) mod children;
 pub(crate) mod classes;
 pub(crate) mod credentials;
 pub(crate) mod cross_tenant;
@@ -35,6 +36,7 @@ use crate::types::{Count, Name, Phase, Prefix, Usage, block_quota_usage};
 use super::keys::{claim_key, pool_key, tenant_key};
 use super::tables::{InconsistencyReason, Tables};
 use aliases::AliasIndex;
+use children::ChildBlockIndex;
 use classes::ClassIndex;
 use credentials::CredentialIndex;
 use cross_tenant::CrossTenantIndex;
@@ -70,6 +72,7 @@ pub(crate) struct StateIndexes {
     pub(crate) suspects: SuspectIndex,
     pub(crate) credentials: CredentialIndex,
     pub(crate) classes: ClassIndex,
+    pub(crate) child_blocks: ChildBlockIndex,
     pub(crate) gateways: GatewayIndex,
     /// Blocks of root pools.
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
@@ -161,6 +164,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Add);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Add);
         self.selectors.add(id, pool);
+        self.child_blocks.add_or_remove_pool(pool, AddOrRemove::Add);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Add);
         self.classes.pool_add(id, pool)?;
         if pool.parent.is_none() {
@@ -232,6 +236,8 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Remove);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Remove);
         self.selectors.remove(id, pool);
+        self.child_blocks
+            .add_or_remove_pool(pool, AddOrRemove::Remove);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Remove);
         self.classes.pool_remove(pool);
         if pool.parent.is_none() {
@@ -285,6 +291,10 @@ impl StateIndexes {
         self.aliases
             .add_or_remove_pool(id, before, AddOrRemove::Remove);
         self.aliases.add_or_remove_pool(id, after, AddOrRemove::Add);
+        self.child_blocks
+            .add_or_remove_pool(before, AddOrRemove::Remove);
+        self.child_blocks
+            .add_or_remove_pool(after, AddOrRemove::Add);
         self.add_or_remove_dhcp_deadline(id, before, AddOrRemove::Remove);
         self.add_or_remove_dhcp_deadline(id, after, AddOrRemove::Add);
         let (old, new) = (&before.spec, &after.spec);

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{Allocation, Holder, PoolId};
-use crate::types::{ClaimCounts, Count, Phase, Prefix, add_counts, subtract_counts};
+use crate::types::{ClaimCounts, Count, Phase, Placement, Prefix, add_counts, subtract_counts};
 
 /// Whether an item is added to a count or removed from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub(crate) struct PoolUsage {
     pub(crate) in_use: Count,
     pub(crate) released: Count,
     pub(crate) reserved: Count,
+    /// The part of `allocated` and `released` that routers and fixed hosts in DHCP ranges hold.
+    pub(crate) placed: Count,
     pub(crate) claims: ClaimCounts,
     /// The blocks of child pools, by address.
     pub(crate) children: BTreeSet<(Prefix, PoolId)>,
@@ -49,6 +51,11 @@ impl PoolUsage {
             return;
         }
         let size = allocation.block.size();
+        if allocation.claim().is_some_and(|claim| {
+            !claim.asked.reservation && claim.asked.marks.placement != Placement::Ordinary
+        }) {
+            step.apply_to_address_count(&mut self.placed, size);
+        }
         let (addresses, claims) = match (&allocation.holder, allocation.phase) {
             (Holder::Reservation { .. }, _) => (&mut self.reserved, None),
             (Holder::Child { pool }, _) => {

@@ -1,4 +1,4 @@
-# Alerts for ipamd. Each has a runbook in docs/guides/monitoring.md, which `ipamctl runbook ALERT` prints, and a test in tests.yaml.
+# Alerts for ipamd. Each has a runbook in docs/guides/monitoring.md, which `ipamctl runbook ALERT` prints, and a test in tests*.yaml.
 #
 # - Each scrape job whose name starts with `ipamd` is one cluster.
 # - Every node reports the same pools. Pool alerts use the median of the nodes, so that they fire once, and a partitioned
@@ -10,7 +10,7 @@ groups:
       - alert: HighIPAMUtilization
         # Draining pools and pools with a single block are meant to be full.
         expr: |
-          quantile by (job, tenant, pool, family) (0.5, ipam_utilization_ratio) > 0.8
+          quantile by (job, tenant, pool, family) (0.5, ipam_fullness_ratio) > 0.8
           unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_draining) == 1)
           unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_total_blocks) == 1)
         for: 5m
@@ -21,13 +21,8 @@ groups:
           description: "Add a CIDR to pool {{ $labels.pool }} of tenant {{ $labels.tenant }}, or release unused claims. If it is meant to be full, drain it. Runbook: `ipamctl runbook HighIPAMUtilization`"
 
       - alert: IPAMExhausted
-        # A pool without a default length reports no block count, only its utilization.
         expr: |
-          (
-            quantile by (job, tenant, pool, family) (0.5, ipam_available_blocks) == 0
-            or
-            quantile by (job, tenant, pool, family) (0.5, ipam_utilization_ratio) == 1
-          )
+          quantile by (job, tenant, pool, family) (0.5, ipam_fullness_ratio) == 1
           unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_draining) == 1)
           unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_total_blocks) == 1)
         for: 1m
@@ -71,6 +66,26 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} requests a second to {{ $labels.job }} fail with a conflict"
           description: "Clients of {{ $labels.job }} ask for blocks that are taken, or retry with a stale revision. The nodes' logs name the clients. Runbook: `ipamctl runbook FrequentConflicts`"
+
+  # Needs recording.yaml.
+  - name: ipamd-forecast
+    interval: 1m
+    rules:
+      - alert: IPAMPoolFillingUp
+        # The shorter trend ends the alert when growth has stopped. One import is no trend, so the pool must have grown
+        # in four periods. A daily cycle looks like a trend for less than twelve hours.
+        expr: |
+          pool:ipam_fullness_ratio:median < 1
+          and predict_linear(pool:ipam_fullness_ratio:median[7d:1h], 14 * 86400) >= 1
+          and predict_linear(pool:ipam_fullness_ratio:median[3d:1h], 14 * 86400) >= 1
+          and count_over_time((pool:ipam_fullness_ratio:median > pool:ipam_fullness_ratio:median offset 6h)[7d:6h]) >= 4
+          unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_draining) == 1)
+        for: 12h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Pool {{ $labels.pool }} of tenant {{ $labels.tenant }} will be full within two weeks"
+          description: "It is {{ $value | humanizePercentage }} full and growing. Add a CIDR, or find out who claims from it. Runbook: `ipamctl runbook IPAMPoolFillingUp`"
 
   # From `ipam-kube node-cidrs`, whose scrape job must be named `ipam-node-cidrs`.
   - name: ipamd-node-cidrs

@@ -6,6 +6,9 @@ groups:
       # The dashboard shows a week of it.
       - record: pool:ipam_available_blocks:median
         expr: quantile by (job, tenant, pool, family) (0.5, ipam_available_blocks)
+      # IPAMPoolFillingUp reads a week of it, whichever nodes reported it.
+      - record: pool:ipam_fullness_ratio:median
+        expr: quantile by (job, tenant, pool, family) (0.5, ipam_fullness_ratio)
 
   # Pools under the names of KubeSlice's dynamic IPAM, where a slice is a pool that hands out subnets. KubeSlice's
   # counters have the same names here, with the slice in the label `pool`.

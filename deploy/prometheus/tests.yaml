@@ -10,11 +10,11 @@ tests:
   # Exactly 80 %, then more, then 80 % again.
   - interval: 1m
     input_series:
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="web",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="web",family="IPv4"}'
         values: '0.8x10 0.81x10 0.8x10'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="web",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="web",family="IPv4"}'
         values: '0.8x10 0.81x10 0.8x10'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="web",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="web",family="IPv4"}'
         values: '0.8x10 0.81x10 0.8x10'
     alert_rule_test:
       - eval_time: 10m
@@ -36,21 +36,19 @@ tests:
       - eval_time: 22m
         alertname: HighIPAMUtilization
 
-  # One block is free, then none, then one. In the pool `any` claims state their length, so that it has no count of blocks.
+  # Nearly full, then full, then nearly full. The site is wholly divided into subnets, so it has no fullness.
   - interval: 1m
     input_series:
-      - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="web",family="IPv4"}'
-        values: '1x10 0x10 1x10'
-      - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="web",family="IPv4"}'
-        values: '1x10 0x10 1x10'
-      - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="web",family="IPv4"}'
-        values: '1x10 0x10 1x10'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x30'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x30'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x30'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="web",family="IPv4"}'
+        values: '0.9999x10 1x10 0.9999x10'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="web",family="IPv4"}'
+        values: '0.9999x10 1x10 0.9999x10'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="web",family="IPv4"}'
+        values: '0.9999x10 1x10 0.9999x10'
+      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="site",family="IPv4"}'
+        values: '1x30'
+      - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="site",family="IPv4"}'
+        values: '0x30'
     alert_rule_test:
       - eval_time: 10m
         alertname: IPAMExhausted
@@ -68,35 +66,6 @@ tests:
             exp_annotations:
               summary: "Pool web of tenant demo has no free block"
               description: "New claims on pool web of tenant demo fail. Add a CIDR, or reclaim blocks in their grace period. If it is meant to be full, drain it. Runbook: `ipamctl runbook IPAMExhausted`"
-      - eval_time: 22m
-        alertname: IPAMExhausted
-
-  # A pool without a count of blocks is full when all of it is held.
-  - interval: 1m
-    input_series:
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x10 1x10 0.9999x10'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x10 1x10 0.9999x10'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="any",family="IPv4"}'
-        values: '0.9999x10 1x10 0.9999x10'
-    alert_rule_test:
-      - eval_time: 10m
-        alertname: IPAMExhausted
-      - eval_time: 11m
-        alertname: IPAMExhausted
-      - eval_time: 12m
-        alertname: IPAMExhausted
-        exp_alerts:
-          - exp_labels:
-              job: ipamd
-              tenant: demo
-              pool: any
-              family: IPv4
-              severity: critical
-            exp_annotations:
-              summary: "Pool any of tenant demo has no free block"
-              description: "New claims on pool any of tenant demo fail. Add a CIDR, or reclaim blocks in their grace period. If it is meant to be full, drain it. Runbook: `ipamctl runbook IPAMExhausted`"
       - eval_time: 22m
         alertname: IPAMExhausted
 
@@ -803,11 +772,11 @@ tests:
         values: '0x60'
       - series: 'ipam_watch_lag_revisions{job="ipamd",instance="ipamd-3:7400"}'
         values: '0x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="drained",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="drained",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="drained",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="drained",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="drained",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="drained",family="IPv4"}'
         values: '1x60'
       - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="drained",family="IPv4"}'
         values: '0x60'
@@ -821,11 +790,11 @@ tests:
         values: '1x60'
       - series: 'ipam_draining{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="drained",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="one-address",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="one-address",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="one-address",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="one-address",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="one-address",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="one-address",family="IPv4"}'
         values: '1x60'
       - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="one-address",family="IPv4"}'
         values: '0x60'
@@ -839,11 +808,11 @@ tests:
         values: '1x60'
       - series: 'ipam_total_blocks{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="one-address",family="IPv4"}'
         values: '1x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="grown",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="grown",family="IPv4"}'
         values: '0.4x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="grown",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-2:7400",tenant="demo",pool="grown",family="IPv4"}'
         values: '0.4x60'
-      - series: 'ipam_utilization_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="grown",family="IPv4"}'
+      - series: 'ipam_fullness_ratio{job="ipamd",instance="ipamd-3:7400",tenant="demo",pool="grown",family="IPv4"}'
         values: '1x60'
       - series: 'ipam_available_blocks{job="ipamd",instance="ipamd-1:7400",tenant="demo",pool="grown",family="IPv4"}'
         values: '600x60'

@@ -12,6 +12,7 @@ import { overviewPage } from "./pages/overview.js";
 import { poolPage } from "./pages/pool.js";
 import { searchPage } from "./pages/search.js";
 import { signIn, signInAgain } from "./pages/sign-in.js";
+import { subnetsPage } from "./pages/subnets.js";
 import { isTemporary, onSignedOut, problemOf, token } from "./state/api.js";
 import { health, monitorHealth } from "./state/health.js";
 import { follow, onChange } from "./state/live.js";
@@ -37,6 +38,7 @@ const PAGES = new Map(
   Object.entries({
     "": overviewPage,
     pools: poolPage,
+    subnets: subnetsPage,
     "claim-log": changesPage,
     "pool-log": changesPage,
     search: searchPage,

@@ -49,6 +49,7 @@
  * @property {Record<"total" | "allocated" | "released" | "reserved" | "available", string>} capacity
  * @property {{prefixLength: number, available: string}} [blocks]
  * @property {string} utilization
+ * @property {string} [fullness]
  * @property {number} [largestFreePrefixLength]
  * @property {number} [defaultPrefixLength]
  * @property {number} minPrefixLength

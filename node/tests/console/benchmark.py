@@ -1,4 +1,4 @@
-"""Measures the console with a million claims, and under 1,000 claims a second. It prints figures and asserts none.
+"""Measures the console with a million claims, 1,000 claims a second and 5,000 subnets. It prints figures and asserts none.
 
 Run it with `.ci/console target/dist -s -o python_files=benchmark.py`.
 """
@@ -6,11 +6,14 @@ Run it with `.ci/console target/dist -s -o python_files=benchmark.py`.
 import itertools
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-from steps import cell, expect_cell
+from steps import cell, expect_cell, navigate, press
 
 CLAIMS = 1_000_000
+SUBNETS = 5000
+FIRST_NAME_IS = "name => document.querySelector('td[data-label=Name]')?.textContent === name"
 LOAD_SECONDS = 60
 # Records how late a 20 ms timer fires, which is how long a click or a key would wait.
 MEASURE_DELAY = """() => {
@@ -84,3 +87,36 @@ def test_a_million_claims_and_a_thousand_more_each_second(cluster, context, visi
     finally:
         stop.set()
         thread.join()
+
+
+def test_five_thousand_subnets(cluster, visit):
+    cluster.request("POST", "tenants", {"name": "wide"})
+    for site in range(25):
+        cluster.request("POST", "tenants/wide/pools", {"name": f"site-{site}", "cidrs": [f"10.{site}.0.0/16"]})
+
+    def create(number):
+        pool = {"name": f"net-{number}", "parent": f"site-{number // 200}", "prefixLength": 24, "gateway": "first"}
+        cluster.request("POST", "tenants/wide/pools", pool | {"parameters": {"vlan": str(number % 4000 + 1)}})
+
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(create, range(SUBNETS)))
+    for first in range(0, SUBNETS * 4, 1000):
+        operations = [{"createClaim": {"name": f"host-{n}", "pool": f"net-{n // 4}"}} for n in range(first, first + 1000)]
+        cluster.request("POST", "tenants/wide/batch", {"atomic": True, "operations": operations})
+    page = visit("wide/cluster", "viewer")
+
+    def step(what, route, first_name):
+        with timed(what):
+            navigate(page, f"wide/subnets?{route}")
+            page.wait_for_function(FIRST_NAME_IS, arg=first_name)
+
+    step("first view", "sort=name", "net-0")
+    step("sort", "sort=-name", "net-4999")
+    step("filter", "text=net-4321", "net-4321")
+    step("last page", "sort=name&page=4950", "net-4950")
+    with timed("download"), page.expect_download():
+        press(page, "Download CSV")
+    step("800 hosts of a site", "tab=hosts&site=site-1", "host-800")
+    step("20,000 hosts", "tab=hosts", "host-0")
+    step("sort hosts", "tab=hosts&sort=-name", "host-19999")
+    step("filter hosts", "tab=hosts&text=host-12345", "host-12345")

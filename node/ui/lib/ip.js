@@ -118,6 +118,14 @@ export function span(one, other) {
 }
 
 /**
+ * A number that orders blocks as `compare` does.
+ * @param {Prefix} block
+ */
+export function rank({ bits, first, length }) {
+  return (((BigInt(bits) << 128n) | first) << 8n) | BigInt(length);
+}
+
+/**
  * Orders by family, then address.
  * @param {Prefix} one
  * @param {Prefix} other

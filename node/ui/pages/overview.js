@@ -11,8 +11,8 @@ import * as ip from "../lib/ip.js";
 import { COLUMNS } from "../map/geometry.js";
 import { fillStyle, lookOf } from "../map/grid.js";
 import { get, tenantPath } from "../state/api.js";
-import { fullest, pools, spaces } from "../state/pools.js";
-import { poolHref } from "../state/route.js";
+import { fullest, isNearlyFull, pools, spaces } from "../state/pools.js";
+import { href, poolHref } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { button, cidrSummary, meter, notice, poolLink, remaining, stats, table } from "../widgets/parts.js";
 
@@ -58,6 +58,10 @@ export function overviewPage({ tenant }) {
         [count(status.usage.ipv4Addresses), "IPv4 addresses claimed"],
         [count(status.usage.ipv6Prefixes64), "IPv6 /64s claimed"],
       ]),
+      full.length > 0 && [
+        h("h2", { class: "eyebrow" }, "Fullest pools", nearlyFullLink()),
+        table("Fullest pools", ["Pool", "CIDR", "Full", "Free"], full),
+      ],
       h(
         "h2",
         { class: "eyebrow" },
@@ -68,14 +72,16 @@ export function overviewPage({ tenant }) {
         { class: "cards roots" },
         roots.map((pool, index) => poolCard(pool, grids[index])),
       ),
-      full.length > 0 && [
-        h("h2", { class: "eyebrow" }, "Fullest pools"),
-        table("Fullest pools", ["Pool", "CIDR", "Used", "Free"], full),
-      ],
     );
   }
 
   return { title: tenant || "Welcome", element, update };
+}
+
+function nearlyFullLink() {
+  const total = [...pools.byName.values()].filter(isNearlyFull).length;
+  const params = { sort: "-full", show: total > 0 ? "full" : undefined };
+  return h("a", { href: href({ page: "subnets", params }) }, total > 0 ? `${count(total)} nearly full` : "All subnets");
 }
 
 /**

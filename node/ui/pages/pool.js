@@ -14,21 +14,25 @@ import { count, percent } from "../lib/format.js";
 import { sequence } from "../lib/tasks.js";
 import { createMap } from "../map/map.js";
 import { get, tenantPath } from "../state/api.js";
-import { ancestors, utilization } from "../state/pools.js";
+import { ancestors, fullness, isOnlyDivided, vlanOf } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { clearInspector } from "../widgets/inspector.js";
 import { createMenu } from "../widgets/menu.js";
 import { badge, button, cidrSummary, freeSubnets, poolLink, stats } from "../widgets/parts.js";
 import { changesTable } from "./changes.js";
+import { hostsTable } from "./hosts-table.js";
 import { createSettings } from "./pool-settings.js";
 import { claimsTable, freeTable, historyTable } from "./pool-tables.js";
+import { subnetsTable } from "./subnets-table.js";
 
 /** @typedef {{element: HTMLElement, update: (params: Params, pool: Pool) => unknown}} Tab */
 
-/** @type {{id: string, label: string, create: (tenant: string, pool: Pool) => Tab}[]} */
+/** @type {{id: string, label: string, create: (tenant: string, pool: Pool) => Tab, needsChildren?: boolean}[]} */
 const TABS = [
   { id: "", label: "Map", create: createMap },
+  { id: "subnets", label: "Subnets", create: subnetsTable, needsChildren: true },
+  { id: "hosts", label: "All hosts", create: hostsTable, needsChildren: true },
   { id: "claims", label: "Claims", create: claimsTable },
   { id: "free", label: "Free blocks", create: freeTable },
   { id: "history", label: "History", create: historyTable },
@@ -62,7 +66,7 @@ export function poolPage({ tenant, name }, signal) {
       document.body.dataset.layout = id ? "tree" : "map";
       body.replaceChildren(open.tab.element);
     }
-    const tabs = TABS.map((tab) =>
+    const tabs = TABS.filter((tab) => !tab.needsChildren || pool.status.children > 0 || tab.id === id).map((tab) =>
       h("a", { href: poolHref(name, { tab: tab.id }), "aria-current": tab.id === id && "page" }, tab.label),
     );
     patch(title, heading(pool));
@@ -91,7 +95,7 @@ function heading(pool) {
       " ",
       h("span", { class: "address" }, cidrSummary(pool)),
       " ",
-      phase !== "Ready" && badge(phase, "warning"),
+      phase !== "Ready" && !(phase === "Exhausted" && isOnlyDivided(pool)) && badge(phase, "warning"),
     ),
     aliasOf &&
       h(
@@ -139,17 +143,19 @@ function createActions(tenant) {
 
 /** @param {Pool} pool */
 function summary(pool) {
-  const { largestFreePrefixLength: largest, capacity, children, claims, cidrs, parameters } = pool.status;
+  const { largestFreePrefixLength: largest, capacity, children, claims, cidrs } = pool.status;
+  const share = fullness(pool);
   const blocks = freeSubnets(pool);
   /** @type {[Content, string][]} */
   const items = [
-    [percent(utilization(pool)), "used"],
+    [share !== undefined && percent(share), "full"],
+    [isOnlyDivided(pool) && percent(Number(pool.status.utilization)), "in subnets"],
     blocks ? [count(blocks.available), `/${blocks.prefixLength} blocks free`] : [count(capacity.available), "addresses free"],
     [largest !== undefined && `/${largest}`, "largest free block"],
     [count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
     [children > 0 && count(children), children === 1 ? "child pool" : "child pools"],
     [cidrs.length === 1 && cidrs[0]?.gateway, "gateway"],
-    [parameters?.vlan ?? pool.labels?.vlan, "VLAN"],
+    [vlanOf(pool), "VLAN"],
   ];
   return stats(items.filter(([value]) => value));
 }

@@ -6,10 +6,14 @@ import * as ip from "../lib/ip.js";
 import { sequence } from "../lib/tasks.js";
 import { list, tenantPath } from "./api.js";
 
-export const POOLS_MAX = 5000;
+export const POOLS_MAX = 20_000;
+/** The fullness from which a pool counts as nearly full, as in the alerts. */
+export const NEARLY_FULL = 0.8;
 
 export const pools = {
   tenant: "",
+  /** The revision at which they were read. */
+  revision: 0,
   /** @type {Map<string, Pool>} */
   byName: new Map(),
   /** @type {Map<string, Pool[]>} Children by address, under their parent's name. Top-level pools are under "". */
@@ -30,6 +34,7 @@ export async function loadPools(tenant) {
   const sorted = all.map((pool) => ({ pool, first: ip.prefix(pool.status.allocatedCIDRs[0] ?? "") }));
   sorted.sort((one, other) => ip.compare(one.first, other.first));
   pools.tenant = tenant;
+  pools.revision = page.revision;
   pools.truncated = Boolean(page.nextPageToken);
   pools.byName = new Map(all.map((pool) => [pool.name, pool]));
   pools.children = Map.groupBy(
@@ -69,11 +74,35 @@ export function spaces() {
 }
 
 /**
- * A pool's utilization from 0 to 1. The API rounds down to four digits, but a pool with anything in it is not empty.
+ * The pools inside a pool, or all of the tenant. Each comes before its children.
+ * @param {string} [name]
+ * @returns {Pool[]}
+ */
+export function descendants(name = "") {
+  return (pools.children.get(name) ?? []).flatMap((pool) => [pool, ...descendants(pool.name)]);
+}
+
+/**
+ * How close a pool is to refusing claims, from 0 to 1, or undefined if it cannot run out. The API rounds down to four
+ * digits, but a pool with a claim is not empty.
  * @param {Pool} pool
  */
-export function utilization({ status }) {
-  return Math.max(Number(status.utilization), status.capacity.allocated === "0" ? 0 : Number.EPSILON);
+export function fullness({ status }) {
+  if (status.fullness === undefined) return undefined;
+  return Math.max(Number(status.fullness), status.claims.allocated > 0 ? Number.EPSILON : 0);
+}
+
+/** @param {Pool} pool */
+export function isNearlyFull(pool) {
+  return (fullness(pool) ?? 0) >= NEARLY_FULL;
+}
+
+/**
+ * Whether a pool is only divided into others, and serves no claims itself.
+ * @param {Pool} pool
+ */
+export function isOnlyDivided({ status }) {
+  return status.children > 0 && status.fullness === undefined;
 }
 
 /**
@@ -81,6 +110,14 @@ export function utilization({ status }) {
  * @param {number} count
  */
 export function fullest(count) {
-  const candidates = [...pools.byName.values()].filter((pool) => utilization(pool) >= 0.5);
-  return candidates.sort((one, other) => utilization(other) - utilization(one)).slice(0, count);
+  const candidates = [...pools.byName.values()].filter((pool) => (fullness(pool) ?? 0) >= 0.5);
+  return candidates.sort((one, other) => (fullness(other) ?? 0) - (fullness(one) ?? 0)).slice(0, count);
+}
+
+/**
+ * A pool's VLAN: its own or inherited parameter, or else the label that an import gives it.
+ * @param {Pool} pool
+ */
+export function vlanOf(pool) {
+  return pool.status.parameters?.vlan ?? pool.labels?.vlan;
 }

@@ -64,6 +64,7 @@ export function renderHeader(route) {
     ),
     options.length > 0 && h("select", { "aria-label": "Tenant", "data-key": tenant, onchange }, unknown, options),
     link("", "Pools"),
+    tenant && link("subnets", "Subnets"),
     tenant && link("activity", "Activity"),
     link("cluster", "Cluster"),
     hasRole("admin") && link("access", "Access"),

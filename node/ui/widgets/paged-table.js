@@ -21,10 +21,11 @@ import { notice, syncCheckboxes, table, toast } from "./parts.js";
 /**
  * @template Row
  * @typedef {object} TableSpec
- * @property {string} file The name of the CSV file, without its extension.
+ * @property {string | ((filters: Params) => string)} file The name of the CSV file, without its extension.
  * @property {string} empty What to say if there are no rows and no filters.
  * @property {Filter[]} filters
  * @property {(filters: Params, page: string | undefined, limit: number) => Promise<Rows<Row>>} load
+ * @property {TableSpec<Row>["load"]} [loadDownload] Takes the place of `load` in a download.
  * @property {(rows: Row[]) => Promise<void>} [complete] Adds details to rows that are already on screen.
  * @property {(filters: Params) => Promise<(row: Row) => Row>} [prepareDownload] Its result adds details to each row.
  * @property {() => void} [onFilter] Called when the filters change.
@@ -83,13 +84,13 @@ export function pagedTable(spec) {
       let rows = 0;
       let page;
       do {
-        page = await spec.load(wanted, page?.nextPageToken, 1000);
+        page = await (spec.loadDownload ?? spec.load)(wanted, page?.nextPageToken, 1000);
         const items = withDetails ? page.items.map(withDetails) : page.items;
         parts.push(new Blob(items.map((row) => record(Object.values(columns).map((cell) => cell(row))))));
         rows += page.items.length;
         save.textContent = `${plural(rows, "row")}…`;
       } while (page.nextPageToken);
-      download(`${spec.file}.csv`, parts);
+      download(`${typeof spec.file === "string" ? spec.file : spec.file(wanted)}.csv`, parts);
       toast(`Downloaded ${plural(rows, "row")}. ${page.note ?? ""}`);
     } catch (error) {
       toast(`The download failed. ${problemOf(error).detail}`);

@@ -6,7 +6,7 @@
 import { byId, h, patch } from "../lib/dom.js";
 import { count, dateTime, pairs, percent, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { utilization } from "../state/pools.js";
+import { fullness, NEARLY_FULL } from "../state/pools.js";
 import { blockHref, href, poolHref } from "../state/route.js";
 
 /**
@@ -38,12 +38,13 @@ export function syncCheckboxes(parent) {
 }
 
 /**
- * A pool's utilization as a bar and a percentage. The bar changes color at 80% and 90%.
+ * A pool's fullness as a bar and a percentage, if it can run out. The bar changes color at 80% and 90%.
  * @param {Pool} pool
  */
 export function meter(pool) {
-  const share = utilization(pool);
-  const level = share >= 0.9 ? "critical" : share >= 0.8 ? "high" : "normal";
+  const share = fullness(pool);
+  if (share === undefined) return undefined;
+  const level = share >= 0.9 ? "critical" : share >= NEARLY_FULL ? "high" : "normal";
   const bar = h("span", { class: "bar" }, share > 0 && h("span", { style: `width: ${share * 100}%;` }));
   return h("span", { class: `meter ${level}` }, bar, h("span", {}, percent(share)));
 }

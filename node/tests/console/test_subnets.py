@@ -1,0 +1,117 @@
+"""The tables of subnets and hosts, and which pools count as full."""
+
+import csv
+
+import pytest
+from playwright.sync_api import expect
+from steps import fill, follow, navigate, press
+
+
+def create(cluster, tenant, kind, **fields):
+    cluster.request("POST", f"tenants/{tenant}/{kind}", fields)
+
+
+def column(page, heading):
+    return page.locator(f'tbody td[data-label="{heading}"]')
+
+
+def filter_by(page, text):
+    fill(page, Filter=text)
+    page.keyboard.press("Enter")
+
+
+def download(page, directory):
+    with page.expect_download() as started:
+        press(page, "Download CSV")
+    path = directory / started.value.suggested_filename
+    started.value.save_as(path)
+    with path.open(encoding="utf-8-sig", newline="") as file:
+        return path, list(csv.DictReader(file))
+
+
+@pytest.fixture
+def site(cluster, tenant):
+    """The site `berlin` with three subnets, one of them in a building, and a host in each. `lan` has a claim, too."""
+    create(cluster, tenant, "pools", name="berlin", cidrs=["10.1.0.0/16"])
+    create(cluster, tenant, "pools", name="annex", parent="berlin", cidr="10.1.128.0/17")
+    office = {"gateway": "first", "dhcpRanges": ["10.1.9.100-10.1.9.199"], "description": '=1+1, "Büro"'}
+    create(cluster, tenant, "pools", name="office", parent="berlin", cidr="10.1.9.0/24", parameters={"vlan": "100"}, **office)
+    create(cluster, tenant, "pools", name="voice", parent="berlin", cidr="10.1.10.0/29", usableOnly=True, labels={"vlan": "20"})
+    create(cluster, tenant, "pools", name="lab", parent="annex", cidr="10.1.200.0/24", usableOnly=True)
+    labels = {"dns-name": "pc.example.org", "mac": "02:00:5e:10:00:01", "rack": "r1"}
+    create(cluster, tenant, "claims", name="pc", pool="office", labels=labels, owner="it", description="@desk")
+    for name, pool in [("phone", "voice"), ("bench", "lab"), ("elsewhere", "lan")]:
+        create(cluster, tenant, "claims", name=name, pool=pool)
+
+
+def test_a_full_subnet_comes_first_and_divided_sites_are_not_full(visit, cluster, tenant):
+    for number in range(1, 7):
+        create(cluster, tenant, "pools", name=f"site{number}", cidrs=[f"10.{number}.0.0/24"])
+        for half in "ab":
+            create(cluster, tenant, "pools", name=f"net{number}{half}", parent=f"site{number}", prefixLength=25)
+    operations = [{"createClaim": {"name": f"host{number}", "pool": "net6b"}} for number in range(127)]
+    cluster.request("POST", f"tenants/{tenant}/batch", {"atomic": True, "operations": operations})
+    page = visit(tenant, "viewer")
+    expect(column(page, "Pool")).to_have_text(["net6b"])
+    expect(page.locator(".fullest .name")).to_have_text(["net6b"])
+    expect(page.locator("a:has(.critical, .high)").filter(has_text="site")).to_have_count(0)
+    follow(page, "1 nearly full")
+    expect(column(page, "Name")).to_have_text(["net6b"])
+    expect(column(page, "Full")).to_have_text(["99%"])
+    navigate(page, f"{tenant}/pools/site1")
+    expect(page.get_by_role("heading", level=1)).to_have_text("site1 10.1.0.0/24")
+
+
+@pytest.mark.usefixtures("site")
+def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
+    page = visit(tenant, "viewer")
+    follow(page, "Subnets")
+    names = column(page, "Name")
+    expect(names).to_have_text(["lan", "office", "voice", "lab"])
+    cells = ["office", "10.1.9.0/24", "100", "10.1.9.1", "10.1.9.100-10.1.9.199", "1", "152", "<1%", '=1+1, "Büro"']
+    expect(page.locator("tbody tr").nth(1).locator("td")).to_have_text(cells)
+    page.get_by_role("combobox", name="Site").select_option("berlin")
+    for heading, order in [("VLAN", "voice office lab"), ("VLAN", "office voice lab"), ("Free", "lab office voice")]:
+        follow(page, heading)
+        expect(names).to_have_text(order.split())
+    for text, found in [("BURO", "office"), ("vlan 20", "voice"), ("10.1.200.7", "lab"), ("10.1.8.0/22 voi", "voice")]:
+        filter_by(page, text)
+        expect(names).to_have_text([found])
+    create(cluster, tenant, "claims", name="second", pool="voice")
+    expect(column(page, "Full")).to_have_text(["33%"])
+    page.goto(page.url.replace("site=berlin", "site=typo"))
+    expect(page.get_by_text("no pool typo")).to_be_visible()
+
+
+@pytest.mark.usefixtures("site")
+def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path):
+    page = visit(f"{tenant}/pools/berlin?tab=subnets", "viewer")
+    expect(column(page, "Name")).to_have_text(["office", "voice", "lab"])
+    subnets_file, subnets = download(page, tmp_path)
+    assert (subnets[0]["Note"], subnets[0]["Free"]) == ('\'=1+1, "Büro"', "152")
+    follow(page, "All hosts")
+    expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
+    follow(page, "Name")
+    expect(column(page, "Name")).to_have_text(["bench", "pc", "phone"])
+    hosts_file, hosts = download(page, tmp_path)
+    assert [host["description"] for host in hosts] == ["", "'@desk", ""]
+    filter_by(page, "0200.5E10.0001")
+    expect(column(page, "Name")).to_have_text(["pc"])
+    cluster.request("PATCH", f"tenants/{tenant}/claims/pc", {"description": "moved"})
+    expect(column(page, "Note")).to_have_text(["moved"])
+
+    copy = f"{tenant}-copy"
+    cluster.request("POST", "tenants", {"name": copy})
+    for file in [subnets_file, hosts_file]:
+        cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")
+    pools = {pool["name"]: pool for pool in cluster.request("GET", f"tenants/{copy}/pools")["items"]}
+    resolved = {name: [(one["cidr"], one.get("gateway")) for one in pool["status"]["cidrs"]] for name, pool in pools.items()}
+    assert resolved == {
+        "office": [("10.1.9.0/24", "10.1.9.1")],
+        "voice": [("10.1.10.0/29", None)],
+        "lab": [("10.1.200.0/24", None)],
+    }
+    assert (pools["office"]["description"], pools["office"]["status"]["blocks"]["available"]) == ('=1+1, "Büro"', "152")
+    old, new = (cluster.request("GET", f"tenants/{one}/claims/pc") for one in [tenant, copy])
+    assert (new["labels"], new["owner"], new["description"]) == (old["labels"], "it", "@desk")
+    assert new["status"]["allocatedCIDR"] == old["status"]["allocatedCIDR"]

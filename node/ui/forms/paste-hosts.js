@@ -150,9 +150,10 @@ function readRow(row, table, takesNextFree) {
     return unclear(`${texts.join(", ")} is not the address of a host. Add subnets first.`);
   if (new Set(texts.map((text) => text.includes(":"))).size < texts.length)
     return unclear("Two columns have addresses of one family. Paste one table at a time.");
-  const stated = [...textsOf(cells, "mask").filter((text) => readMask(text) === undefined), ...textsOf(cells, "network")];
-  const wrong = stated.find((text) => ![place?.subnet, place?.subnet.split("/")[0]].includes(text));
-  if (wrong) return unclear(`"${wrong}" is not the subnet of the row's pool.`);
+  const wrong =
+    textsOf(cells, "mask").find((text) => readMask(text) === undefined) ??
+    textsOf(cells, "network").find((text) => ![place?.subnet, place?.subnet.split("/")[0]].includes(text));
+  if (wrong) return unclear(`"${wrong}" is not the mask or subnet of the row's pool.`);
   for (const { first, length = first.bits } of spans) {
     const { subnet, pool } = placeAround(first) ?? {};
     if (length !== first.bits && !subnet?.endsWith(`/${length}`))

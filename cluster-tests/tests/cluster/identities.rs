@@ -73,7 +73,7 @@ impl JwtSigningKey {
         )
     }
 
-    fn sign(&self, header: &Value, claims: &Value) -> Result<String> {
+    pub(crate) fn sign(&self, header: &Value, claims: &Value) -> Result<String> {
         let header = base64url(header.to_string().as_bytes())?;
         let message = format!("{header}.{}", base64url(claims.to_string().as_bytes())?);
         let file = self.file.to_str().context("a path")?;
@@ -251,7 +251,7 @@ async fn service_account_is_authenticated_by_jwt() -> Result<()> {
         ),
         (old.sign(&header("HS256"), &good)?, "algorithm"),
         (old.sign(&header("ES256"), &good)?, "algorithm"),
-        (unsigned, "is malformed"),
+        (unsigned, "algorithm `none`"),
         (
             format!("{message}.{}", base64url(&[7; 256])?),
             "signature is invalid",

@@ -6,10 +6,11 @@ use std::slice;
 use allocator::access::{Bearer, Identity};
 use allocator::name::Name;
 use api::problem::{Code, Problem};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use futures::future::join_all;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Validation, decode, decode_header};
+use jsonwebtoken::{DecodingKey, Validation, decode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -20,6 +21,7 @@ use super::signature;
 /// The clock skew allowed between issuer and node, in seconds.
 const CLOCK_SKEW_SECONDS_MAX: u64 = 30;
 const MALFORMED_TOKEN_REASON: &str = "it is malformed";
+const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
 /// The identity in a verified JWT.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +31,8 @@ pub(super) struct VerifiedJwtClaims {
     groups: Vec<Box<str>>,
     /// The claim in which the groups were looked for.
     groups_claim: Box<str>,
+    /// Whether the issuer left the groups out, and says where to fetch them.
+    has_group_overage: bool,
     /// The Kubernetes node that runs the token's pod.
     pub(super) node: Option<Name>,
     pub(super) ends_at_ms: u64,
@@ -37,10 +41,16 @@ pub(super) struct VerifiedJwtClaims {
 impl VerifiedJwtClaims {
     /// The refusal for a valid token that no binding matches.
     pub(super) fn no_binding_problem(&self) -> Problem {
+        let (count, claim) = (self.groups.len(), &self.groups_claim);
+        let cause = if self.has_group_overage {
+            format!(
+                "the issuer left the claim `{claim}` out of the token, as Entra ID does for a user with too many groups (group overage). Have it include only the groups that are assigned to the application, or use app roles"
+            )
+        } else {
+            format!("the token has {count} in its claim `{claim}`")
+        };
         Problem::unauthenticated(format!(
-            "No role binding matches your subject or any of your groups: the token has {} in its claim `{}`.",
-            self.groups.len(),
-            self.groups_claim
+            "No role binding matches your subject or any of your groups: {cause}."
         ))
         .with("issuer", &*self.issuer)
         .with("subject", &*self.subject)
@@ -74,10 +84,35 @@ struct JwtClaims {
 }
 
 #[derive(Deserialize)]
-struct JwtIssuerAndAudience {
+struct UnverifiedClaims {
     iss: String,
     #[serde(default)]
     aud: Value,
+    #[serde(default)]
+    events: Value,
+}
+
+/// `jsonwebtoken`'s header type cannot name an algorithm that it does not know.
+#[derive(Deserialize)]
+struct JwtHeader {
+    alg: String,
+    kid: Option<String>,
+    typ: Option<String>,
+}
+
+impl JwtHeader {
+    fn parse(token: &str) -> Option<Self> {
+        let bytes = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').next()?);
+        serde_json::from_slice(&bytes.ok()?).ok()
+    }
+}
+
+/// Why a token was not decoded.
+enum DecodeFailure {
+    /// None of the keys verifies it. A newer key may.
+    Key(&'static str),
+    /// No other key would help.
+    Token(&'static str),
 }
 
 /// The configured JWT issuers with their keys.
@@ -123,7 +158,7 @@ impl JwtIssuers {
     pub(super) async fn verify_token(&self, token: &str) -> Result<VerifiedJwtClaims, Problem> {
         let invalid =
             |reason: &str| Problem::unauthenticated(format!("The token is not valid: {reason}."));
-        let JwtIssuerAndAudience { iss, aud } =
+        let UnverifiedClaims { iss, aud, events } =
             insecure_decode_claims(token).map_err(|_| invalid(MALFORMED_TOKEN_REASON))?;
         // One issuer may be configured twice, such as for the console and for scripts. The audience tells them apart.
         let audiences = aud.as_array().map_or(slice::from_ref(&aud), Vec::as_slice);
@@ -132,29 +167,31 @@ impl JwtIssuers {
         let known = known.min_by_key(|(issuer, _)| !issuer.audiences.iter().any(is_audience));
         let (issuer, keys) =
             known.ok_or_else(|| invalid("its issuer is not configured on this node"))?;
-        let header = decode_header(token).map_err(|_| invalid(MALFORMED_TOKEN_REASON))?;
-        if !signature::JWT_ALGORITHMS.contains(&header.alg) {
-            return Err(invalid("its algorithm is not supported"));
+        let header = JwtHeader::parse(token).ok_or_else(|| invalid(MALFORMED_TOKEN_REASON))?;
+        if is_logout_token(&header, &events) {
+            return Err(invalid("it is a logout token"));
         }
-        let mut validation = Validation::new(header.alg);
+        let algorithm = signature::accepted_algorithm(&header.alg).map_err(|why| invalid(&why))?;
+        let mut validation = Validation::new(algorithm);
         validation.leeway = CLOCK_SKEW_SECONDS_MAX;
         validation.validate_nbf = true;
         validation.set_audience(&issuer.audiences);
         validation.set_issuer(&[&issuer.name]);
         validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-        let mut reason = "none of its issuer's keys fits";
-        let keys = keys.find_or_await_reload(header.kid.as_deref()).await;
-        for key in keys.map_err(|why| keys_unavailable_problem(issuer, why))? {
-            match decode::<JwtClaims>(token, &key, &validation) {
-                Ok(data) => {
-                    return issuer
-                        .to_verified_claims(&data.claims)
-                        .map_err(|why| invalid(&why));
-                }
-                Err(error) => reason = jwt_rejection_reason(error.kind()),
-            }
+        let id = header.kid.as_deref();
+        let mut decoded = decode_with_any_key(token, &keys.find(id), &validation);
+        // Some issuers keep the id when they replace a key, so a known id is no proof that the key is current.
+        if matches!(decoded, Err(DecodeFailure::Key(_))) {
+            let current = keys.reload_and_find(id).await;
+            let current = current.map_err(|why| keys_unavailable_problem(issuer, why))?;
+            decoded = decode_with_any_key(token, &current, &validation);
         }
-        Err(invalid(reason))
+        match decoded {
+            Ok(claims) => issuer
+                .to_verified_claims(&claims)
+                .map_err(|why| invalid(&why)),
+            Err(DecodeFailure::Key(reason) | DecodeFailure::Token(reason)) => Err(invalid(reason)),
+        }
     }
 }
 
@@ -172,6 +209,10 @@ impl Issuer {
             Some(Value::String(group)) => vec![group.as_str()],
             _ => Vec::new(),
         };
+        // Entra ID then sends a distributed claim (OpenID Connect Core §5.6.2), or `hasgroups` in the implicit flow.
+        let distributed = claims.others.get("_claim_names");
+        let is_elsewhere = distributed.is_some_and(|names| names.get(&self.groups).is_some())
+            || (self.groups == "groups" && claims.others.get("hasgroups") == Some(&json!(true)));
         let node = claims.others.get("kubernetes.io");
         let node = node.and_then(|claims| claims["node"]["name"].as_str());
         #[expect(
@@ -183,12 +224,39 @@ impl Issuer {
         Ok(VerifiedJwtClaims {
             issuer: self.name.as_str().into(),
             subject: subject.into(),
+            has_group_overage: is_elsewhere && groups.is_empty(),
             groups: groups.into_iter().map(Box::from).collect(),
             groups_claim: self.groups.as_str().into(),
             node: node.and_then(|node| Name::new(node).ok()),
             ends_at_ms: ends_at_ms.saturating_add(CLOCK_SKEW_SECONDS_MAX * 1_000),
         })
     }
+}
+
+/// A logout token has the issuer, audience and signature of an ID token. Its event marks it, and its type may (`OpenID` Connect
+/// Back-Channel Logout 1.0, section 2.4).
+fn is_logout_token(header: &JwtHeader, events: &Value) -> bool {
+    let media_type = header.typ.as_deref().unwrap_or_default().to_lowercase();
+    media_type.trim_start_matches("application/") == "logout+jwt"
+        || events.get(LOGOUT_EVENT).is_some()
+}
+
+fn decode_with_any_key(
+    token: &str,
+    keys: &[DecodingKey],
+    validation: &Validation,
+) -> Result<JwtClaims, DecodeFailure> {
+    let mut failure = DecodeFailure::Key("none of its issuer's keys fits");
+    for key in keys {
+        match decode(token, key, validation) {
+            Ok(data) => return Ok(data.claims),
+            Err(error) => failure = classify_decode_error(error.kind()),
+        }
+        if matches!(failure, DecodeFailure::Token(_)) {
+            break;
+        }
+    }
+    Err(failure)
 }
 
 /// The claim of that name, or else at that path. Names may contain dots themselves, as in
@@ -217,14 +285,16 @@ fn keys_unavailable_problem(issuer: &Issuer, why: SigningKeysUnavailable) -> Pro
     Problem::new(Code::Stale, detail)
 }
 
-fn jwt_rejection_reason(kind: &ErrorKind) -> &'static str {
+fn classify_decode_error(kind: &ErrorKind) -> DecodeFailure {
+    use DecodeFailure::{Key, Token};
     match kind {
-        ErrorKind::ExpiredSignature => "it has expired",
-        ErrorKind::ImmatureSignature => "it is not valid yet",
-        ErrorKind::InvalidAudience => "it is for another audience",
-        ErrorKind::InvalidSignature => "its signature is invalid",
-        ErrorKind::InvalidAlgorithm => "its algorithm does not match the key",
-        ErrorKind::MissingRequiredClaim(_) => "it lacks exp, iss, aud or sub",
-        _ => "it is malformed",
+        ErrorKind::InvalidSignature => Key("its signature is invalid"),
+        ErrorKind::InvalidAlgorithm => Key("its algorithm does not match the key"),
+        ErrorKind::InvalidRsaKey(_) => Key("its issuer's RSA key has fewer than 2,048 bits"),
+        ErrorKind::ExpiredSignature => Token("it has expired"),
+        ErrorKind::ImmatureSignature => Token("it is not valid yet"),
+        ErrorKind::InvalidAudience => Token("it is for another audience"),
+        ErrorKind::MissingRequiredClaim(_) => Token("it lacks exp, iss, aud or sub"),
+        _ => Token(MALFORMED_TOKEN_REASON),
     }
 }

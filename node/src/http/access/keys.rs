@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use serde::Deserialize;
@@ -78,16 +79,12 @@ impl IssuerSigningKeys {
         }
     }
 
-    /// The keys with that id, or all if the token names none. An unknown id triggers a refresh, so
-    /// that the first token of a new key is valid. Empty if the issuer has no such key.
-    pub(super) async fn find_or_await_reload(
+    /// Reloads the keys, so that the first token of a new key is valid, and returns those that `find` then has. Empty if the
+    /// issuer has no such key.
+    pub(super) async fn reload_and_find(
         &self,
         id: Option<&str>,
     ) -> Result<Vec<DecodingKey>, SigningKeysUnavailable> {
-        let found = self.find(id);
-        if !found.is_empty() {
-            return Ok(found);
-        }
         let asked = Some(Instant::now());
         if let Ok(_waiting) = self.waiting.try_acquire() {
             let mut changes = self.known.subscribe();
@@ -112,7 +109,8 @@ impl IssuerSigningKeys {
         }
     }
 
-    fn find(&self, id: Option<&str>) -> Vec<DecodingKey> {
+    /// The keys with that id, or all if the token names none.
+    pub(super) fn find(&self, id: Option<&str>) -> Vec<DecodingKey> {
         let known = self.known.borrow();
         let is_meant =
             |key: &&JwtSigningKey| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
@@ -203,7 +201,8 @@ fn parse_signing_keys(set: &[u8]) -> serde_json::Result<Vec<JwtSigningKey>> {
         keys: Vec<Value>,
     }
     let set: JwksDocument = serde_json::from_slice(set)?;
-    let keys = set.keys.into_iter().filter_map(|key| {
+    let keys = set.keys.into_iter().filter_map(|mut key| {
+        normalize_key_integers(&mut key)?;
         let key: Jwk = serde_json::from_value(key).ok()?;
         // Keycloak lists its encryption keys, too (RFC 7517 §4.2).
         let signs = matches!(
@@ -216,4 +215,67 @@ fn parse_signing_keys(set: &[u8]) -> serde_json::Result<Vec<JwtSigningKey>> {
         })
     });
     Ok(keys.collect())
+}
+
+/// Rewrites a key's integers as RFC 7518 §6 requires. Some issuers add a zero byte for the sign, drop the leading zeros of a
+/// coordinate, or use plain base64. `None` if one is missing or is not base64.
+fn normalize_key_integers(key: &mut Value) -> Option<()> {
+    let (names, size_min) = match (key["kty"].as_str(), key["crv"].as_str()) {
+        (Some("RSA"), _) => (["n", "e"], 0),
+        (Some("EC"), Some("P-256")) => (["x", "y"], 32),
+        (Some("EC"), Some("P-384")) => (["x", "y"], 48),
+        _ => return Some(()),
+    };
+    for name in names {
+        let text = key[name].as_str()?.trim_end_matches('=');
+        let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.replace('+', "-").replace('/', "_"));
+        let digits: Vec<u8> = bytes.ok()?.into_iter().skip_while(|it| *it == 0).collect();
+        let padding = vec![0; usize::saturating_sub(size_min, digits.len())];
+        let integer = [padding, digits].concat();
+        key[name] = BASE64_URL_SAFE_NO_PAD.encode(integer).into();
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::prelude::BASE64_STANDARD;
+    use jsonwebtoken::DecodingKeyKind;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use serde_json::json;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_key_is_the_same_however_its_integers_are_written(
+            first in 1..=u8::MAX,
+            rest in vec(any::<u8>(), 29..32),
+            zeros in 0..3_usize,
+            is_plain_base64 in any::<bool>(),
+        ) {
+            let digits = [vec![first], rest].concat();
+            let bytes = [vec![0; zeros], digits.clone()].concat();
+            let text = if is_plain_base64 {
+                BASE64_STANDARD.encode(bytes)
+            } else {
+                BASE64_URL_SAFE_NO_PAD.encode(bytes)
+            };
+            let set = json!({ "keys": [
+                { "kty": "RSA", "n": text, "e": text },
+                { "kty": "EC", "crv": "P-256", "x": text, "y": text },
+                7,
+            ] });
+            let keys = parse_signing_keys(set.to_string().as_bytes()).unwrap();
+            let is_minimal = matches!(
+                keys[0].key.kind(),
+                DecodingKeyKind::RsaModulusExponent { n, e } if *n == digits && *e == digits
+            );
+            prop_assert!(is_minimal);
+            let coordinate = [vec![0; 32 - digits.len()], digits].concat();
+            let point = [vec![4], coordinate.clone(), coordinate].concat();
+            prop_assert_eq!(keys[1].key.try_get_as_bytes().unwrap(), &point[..]);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature as ring;
 
 /// The accepted algorithms. None is symmetric.
-pub(super) const JWT_ALGORITHMS: [Algorithm; 9] = [
+const JWT_ALGORITHMS: [Algorithm; 9] = [
     Algorithm::RS256,
     Algorithm::RS384,
     Algorithm::RS512,
@@ -19,11 +19,27 @@ pub(super) const JWT_ALGORITHMS: [Algorithm; 9] = [
     Algorithm::EdDSA,
 ];
 
+/// 2,048 bits.
+const RSA_MODULUS_BYTES_MIN: usize = 256;
+
 static JWT_CRYPTO_PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
     verifier_factory: |algorithm, key| Ok(Box::new(JwtSignatureVerifier::new(*algorithm, key)?)),
     key_utils: KeyUtils::new_unimplemented(),
 };
+
+/// The accepted algorithm of that name, or why a token that names it is refused.
+pub(super) fn accepted_algorithm(name: &str) -> Result<Algorithm, String> {
+    let known = name.parse().ok();
+    let accepted = known.filter(|it| JWT_ALGORITHMS.contains(it));
+    accepted.ok_or_else(|| {
+        let all = JWT_ALGORITHMS.map(|it| format!("{it:?}")).join(", ");
+        let name = name.escape_default().to_string();
+        format!(
+            "its algorithm `{name:.16}` is not supported; the issuer must sign with one of {all}"
+        )
+    })
+}
 
 /// Installs this verifier for `jsonwebtoken`, once per process.
 pub(super) fn install_jwt_verifier() {
@@ -39,6 +55,11 @@ impl JwtSignatureVerifier {
     fn new(algorithm: Algorithm, key: &DecodingKey) -> Result<Self, Error> {
         if key.family() != algorithm.family() {
             return Err(ErrorKind::InvalidAlgorithm.into());
+        }
+        if let DecodingKeyKind::RsaModulusExponent { n, .. } = key.kind()
+            && n.len() < RSA_MODULUS_BYTES_MIN
+        {
+            return Err(ErrorKind::InvalidRsaKey("too short".to_owned()).into());
         }
         Ok(Self {
             algorithm,

@@ -4,13 +4,15 @@
 
 use std::ops::Range;
 
+use crate::proxy::hide_credentials;
+
 /// A parser's error message, preceded by the look-alike character that probably caused it. `span` is the error's
-/// byte range in `text`.
+/// byte range in `text`. The message quotes a line of the file, so the credentials of URLs are hidden.
 pub fn explain(message: &str, text: &str, span: Option<Range<usize>>) -> String {
-    let message = message.trim_end();
+    let message = hide_credentials(message.trim_end());
     match span.and_then(|span| explain_confusable(text, &span)) {
         Some(cause) => format!("{cause}\n{message}"),
-        None => message.to_owned(),
+        None => message,
     }
 }
 

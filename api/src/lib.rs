@@ -26,6 +26,7 @@ pub mod plural;
 mod pool;
 pub mod pool_selector;
 pub mod problem;
+pub mod proxy;
 pub mod reply;
 pub mod requests;
 mod resource;

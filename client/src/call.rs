@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use api::headers;
+use reqwest::NoProxy;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use serde::de::DeserializeOwned;
@@ -14,7 +15,7 @@ use crate::error::{unexpected_response_error, unknown_outcome_error};
 use crate::request::{Request, RetrySafety};
 use crate::retry::{AttemptResult, RetryDecision, decide_retry};
 use crate::timeout_error::AttemptFailureTracker;
-use crate::{Answer, Client, Consistency, Error, InvalidOptions, Options, Trust};
+use crate::{Answer, Client, Consistency, Error, InvalidOptions, Options, Proxy, Trust};
 
 /// The state that clones of a client share.
 #[derive(Debug)]
@@ -30,7 +31,11 @@ pub(crate) struct SharedClientState {
 }
 
 impl SharedClientState {
-    pub(crate) fn new(options: &Options, trust: &Trust) -> Result<Self, InvalidOptions> {
+    pub(crate) fn new(
+        options: &Options,
+        trust: &Trust,
+        proxy: &Proxy,
+    ) -> Result<Self, InvalidOptions> {
         if options.endpoints.is_empty() {
             return Err(InvalidOptions::NoEndpoint);
         }
@@ -48,13 +53,22 @@ impl SharedClientState {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
-        // Ignore proxy environment variables: the operator's endpoints are contacted directly.
-        let http = reqwest::Client::builder()
+        let hops = if proxy.is_set() { 2 } else { 1 };
+        // Environment variables apply only through `proxy`.
+        let mut http = reqwest::Client::builder()
             .no_proxy()
             .redirect(Policy::none())
-            .connect_timeout(options.connect_timeout)
+            .connect_timeout(options.connect_timeout.saturating_mul(hops))
             .tcp_nodelay(true)
             .default_headers(headers);
+        let routes = [
+            proxy.http.as_deref().map(reqwest::Proxy::http),
+            proxy.https.as_deref().map(reqwest::Proxy::https),
+        ];
+        for route in routes.into_iter().flatten() {
+            let route = route.map_err(|error| InvalidOptions::Http(error.without_url()))?;
+            http = http.proxy(route.no_proxy(NoProxy::from_string(&proxy.exceptions)));
+        }
         let http = trust.configure_client(http, is_secure)?;
         let http = http.build().map_err(InvalidOptions::Http)?;
         Ok(Self {

@@ -56,6 +56,11 @@ impl Error {
         }
     }
 
+    /// Whether the proxy could not be reached, or did not connect to an `https` endpoint.
+    pub fn is_proxy_failure(&self) -> bool {
+        matches!(self, Self::Unreachable { source, .. } if is_tunnel_error(source))
+    }
+
     /// The code of that problem.
     pub fn code(&self) -> Option<&str> {
         self.problem().map(|problem| problem.code.as_str())
@@ -107,8 +112,17 @@ fn describe_connection_error(error: &(dyn std::error::Error + 'static)) -> Strin
         None if cause.contains("invalid peer certificate") => {
             "the node's certificate was refused".to_owned()
         }
+        None if is_tunnel_error(error) => {
+            "no endpoint could be reached through the proxy".to_owned()
+        }
         None => "no endpoint could be reached before the deadline".to_owned(),
     }
+}
+
+/// The HTTP library does not export this error's type.
+fn is_tunnel_error(error: &(dyn std::error::Error + 'static)) -> bool {
+    let mut causes = std::iter::successors(Some(error), |&cause| cause.source());
+    causes.any(|cause| cause.to_string().starts_with("tunnel error"))
 }
 
 /// The error for a response that is not from this API.

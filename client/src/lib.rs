@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use call::SharedClientState;
 
+pub use api::proxy::{InvalidProxy, Proxy};
 pub use backup::Backup;
 pub use error::{Error, InvalidOptions};
 pub use operations::{Filter, FreeBlocks};
@@ -69,8 +70,20 @@ impl Client {
     /// # Errors
     /// As for [`Client::new`], and if no CA certificate could be loaded.
     pub fn trusting(options: &Options, trust: &Trust) -> Result<Self, InvalidOptions> {
+        Self::through_proxy(options, trust, &Proxy::default())
+    }
+
+    /// Like [`Client::trusting`], through a proxy. The connect timeout then counts twice, once for each hop.
+    ///
+    /// # Errors
+    /// As for [`Client::trusting`].
+    pub fn through_proxy(
+        options: &Options,
+        trust: &Trust,
+        proxy: &Proxy,
+    ) -> Result<Self, InvalidOptions> {
         let (deadline, consistency) = (options.deadline, options.consistency);
-        let shared = Arc::new(SharedClientState::new(options, trust)?);
+        let shared = Arc::new(SharedClientState::new(options, trust, proxy)?);
         Ok(Self {
             shared,
             deadline,

@@ -1,6 +1,7 @@
 """The provider's resources, data sources and errors."""
 
 import json
+import socket
 
 import pytest
 from workspace import BEFORE_DESTROY, Workspace, block, claim
@@ -340,6 +341,22 @@ def test_the_token_is_in_neither_the_state_nor_the_log(tofu, tenant):
     log = tofu.write(claim("web")).run("apply")
     assert "ConfigureProvider" in log and tenant.token not in log
     assert tenant.token not in (tofu.directory / "terraform.tfstate").read_text()
+
+
+def test_a_proxy_is_used_only_if_the_provider_has_one(tofu):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        tofu.environment["HTTPS_PROXY"] = f"http://jo:hunter2@{address}"
+        tofu.apply(claim("web"))
+        for settings, expected in [
+            ({"proxy": "env"}, "through the proxy"),
+            ({"proxy": "socks5://127.0.0.1"}, "Invalid proxy"),
+            ({"endpoints": [f"https://{address}"]}, 'HTTPS_PROXY is set, but applies only with proxy = "env"'),
+        ]:
+            tofu.provider = {"workspace": "main", "timeout_seconds": 1} | settings
+            output = tofu.write(claim("web")).run("plan", status=1)
+            assert expected in output and "hunter2" not in output
 
 
 def test_a_token_of_another_tenant_removes_nothing_from_the_state(tofu, tenant):

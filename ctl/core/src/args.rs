@@ -6,6 +6,7 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::fields::{Labels, PoolRef};
 use api::pool_selector::PoolSelector;
+use api::proxy::hide_credentials;
 use api::requests::path;
 use clap::{Args, ValueEnum};
 use client::Filter;
@@ -61,6 +62,14 @@ pub struct Global {
         value_name = "PATH"
     )]
     pub cert: Option<PathBuf>,
+    /// HTTP proxy
+    #[arg(
+        help = "HTTP proxy: its URL, `env` for HTTPS_PROXY, HTTP_PROXY and NO_PROXY, or `none` [env: IPAMCTL_PROXY] [default: none]",
+        long,
+        global = true,
+        value_name = "URL"
+    )]
+    pub proxy: Option<String>,
     /// Request timeout, including retries
     #[arg(long, global = true, default_value_t = 15, value_parser = parse_timeout, value_name = "DURATION")]
     pub timeout: u64,
@@ -82,6 +91,7 @@ impl Global {
             ("token-file", path(&self.token_file)),
             ("ca-file", path(&self.ca_file)),
             ("cert", path(&self.cert)),
+            ("proxy", self.proxy.as_deref().map(hide_credentials)),
         ];
         let quoted = |(flag, value): (_, Option<String>)| {
             Some(format!(" --{flag}='{}'", value?.replace('\'', r"'\''")))

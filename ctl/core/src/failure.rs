@@ -19,6 +19,7 @@ use std::io::{self, Write};
 use api::Problem;
 use api::plural::counted;
 use api::problem::{Code, field_message};
+use api::proxy::variable_with_proxy;
 use thiserror::Error;
 
 use crate::sanitize::printable;
@@ -156,11 +157,14 @@ impl CliError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Client(client::Error::Refused(problem)) => problem_hint(problem),
+            Self::Client(error) if error.is_proxy_failure() => {
+                Some("check the proxy, its credentials, and that it allows CONNECT to this port; it comes from --proxy, IPAMCTL_PROXY or the configuration file".to_owned())
+            }
             Self::Client(client::Error::Unreachable { source, .. }) if !source.is_connect() => {
                 Some("the endpoint accepted the connection but did not respond in time; try a longer --timeout".to_owned())
             }
             Self::Client(client::Error::Unreachable { source, .. }) => {
-                Some(connection_hint(source).to_owned())
+                Some(connection_hint(source))
             }
             Self::Client(client::Error::OutcomeUnknown { .. }) => {
                 Some("check whether the change was applied; a claim can be repeated with the same name".to_owned())
@@ -168,6 +172,9 @@ impl CliError {
             Self::Fenced { again, .. } => Some(again.clone()),
             Self::Stopped { .. } => {
                 Some("repeat the command when the cluster is available; completed changes are kept".to_owned())
+            }
+            Self::Client(client::Error::Unexpected { status: 407, .. }) => {
+                Some("the proxy requires a valid user and password: http://USER:PASSWORD@HOST:PORT".to_owned())
             }
             Self::Client(client::Error::Unexpected { .. }) => {
                 Some("check that this is the HTTP address of an ipamd node, of a version that this ipamctl supports".to_owned())
@@ -208,10 +215,10 @@ fn print_problem(problem: &Problem, to: &mut impl Write) -> io::Result<()> {
 }
 
 /// The HTTP library wraps TLS errors in several layers, so they are recognized by their text.
-fn connection_hint(error: &dyn std::error::Error) -> &'static str {
+fn connection_hint(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |cause| (*cause).source());
     let cause = causes.last().map(ToString::to_string).unwrap_or_default();
-    if cause.contains("not valid for name") {
+    let hint = if cause.contains("not valid for name") {
         "use a host name or address that the node's certificate names"
     } else if cause.contains("UnknownIssuer") || cause.contains("BadSignature") {
         "--ca-file or IPAMCTL_CA_FILE must name the CA that signed the node's certificate"
@@ -219,9 +226,14 @@ fn connection_hint(error: &dyn std::error::Error) -> &'static str {
         "check the node's certificate, and the clock of this host"
     } else if cause.contains("InvalidContentType") {
         "this port does not speak TLS; check whether the endpoint should begin with http://"
+    } else if let Some(variable) = variable_with_proxy() {
+        return format!(
+            "check that a node listens there; {variable} is set, but applies only with --proxy env or IPAMCTL_PROXY=env"
+        );
     } else {
-        "check that a node listens there; the address comes from --endpoint, IPAMCTL_ENDPOINTS or the configuration file"
-    }
+        "check that a node listens there, and that any --proxy is up; the address comes from --endpoint, IPAMCTL_ENDPOINTS or the configuration file"
+    };
+    hint.to_owned()
 }
 
 fn problem_hint(problem: &Problem) -> Option<String> {

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use allocator::name::Name;
-use client::{Client, Consistency, Options, Trust};
+use client::{Client, Consistency, Options, Proxy, Trust};
 use serde::Deserialize;
 
 use crate::args::Global;
@@ -38,6 +38,8 @@ struct ClusterConfig {
     ca_file: Option<PathBuf>,
     /// The client certificate.
     cert: Option<PathBuf>,
+    /// The HTTP proxy.
+    proxy: Option<String>,
 }
 
 /// The configuration file, `$XDG_CONFIG_HOME/ipamctl/config.toml`, else under `~/.config`: one cluster, or several by name.
@@ -56,6 +58,7 @@ struct ConfigFile {
     token_command: Option<String>,
     ca_file: Option<PathBuf>,
     cert: Option<PathBuf>,
+    proxy: Option<String>,
 }
 
 impl ConfigFile {
@@ -70,6 +73,7 @@ impl ConfigFile {
                 token_command: self.token_command,
                 ca_file: self.ca_file,
                 cert: self.cert,
+                proxy: self.proxy,
             });
         };
         let mut contexts = self.contexts;
@@ -94,6 +98,8 @@ struct Environment {
     ca_file: Option<PathBuf>,
     /// `IPAMCTL_CERT`
     cert: Option<PathBuf>,
+    /// `IPAMCTL_PROXY`
+    proxy: Option<String>,
     /// `IPAMCTL_CONTEXT`
     context: Option<String>,
 }
@@ -114,6 +120,7 @@ impl Environment {
             token_file: given("IPAMCTL_TOKEN_FILE").map(PathBuf::from),
             ca_file: given("IPAMCTL_CA_FILE").map(PathBuf::from),
             cert: given("IPAMCTL_CERT").map(PathBuf::from),
+            proxy: text("IPAMCTL_PROXY")?,
             context: text("IPAMCTL_CONTEXT")?,
         })
     }
@@ -130,6 +137,8 @@ pub struct Settings {
     pub ca_pem: Option<Vec<u8>>,
     /// The client certificate and its key, in PEM format.
     pub certificate: Option<Vec<u8>>,
+    /// The HTTP proxy.
+    pub proxy: Proxy,
     /// See [`Global::connection_flags`].
     pub connection_flags: String,
     trust: Trust,
@@ -206,7 +215,14 @@ impl Settings {
             }
             None => trust,
         };
+        let proxy = match (&global.proxy, &variables.proxy, &file.proxy) {
+            (Some(text), ..) => parse_proxy("--proxy", text)?,
+            (None, Some(text), _) => parse_proxy("IPAMCTL_PROXY", text)?,
+            (None, None, Some(text)) => parse_proxy("the configuration file", text)?,
+            (None, None, None) => Proxy::default(),
+        };
         Ok(Self {
+            proxy,
             ca_pem,
             certificate,
             trust,
@@ -234,7 +250,7 @@ impl Settings {
             consistency: Consistency::Linearizable,
             ..Options::new(endpoints)
         };
-        Ok(Client::trusting(&options, &self.trust)?)
+        Ok(Client::through_proxy(&options, &self.trust, &self.proxy)?)
     }
 
     /// The tenant, for commands that can do without one.
@@ -254,6 +270,12 @@ impl Settings {
             CliError::Usage(reason.to_owned())
         })
     }
+}
+
+/// Parses a proxy setting. The error names its `source` and not its text, which may have a password.
+pub fn parse_proxy(source: &str, text: &str) -> Result<Proxy, CliError> {
+    let proxy = text.parse();
+    proxy.map_err(|error| CliError::Usage(format!("{source} is not valid: {error}")))
 }
 
 /// The path of the configuration file.

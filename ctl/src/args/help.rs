@@ -16,7 +16,7 @@ const HELP_TEMPLATE: &str =
 /// Some commands, a heading, and the rarer flags that appear under it. A flag that is not listed is a common one.
 #[rustfmt::skip]
 const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
-    (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert timeout"),
+    (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert proxy timeout"),
     (POOL_CREATE_AND_EDIT, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
     (POOL_CREATE_AND_EDIT, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
     (POOL_CREATE_AND_EDIT, "DHCP", "dhcp-range no-dhcp-ranges dhcp-grace reclaim"),

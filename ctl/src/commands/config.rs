@@ -1,14 +1,16 @@
 //! `ipamctl config`: lists and edits the clusters in the configuration file, preserving its comments and order.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use api::proxy::hide_credentials;
 use ctl_core::args::{Format, Global};
 use ctl_core::failure::CliError;
 use ctl_core::input::text;
 use ctl_core::output::{self, Column, Output, Row, columns};
-use ctl_core::settings::config_path;
+use ctl_core::settings::{config_path, parse_proxy};
 use serde::Serialize;
 use toml_edit::{Array, DocumentMut, Item, Table, TomlError, value};
 
@@ -124,6 +126,9 @@ fn set_config_context(
     global: &Global,
     token_command: Option<String>,
 ) -> Result<(), CliError> {
+    if let Some(text) = &global.proxy {
+        parse_proxy("--proxy", text)?;
+    }
     let is_first = !file.contains_key("contexts");
     let contexts = file.entry("contexts").or_insert_with(|| {
         let mut table = Table::new();
@@ -147,6 +152,7 @@ fn set_config_context(
         ("tenant", global.tenant.as_ref().map(ToString::to_string)),
         ("ca_file", global.ca_file.as_ref().map(absolute)),
         ("cert", global.cert.as_ref().map(absolute)),
+        ("proxy", global.proxy.clone()),
         ("token_file", global.token_file.as_ref().map(absolute)),
         ("token_command", token_command),
     ] {
@@ -177,14 +183,18 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
     })
 }
 
-/// Replaces the file atomically.
+/// Replaces the file atomically. If it has a proxy's password, only its owner can read it.
 fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
     let written = || {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder)?;
         }
         let whole = path.with_extension("toml.new");
-        fs::write(&whole, file.to_string())?;
+        let (text, mut new) = (file.to_string(), fs::File::create(&whole)?);
+        if hide_credentials(&text) != text {
+            new.set_permissions(fs::Permissions::from_mode(0o600))?;
+        }
+        new.write_all(text.as_bytes())?;
         fs::rename(&whole, path)
     };
     written().map_err(|source| CliError::Local {

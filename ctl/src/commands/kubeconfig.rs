@@ -32,6 +32,14 @@ pub(super) async fn run_kubeconfig_command(context: &Context) -> Result<(), CliE
     if let Some(ca_pem) = &settings.ca_pem {
         cluster["certificate-authority-data"] = encoded(ca_pem).into();
     }
+    // kubectl reads the environment variables by itself, and applies NO_PROXY only to those.
+    let proxy = &settings.proxy;
+    if let Some(url) = &proxy.https
+        && proxy.http == proxy.https
+        && proxy.exceptions.is_empty()
+    {
+        cluster["proxy-url"] = url.as_str().into();
+    }
     let mut user = json!({});
     if let Some(token) = &settings.token {
         user["token"] = token.as_str().into();

@@ -4,6 +4,7 @@ use std::error::Error as _;
 
 use api::Problem;
 use api::problem::{Code, field_message};
+use api::proxy::variable_with_proxy;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -88,9 +89,17 @@ impl ProviderError {
                 }
                 let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
                 let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                let advice = match (&*error, variable_with_proxy()) {
+                    (client::Error::Unreachable { .. }, Some(name))
+                        if !error.is_proxy_failure() =>
+                    {
+                        format!(". {name} is set, but applies only with proxy = \"env\".")
+                    }
+                    _ => String::new(),
+                };
                 vec![Diagnostic::new(
                     "The request to ipamd failed",
-                    format!("{error}{cause}"),
+                    format!("{error}{cause}{advice}"),
                 )]
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use allocator::name::{NAME_ALLOWED, Name};
-use client::{Client, Consistency, InvalidOptions, Options, Trust};
+use client::{Client, Consistency, InvalidOptions, Options, Proxy, Trust};
 use serde_json::Value;
 
 use crate::diagnostic::{Diagnostic, ProviderError};
@@ -86,6 +86,13 @@ pub(crate) fn provider_attributes() -> Vec<Attribute> {
             "cert",
             "A client certificate: a directory with tls.crt and tls.key, or a file with both. Defaults to `IPAMCTL_CERT`.",
         ),
+        Attribute {
+            sensitive: true,
+            ..text(
+                "proxy",
+                "An HTTP proxy: its URL, `env` for `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, or `none`. Defaults to `IPAMCTL_PROXY`.",
+            )
+        },
         Attribute::new(
             "timeout_seconds",
             AttributeType::Number,
@@ -218,7 +225,7 @@ fn build_client(config: &Value) -> Result<Client, Diagnostic> {
     let ca = read_inline_or_file(config, "ca_certificate", "ca_file", "IPAMCTL_CA_FILE")?;
     let ca_attribute = ca.as_ref().map_or("ca_file", |(attribute, _)| *attribute);
     let mut trust = ca.map_or_else(Trust::of_the_machine, |(_, pem)| Trust::only(pem));
-    if let Some(path) = path_from_config_or_env(config, "cert", "IPAMCTL_CERT") {
+    if let Some(path) = text_from_config_or_env(config, "cert", "IPAMCTL_CERT") {
         let path = Path::new(&path);
         trust = trust.showing(if path.is_dir() {
             [
@@ -236,7 +243,10 @@ fn build_client(config: &Value) -> Result<Client, Diagnostic> {
             ));
         }
     }
-    Client::trusting(&options, &trust).map_err(|error| match error {
+    let proxy = text_from_config_or_env(config, "proxy", "IPAMCTL_PROXY");
+    let proxy = proxy.map_or_else(|| Ok(Proxy::default()), |text| text.parse::<Proxy>());
+    let proxy = proxy.map_err(|error| invalid_attribute_error("proxy", error.to_string()))?;
+    Client::through_proxy(&options, &trust, &proxy).map_err(|error| match error {
         InvalidOptions::NoEndpoint => invalid_attribute_error(
             "endpoints",
             "Set endpoints in the provider block, or set IPAMCTL_ENDPOINTS.",
@@ -289,13 +299,13 @@ fn read_inline_or_file(
             format!("Set either {inline} or {file}."),
         )),
         Some(text) => Ok(Some((inline, text.as_bytes().to_vec()))),
-        None => path_from_config_or_env(config, file, default)
+        None => text_from_config_or_env(config, file, default)
             .map(|path| Ok((file, read_configured_file(file, Path::new(&path))?)))
             .transpose(),
     }
 }
 
-fn path_from_config_or_env(config: &Value, attribute: &str, default: &str) -> Option<String> {
+fn text_from_config_or_env(config: &Value, attribute: &str, default: &str) -> Option<String> {
     config[attribute]
         .as_str()
         .map(str::to_owned)

@@ -32,6 +32,9 @@ pub struct SignInProvider {
     /// Where to send the browser. Absent until the node has read the provider's discovery document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization_endpoint: Option<String>,
+    /// Whether an authorization response without the parameter `iss` must be refused (RFC 9207).
+    #[serde(default)]
+    pub requires_iss: bool,
     /// Why signing in may fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,

@@ -7,10 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::proxy::Proxy;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, USER_AGENT};
 use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::Matcher;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
@@ -18,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
+use tower::ServiceExt;
 
 use crate::text_file;
 use crate::tls::{TlsError, client_config_with_ca};
@@ -44,6 +49,9 @@ pub enum FetchError {
     /// The connection or the TLS handshake failed.
     #[error("the connection failed")]
     Connection(#[source] io::Error),
+    /// The proxy cannot be reached, or refuses the connection. Its URL has no credentials.
+    #[error("the connection through the proxy {0} failed")]
+    Proxy(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     /// The request was interrupted.
     #[error("the request was interrupted")]
     Http(#[source] hyper::Error),
@@ -143,6 +151,7 @@ pub(crate) fn read_secret_file(path: &Path) -> Result<String, FetchError> {
 pub(crate) struct HttpFetcher {
     tls: Arc<rustls::ClientConfig>,
     token: Option<String>,
+    proxy: Option<Matcher>,
 }
 
 impl fmt::Debug for HttpFetcher {
@@ -157,12 +166,30 @@ impl HttpFetcher {
         Ok(Self {
             tls: client_config_with_ca(authority).map_err(FetchError::Authorities)?,
             token: token.map(read_secret_file).transpose()?,
+            proxy: None,
         })
     }
 
     /// A client with that TLS configuration and no token.
     pub(crate) fn with_tls_config(tls: Arc<rustls::ClientConfig>) -> Self {
-        Self { tls, token: None }
+        Self {
+            tls,
+            token: None,
+            proxy: None,
+        }
+    }
+
+    /// The same client with a proxy for https URLs. An http URL is trusted only because it is on this host, so it stays direct.
+    pub(crate) fn with_proxy(self, proxy: &Proxy) -> Self {
+        let matcher = |url: &String| Matcher::builder().https(url).no(&proxy.exceptions).build();
+        Self {
+            proxy: proxy.https.as_ref().map(matcher),
+            ..self
+        }
+    }
+
+    pub(crate) fn has_proxy(&self) -> bool {
+        self.proxy.is_some()
     }
 
     /// The document at a URL, following redirects to https. The token is sent to `trusted` only.
@@ -235,8 +262,7 @@ impl HttpFetcher {
         let origin = UrlOrigin::from_url(address).ok_or_else(invalid)?;
         let authority = uri.authority().ok_or_else(invalid)?;
         let host = origin.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, origin.port)).await;
-        let stream = stream.map_err(FetchError::Connection)?;
+        let stream = self.connect(&uri, (host, origin.port)).await?;
         let stream = if origin.is_https {
             let name = ServerName::try_from(host.to_owned()).map_err(|_| invalid())?;
             let connecting = TlsConnector::from(Arc::clone(&self.tls)).connect(name, stream);
@@ -272,14 +298,31 @@ impl HttpFetcher {
             let body = body.map_err(FetchError::Body)?.to_bytes();
             Ok(Response::from_parts(head, body))
         };
-        // The connection makes progress only while it is polled; it ends after the exchange does.
-        tokio::pin!(exchange, connection);
+        // The connection makes progress only while it is polled. The exchange alone decides the result, because a server or
+        // proxy may close the connection abruptly after a complete response.
+        let driving = async {
+            connection.await.ok();
+            std::future::pending().await
+        };
         tokio::select! {
-            answered = &mut exchange => answered,
-            ended = &mut connection => match ended {
-                Err(error) => Err(FetchError::Http(error)),
-                Ok(()) => exchange.await,
-            },
+            answered = exchange => answered,
+            never = driving => never,
+        }
+    }
+
+    /// A connection to the host and port of `uri`. Through a proxy it is a tunnel, so TLS still ends at that host.
+    async fn connect(&self, uri: &Uri, address: (&str, u16)) -> Result<TcpStream, FetchError> {
+        let Some(proxy) = self.proxy.as_ref().and_then(|it| it.intercept(uri)) else {
+            let stream = TcpStream::connect(address).await;
+            return stream.map_err(FetchError::Connection);
+        };
+        let mut tunnel = Tunnel::new(proxy.uri().clone(), HttpConnector::new());
+        if let Some(credentials) = proxy.basic_auth() {
+            tunnel = tunnel.with_auth(credentials.clone());
+        }
+        match tunnel.oneshot(uri.clone()).await {
+            Ok(stream) => Ok(stream.into_inner()),
+            Err(error) => Err(FetchError::Proxy(proxy.uri().to_string(), error.into())),
         }
     }
 }

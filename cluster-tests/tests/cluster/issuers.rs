@@ -1,6 +1,9 @@
 //! Tests of how a node discovers and caches a JWT issuer's signing keys, and how it responds while they are
 //! unavailable.
 
+mod proxy;
+mod tokens;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
@@ -33,7 +36,7 @@ enum MockResponse {
 #[derive(Default)]
 struct MockState {
     pages: BTreeMap<String, MockResponse>,
-    saw_token: bool,
+    requests: Vec<String>,
 }
 
 /// A web server on loopback. It answers 503 for a path without a page.
@@ -85,7 +88,7 @@ impl MockServer {
 impl MockState {
     fn respond(&mut self, request: &str) -> String {
         let has_token = request.contains(IPAMD_BEARER_TOKEN);
-        self.saw_token |= has_token;
+        self.requests.push(request.to_owned());
         let path = request.split(' ').nth(1).unwrap_or_default();
         let (head, body) = match self.pages.get(path) {
             Some(MockResponse::Private(_)) if !has_token => {
@@ -280,7 +283,11 @@ async fn oidc_discovery_is_validated_and_sends_token_only_to_configured_hosts() 
             wait_for_warning(&cluster, issuer, cause).await?;
         }
     }
-    ensure!(!other.state().saw_token, "another host got our token");
+    let sent = other.state().requests.concat();
+    ensure!(
+        !sent.contains(IPAMD_BEARER_TOKEN),
+        "another host got our token"
+    );
     Ok(())
 }
 

@@ -50,6 +50,10 @@ sso:
   clientSecretName: ""
   # An existing ConfigMap with the provider's CA in the key `ca.crt`. Default: the public CAs.
   caConfigMapName: ""
+  # How the secret is sent: client_secret_basic or client_secret_post. Default: the first that the provider offers.
+  authMethod: ""
+  # An HTTP proxy for the requests to the provider, such as http://proxy.example:3128. It is not stored as a secret.
+  proxy: ""
   # The scopes besides openid. Default: profile and email.
   scopes: []
   # The claims of the ID token that bindings match. Default: groups and sub.

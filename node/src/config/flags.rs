@@ -1,12 +1,15 @@
 //! The flags of `ipamd serve`. The same struct defines its environment variables and configuration file keys.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use clap::builder::BoolishValueParser;
+use api::proxy::hide_credentials;
+use clap::builder::{BoolishValueParser, StringValueParser, TypedValueParser};
+use clap::error::ErrorKind;
 
 use super::{ConfigError, HeadlessService, Members};
-use crate::http::Issuer;
+use crate::http::{InvalidIssuer, Issuer};
 use crate::logging::LogFormat;
 use crate::memory::ByteSize;
 use crate::text_file;
@@ -71,13 +74,15 @@ pub struct ServeFlags {
     #[arg(long, env = "IPAMD_BOOTSTRAP_TOKEN_FILE", value_name = "FILE")]
     pub bootstrap_token_file: Option<PathBuf>,
     /// Accept JWTs from this issuer: ISSUER,audience=AUDIENCE, optionally followed by comma-separated keys=FILE or keys=URL,
-    /// ca=FILE, token=FILE, groups=CLAIM and subject=CLAIM. For single sign-on in the console: ISSUER,client=ID, optionally with
-    /// secret=FILE and scope=SCOPE. May be repeated; in the environment variable, separate issuers with `;`
+    /// ca=FILE, token=FILE, proxy=URL, groups=CLAIM and subject=CLAIM. For single sign-on in the console: ISSUER,client=ID, optionally
+    /// with secret=FILE, auth=METHOD and scope=SCOPE. May be repeated; in the environment variable, separate issuers with `;`
     #[arg(
         long,
         env = "IPAMD_JWT_ISSUER",
         value_name = "ISSUER",
-        value_delimiter = ';'
+        value_delimiter = ';',
+        value_parser = IssuerParser(str::parse::<Issuer>),
+        hide_env_values = true
     )]
     pub jwt_issuer: Option<Vec<Issuer>>,
     /// Serve a kube-apiserver as an aggregated API on this address and port, with the certificate of --tls-cert
@@ -152,6 +157,27 @@ pub struct ServeFlags {
     #[arg(long, hide = true, value_name = "MS")]
     #[serde(skip)]
     pub state_check_ms: Option<u64>,
+}
+
+/// Parses `--jwt-issuer`. Unlike clap's own parsers, it does not repeat an invalid value, which may have a proxy's password.
+#[derive(Debug, Clone)]
+pub(crate) struct IssuerParser<T>(pub(crate) fn(&str) -> Result<T, InvalidIssuer>);
+
+impl<T: Clone + Send + Sync + 'static> TypedValueParser for IssuerParser<T> {
+    type Value = T;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        flag: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<T, clap::Error> {
+        let text = StringValueParser::new().parse_ref(command, flag, value)?;
+        (self.0)(&text).map_err(|error| {
+            let message = format!("invalid value for '--jwt-issuer': {error}\n");
+            clap::Error::raw(ErrorKind::ValueValidation, hide_credentials(&message))
+        })
+    }
 }
 
 impl ServeFlags {

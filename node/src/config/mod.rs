@@ -21,6 +21,7 @@ use std::time::Duration;
 use allocator::name::{NAME_ALLOWED, Name};
 
 pub use error::ConfigError;
+pub(crate) use flags::IssuerParser;
 pub use flags::{Profile, ServeFlags};
 pub(crate) use listen::ListenFlags;
 pub use members::{InvalidMembers, Members};

@@ -21,6 +21,7 @@ use children::{DevNodeLayout, NodeProcess};
 use client::DevClient;
 use secrets::DevSecretsDirectory;
 
+use crate::config::IssuerParser;
 use crate::http::{InvalidIssuer, Issuer};
 use crate::process::ShutdownSignals;
 
@@ -52,7 +53,7 @@ pub struct DevFlags {
     #[arg(long)]
     pub secure: bool,
     /// Accept JWTs from this issuer, as `ipamd serve` does; for example to try single sign-on
-    #[arg(long, value_name = "ISSUER", requires = "secure", value_parser = validate_issuer)]
+    #[arg(long, value_name = "ISSUER", requires = "secure", value_parser = IssuerParser(validate_issuer))]
     pub jwt_issuer: Vec<String>,
 }
 

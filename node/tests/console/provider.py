@@ -11,7 +11,7 @@ from jwcrypto import jwk
 
 directory, redirect_uri = sys.argv[1:]
 # Each user's password is their name.
-GROUPS = {"dana": ["network", "staff"], "omar": ["<b>operators</b>"], "late": ["network"]}
+GROUPS = {"dana": ["network", "staff"], "omar": ["<b>operators</b>"], "late": ["network"], "lent": ["network"]}
 LOGIN_FORM = '<form method="post">{{ form }}<input type="hidden" name="next" value="{{ next }}">{% csrf_token %}<button>Log in'
 
 
@@ -48,6 +48,7 @@ settings.configure(
     PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],
     OAUTH2_PROVIDER={
         "OIDC_ENABLED": True,
+        "COMPLIANT_BCP_RFC9700_AUTHZ_RESPONSE_ISS": True,
         "OIDC_ISS_ENDPOINT": issuer,
         "OIDC_RSA_PRIVATE_KEY": jwk.JWK.generate(kty="RSA", size=2048).export_to_pem(True, None).decode(),
         "OAUTH2_VALIDATOR_CLASS": f"{__name__}.Validator",
@@ -74,7 +75,8 @@ class Validator(OAuth2Validator):
 
     def get_id_token_dictionary(self, token, token_handler, request):
         claims, expiry = super().get_id_token_dictionary(token, token_handler, request)
-        return claims | ({"exp": int(time.time()) - 60} if request.user.username == "late" else {}), expiry
+        changes = {"late": {"exp": int(time.time()) - 60}, "lent": {"azp": "other"}, "dana": {"azp": "ipamd"}}
+        return claims | changes.get(request.user.username, {}), expiry
 
 
 urlpatterns = [path("accounts/login/", LoginView.as_view()), path("", include("oauth2_provider.urls"))]

@@ -137,6 +137,20 @@ def test_a_forged_state_a_replayed_code_and_another_site_are_refused(context, si
         assert (response.status, refusal in response.text()) == (status, True), response.text()
 
 
+def test_a_response_without_the_promised_iss_and_a_token_of_another_client_are_refused(context, site, binding):
+    page = sign_in(context, site, "lent")
+    expect(page.get_by_role("alert")).to_contain_text("issued to another client")
+    assert not stored_token(page)
+
+    context.clear_cookies()
+    with page.expect_request(f"{site.issuer}/authorize/**") as authorization:
+        press(page, CONTINUE)
+    state = parse_qs(urlsplit(authorization.value.url).query)["state"][0]
+    expect(page.get_by_label("Username")).to_be_visible()
+    page.goto(f"{site.url}?code=any&state={state}")
+    expect(page.get_by_role("alert")).to_contain_text("lacks the parameter iss")
+
+
 def test_a_half_filled_form_survives_the_expiry_of_the_token(context, site, binding):
     with context.expect_event("response", lambda it: it.request.method == "POST" and "v1/sign-in" in it.url) as exchanged:
         page = sign_in(context, site, "late", "#/demo/pools/pods")

@@ -3,8 +3,9 @@
 
 import { ApiError, decode, root, send, token } from "./api.js";
 
-/** @typedef {{issuer: string, clientId: string, scope: string, authorizationEndpoint?: string, warning?: string}} Provider */
-/** @typedef {{issuer: string, clientId: string, state: string, nonce: string, verifier: string, hash: string}} Attempt */
+/** @typedef {{issuer: string, clientId: string, requiresIss?: boolean}} Registration */
+/** @typedef {Registration & {scope: string, authorizationEndpoint?: string, warning?: string}} Provider */
+/** @typedef {Registration & {state: string, nonce: string, verifier: string, hash: string}} Attempt */
 
 const ATTEMPT_KEY = "ipamd.sign-in";
 /** Marks the state of a sign-in in a second window, which passes the provider's response on to the tab that opened it. */
@@ -82,11 +83,12 @@ export function personName() {
  * @param {Provider} provider
  * @param {string} statePrefix
  */
-async function begin({ issuer, clientId, scope, authorizationEndpoint, warning }, statePrefix) {
+async function begin({ issuer, clientId, requiresIss, scope, authorizationEndpoint, warning }, statePrefix) {
   if (!authorizationEndpoint) throw failure(`The node reports that ${warning}.`);
   if (!crypto.subtle) throw failure("Single sign-on needs HTTPS.");
   const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
-  const attempt = { issuer, clientId, state: statePrefix + random(), nonce: random(), verifier: random(), hash: location.hash };
+  const state = statePrefix + random();
+  const attempt = { issuer, clientId, requiresIss, state, nonce: random(), verifier: random(), hash: location.hash };
   const challenge = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(attempt.verifier));
   const url = new URL(authorizationEndpoint);
   const parameters = {
@@ -94,7 +96,7 @@ async function begin({ issuer, clientId, scope, authorizationEndpoint, warning }
     client_id: clientId,
     redirect_uri: REDIRECT_URI,
     scope,
-    state: attempt.state,
+    state,
     nonce: attempt.nonce,
     code_challenge: base64url(new Uint8Array(challenge)),
     code_challenge_method: "S256",
@@ -108,9 +110,12 @@ async function begin({ issuer, clientId, scope, authorizationEndpoint, warning }
  * @param {URLSearchParams} response Its state is the attempt's.
  * @returns {Promise<string>}
  */
-async function finish({ issuer, clientId, nonce, verifier }, response) {
+async function finish({ issuer, clientId, requiresIss, nonce, verifier }, response) {
   // RFC 9207: one provider's code must not be sent to another.
-  if ((response.get("iss") ?? issuer) !== issuer) throw failure("The response is from another provider.");
+  if (response.getAll("iss").some((it) => it !== issuer)) throw failure("The response is from another provider.");
+  if (requiresIss && !response.has("iss")) {
+    throw failure("The response lacks the parameter iss, which the provider promises. It may be from another provider.");
+  }
   if (response.has("error")) {
     throw failure(`The provider refused the sign-in: ${response.get("error")} ${response.get("error_description") ?? ""}`);
   }
@@ -120,6 +125,8 @@ async function finish({ issuer, clientId, nonce, verifier }, response) {
   if (claims.nonce !== nonce || claims.iss !== issuer || ![claims.aud].flat().includes(clientId)) {
     throw failure("The provider's ID token does not belong to this sign-in.");
   }
+  // OpenID Connect Core §3.1.3.7. Nodes cannot check this, since a valid access token has its caller's client ID there.
+  if ((claims.azp ?? clientId) !== clientId) throw failure("The provider's ID token was issued to another client (azp).");
   return idToken;
 }
 

@@ -37,6 +37,8 @@
   {{- $parts := list $sso.issuer (print "client=" $sso.clientId) }}
   {{- if $sso.clientSecretName }}{{ $parts = append $parts "secret=/sso-secret/client-secret" }}{{ end }}
   {{- if $sso.caConfigMapName }}{{ $parts = append $parts "ca=/sso-ca/ca.crt" }}{{ end }}
+  {{- with $sso.authMethod }}{{ $parts = append $parts (print "auth=" .) }}{{ end }}
+  {{- with $sso.proxy }}{{ $parts = append $parts (print "proxy=" .) }}{{ end }}
   {{- range $sso.scopes }}{{ $parts = append $parts (print "scope=" .) }}{{ end }}
   {{- with $sso.groupsClaim }}{{ $parts = append $parts (print "groups=" .) }}{{ end }}
   {{- with $sso.subjectClaim }}{{ $parts = append $parts (print "subject=" .) }}{{ end }}

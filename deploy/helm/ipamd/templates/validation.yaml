@@ -36,6 +36,9 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- if and (values $sso | compact) (not (and $sso.issuer $sso.clientId)) }}
   {{- fail "single sign-on needs both sso.issuer and sso.clientId" }}
 {{- end }}
+{{- if and $sso.authMethod (not $sso.clientSecretName) }}
+  {{- fail "sso.authMethod needs sso.clientSecretName" }}
+{{- end }}
 {{- if and $sso.issuer (not (include "ipamd.isCurrentImage" .)) }}
   {{- fail "sso needs the image of 0.4.0 or later" }}
 {{- end }}

@@ -74,10 +74,12 @@ class ControlPlane:
     def configuring_single_sign_on(self) -> None:
         """The values of `sso` add an issuer to the others, and mount its secret"""
         values = "sso.issuer=https://login.example,sso.clientId=c,sso.clientSecretName=s,sso.scopes={groups}"
+        values += ",sso.authMethod=client_secret_post,sso.proxy=http://proxy.example:3128"
         chart = _objects(render(f"{values},secondaryNetworks.enabled=true,env.IPAMD_JWT_ISSUER=other"))
         pod = chart["StatefulSet/ipamd"]["template"]["spec"]
         issuers = next(it["value"] for it in pod["containers"][0]["env"] if it["name"] == "IPAMD_JWT_ISSUER")
-        expected = ["https://login.example,client=c,secret=/sso-secret/client-secret,scope=groups", "other"]
+        parts = "secret=/sso-secret/client-secret,auth=client_secret_post,proxy=http://proxy.example:3128,scope=groups"
+        expected = [f"https://login.example,client=c,{parts}", "other"]
         expect(issuers.split(";")[1:], expected, "the issuers after the cluster's own")
         volume = next(it["name"] for it in pod["containers"][0]["volumeMounts"] if it["mountPath"] == "/sso-secret")
         expect([it["secret"]["secretName"] for it in pod["volumes"] if it["name"] == volume], ["s"], "the Secret")

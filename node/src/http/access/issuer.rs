@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use api::proxy::{InvalidProxy, Proxy};
 use serde::Deserialize;
 
-use crate::fetch::UrlOrigin;
+use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
 
 /// An issuer whose tokens are accepted, parsed from `ISSUER,KEY=VALUE,…`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -20,6 +21,8 @@ pub struct Issuer {
     pub(super) authority: Option<PathBuf>,
     /// A file with the bearer token that its URL requires.
     pub(super) token: Option<PathBuf>,
+    /// The proxy for its URLs.
+    proxy: Option<Proxy>,
     /// The claim that has the groups: a name, or a path with dots.
     pub(super) groups: String,
     /// The claim that has the subject, in the same form.
@@ -28,6 +31,8 @@ pub struct Issuer {
     pub(super) client: Option<String>,
     /// A file with that client's secret.
     pub(super) secret: Option<PathBuf>,
+    /// How that secret is sent. By default, the discovery document decides.
+    pub(super) auth: Option<ClientAuthMethod>,
     /// The scopes that the console requests besides `openid`.
     pub(super) scopes: Vec<String>,
 }
@@ -39,6 +44,15 @@ pub(super) enum JwksSource {
     Discovery,
     File(PathBuf),
     Url(String),
+}
+
+/// How the client secret is sent to the token endpoint (`OpenID` Connect Core 1.0, section 9).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClientAuthMethod {
+    /// `client_secret_basic`: in the header `Authorization`.
+    Basic,
+    /// `client_secret_post`: in the body.
+    Post,
 }
 
 /// Why a `--jwt-issuer` value is invalid.
@@ -54,7 +68,7 @@ pub enum InvalidIssuer {
     NoKeys(String),
     /// A part is unknown.
     #[error(
-        "`{0}` is not one of audience=, keys=, ca=, token=, groups=, subject=, client=, secret= and scope="
+        "`{0}` is not one of audience=, keys=, ca=, token=, proxy=, groups=, subject=, client=, secret=, auth= and scope="
     )]
     Part(String),
     /// A part is repeated, so one value would have no effect.
@@ -66,6 +80,23 @@ pub enum InvalidIssuer {
     /// The provider's endpoints must come from a trusted source.
     #[error("`{0}` is not an https URL, which client= requires")]
     NoDiscovery(String),
+    /// The method is unknown.
+    #[error("`auth={0}` is neither auth=client_secret_basic nor auth=client_secret_post")]
+    AuthMethod(String),
+    /// A public client has no secret to send.
+    #[error("`{0}` has auth=, which says how the client secret is sent; add `,secret=FILE`")]
+    NoSecret(String),
+    /// The proxy cannot be used.
+    #[error(transparent)]
+    Proxy(#[from] InvalidProxy),
+}
+
+impl Issuer {
+    /// An HTTP client for its URLs.
+    pub(super) fn fetcher(&self) -> Result<HttpFetcher, FetchError> {
+        let fetcher = HttpFetcher::new(self.authority.as_deref(), self.token.as_deref())?;
+        Ok(fetcher.with_proxy(&self.proxy.clone().unwrap_or_default()))
+    }
 }
 
 impl FromStr for Issuer {
@@ -79,10 +110,12 @@ impl FromStr for Issuer {
             keys: JwksSource::Discovery,
             authority: None,
             token: None,
+            proxy: None,
             groups: "groups".to_owned(),
             subject: "sub".to_owned(),
             client: None,
             secret: None,
+            auth: None,
             scopes: Vec::new(),
         };
         for part in parts {
@@ -104,7 +137,15 @@ impl FromStr for Issuer {
                 }
                 ("client", false) if issuer.client.is_none() => issuer.client = Some(value.into()),
                 ("secret", false) if issuer.secret.is_none() => issuer.secret = Some(value.into()),
-                ("subject" | "client" | "secret", false) => {
+                ("proxy", false) if issuer.proxy.is_none() => issuer.proxy = Some(value.parse()?),
+                ("auth", false) if issuer.auth.is_none() => {
+                    issuer.auth = Some(match value {
+                        "client_secret_basic" => ClientAuthMethod::Basic,
+                        "client_secret_post" => ClientAuthMethod::Post,
+                        _ => return Err(InvalidIssuer::AuthMethod(value.to_owned())),
+                    });
+                }
+                ("subject" | "client" | "secret" | "proxy" | "auth", false) => {
                     return Err(InvalidIssuer::Repeated(key.to_owned()));
                 }
                 ("scope", false) => issuer.scopes.push(value.to_owned()),
@@ -120,6 +161,9 @@ impl FromStr for Issuer {
                 return Err(InvalidIssuer::NoClient(issuer.name));
             }
             None => {}
+        }
+        if issuer.auth.is_some() && issuer.secret.is_none() {
+            return Err(InvalidIssuer::NoSecret(issuer.name));
         }
         if issuer.audiences.is_empty() {
             return Err(InvalidIssuer::NoAudience(issuer.name));
@@ -172,6 +216,10 @@ mod tests {
             ("https://a,audience=a,scope=s", "add `,client=ID`"),
             ("https://a,client=c,client=d", "given twice"),
             ("http://a,client=c,keys=/k", "which client= requires"),
+            ("https://a,client=c,auth=client_secret_post", "secret=FILE"),
+            ("https://a,client=c,secret=/s,auth=post", "is neither"),
+            ("https://a,audience=a,proxy=socks5://p", "not supported"),
+            ("https://a,audience=a,proxy=none,proxy=none", "given twice"),
             ("https://a,audience=", "not one of"),
             ("https://a,aud=a", "`aud=a` is not one of"),
         ] {

@@ -6,8 +6,10 @@
 use std::io;
 use std::path::PathBuf;
 
+use api::proxy::variable_with_proxy;
 use hyper::StatusCode;
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::task::spawn_blocking;
 
 use super::issuer::{Issuer, JwksSource, is_https_or_loopback};
@@ -26,6 +28,10 @@ pub(super) enum JwksLoadError {
     Setup(FetchError),
     #[error("cannot fetch {0}")]
     Fetch(String, #[source] FetchError),
+    #[error(
+        "cannot fetch {0} without a proxy ({1} is set, but applies only if you add `,proxy=env` to --jwt-issuer)"
+    )]
+    ProxyNotUsed(String, &'static str, #[source] FetchError),
     #[error("{0} is not an OpenID Connect discovery document")]
     Discovery(String, #[source] serde_json::Error),
     #[error(
@@ -51,14 +57,14 @@ pub(super) struct OidcDiscoveryDocument {
     pub(super) authorization_endpoint: Option<String>,
     pub(super) token_endpoint: Option<String>,
     pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    /// RFC 9207 §3. Any type is accepted, so that a mistake here does not keep the keys from loading.
+    #[serde(default)]
+    pub(super) authorization_response_iss_parameter_supported: Value,
 }
 
 /// The issuer's key set, unparsed.
 pub(super) async fn load_jwks(issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError> {
-    let fetcher = || {
-        HttpFetcher::new(issuer.authority.as_deref(), issuer.token.as_deref())
-            .map_err(JwksLoadError::Setup)
-    };
+    let fetcher = || issuer.fetcher().map_err(JwksLoadError::Setup);
     match &issuer.keys {
         JwksSource::File(path) => {
             let file = path.clone();
@@ -123,6 +129,15 @@ async fn fetch_url(
             status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN,
             token_not_sent_to: Some(url),
         } if !url.ends_with("/openid-configuration") => JwksLoadError::TokenNotSent(url),
-        error => JwksLoadError::Fetch(url.to_owned(), error),
+        error => match variable_with_proxy() {
+            Some(variable)
+                if matches!(error, FetchError::Connection(_) | FetchError::Slow)
+                    && url.starts_with("https:")
+                    && !fetcher.has_proxy() =>
+            {
+                JwksLoadError::ProxyNotUsed(url.to_owned(), variable, error)
+            }
+            _ => JwksLoadError::Fetch(url.to_owned(), error),
+        },
     })
 }

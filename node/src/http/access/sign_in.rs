@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
-use super::issuer::{Issuer, is_https_or_loopback};
+use super::issuer::{ClientAuthMethod, Issuer, is_https_or_loopback};
 use super::key_source::{JwksLoadError, fetch_oidc_discovery};
 use crate::error_chain::format_error_chain;
 use crate::fetch::{FetchError, HttpFetcher, read_secret_file};
@@ -53,8 +53,9 @@ struct OidcEndpoints {
     fetcher: HttpFetcher,
     authorization: String,
     token: String,
-    /// Otherwise the client secret goes into the body.
-    takes_basic_auth: bool,
+    auth: ClientAuthMethod,
+    /// Whether the provider promises `iss` in its authorization responses.
+    sends_iss: bool,
 }
 
 impl SignInProviders {
@@ -101,6 +102,7 @@ impl SignInProviders {
                 issuer: provider.issuer.name.clone(),
                 client_id: provider.client_id.clone(),
                 scope: format!("openid {scopes}"),
+                requires_iss: endpoints.as_ref().is_some_and(|found| found.sends_iss),
                 authorization_endpoint: endpoints.map(|found| found.authorization.clone()),
                 warning: provider.warning(),
             }
@@ -174,6 +176,13 @@ impl OidcProvider {
                 let reason = format!("{error} {}", description.replace(&request.code, "…"));
                 let reason: String = reason.trim().chars().take(OIDC_ERROR_CHARS_MAX).collect();
                 let advice = match error {
+                    // Some providers, such as LemonLDAP::NG, refuse a secret with punctuation in the header.
+                    "invalid_client" | "unauthorized_client"
+                        if self.issuer.secret.is_some()
+                            && endpoints.auth == ClientAuthMethod::Basic =>
+                    {
+                        " Ask an administrator to check ipamd's client ID and secret, or to try auth=client_secret_post."
+                    }
                     "invalid_client" | "unauthorized_client" => {
                         " Ask an administrator to check ipamd's client ID and secret."
                     }
@@ -191,10 +200,7 @@ impl OidcProvider {
     }
 
     async fn discover_endpoints(&self) -> Result<OidcEndpoints, String> {
-        let fetcher = HttpFetcher::new(
-            self.issuer.authority.as_deref(),
-            self.issuer.token.as_deref(),
-        );
+        let fetcher = self.issuer.fetcher();
         let fetcher = fetcher.map_err(|error| format_error_chain(&error))?;
         let found = fetch_oidc_discovery(&fetcher, &self.issuer.name).await;
         let found = found.map_err(|error| match error {
@@ -206,13 +212,19 @@ impl OidcProvider {
                 .ok_or_else(|| format!("its discovery document has no https URL in {name}"))
         };
         let methods = found.token_endpoint_auth_methods_supported;
+        // Basic is the default of OpenID Connect, and the only method that an Okta application accepts by default.
+        let offered = match methods {
+            Some(all) if !all.iter().any(|it| it == "client_secret_basic") => {
+                ClientAuthMethod::Post
+            }
+            _ => ClientAuthMethod::Basic,
+        };
         Ok(OidcEndpoints {
             fetcher,
             authorization: secure("authorization_endpoint", found.authorization_endpoint)?,
             token: secure("token_endpoint", found.token_endpoint)?,
-            // The default of OpenID Connect, and the only method that an Okta application accepts by default.
-            takes_basic_auth: methods
-                .is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")),
+            auth: self.issuer.auth.unwrap_or(offered),
+            sends_iss: found.authorization_response_iss_parameter_supported == true,
         })
     }
 
@@ -245,7 +257,7 @@ impl OidcProvider {
             ("redirect_uri", &request.redirect_uri),
         ];
         let mut authorization = None;
-        if let Some(secret) = secret.as_ref().filter(|_| endpoints.takes_basic_auth) {
+        if let (Some(secret), ClientAuthMethod::Basic) = (&secret, endpoints.auth) {
             // §2.3.1: both parts are form-encoded first.
             let pair = [&self.client_id, secret]
                 .map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect::<String>());

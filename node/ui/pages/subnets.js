@@ -22,6 +22,7 @@ export function subnetsPage({ tenant }) {
     const sites = descendants()
       .filter((pool) => pool.status.children > 0)
       .map((pool) => pool.name);
+    if (params.site && !sites.includes(params.site)) sites.push(params.site);
     const key = [tab, ...sites].join();
     if (open?.key !== key) {
       open = { key, table: (tab ? hostsTable : subnetsTable)(tenant, undefined, sites) };

@@ -17,6 +17,7 @@ mod runbook;
 use std::io;
 
 use clap::Parser;
+use clap::error::{ContextKind, ContextValue};
 use ctl_core::failure::CliError;
 
 use args::Cli;
@@ -24,8 +25,9 @@ use args::Cli;
 /// Parses the command line, runs the command and returns the exit code.
 pub async fn run() -> i32 {
     // Help is laid out only for a command line that is not run.
-    let cli = Cli::try_parse()
-        .unwrap_or_else(|error| definition().try_get_matches().err().unwrap_or(error).exit());
+    let cli = Cli::try_parse().unwrap_or_else(|error| {
+        with_tip(definition().try_get_matches().err().unwrap_or(error)).exit()
+    });
     let outcome = tokio::select! {
         outcome = commands::run_subcommand(cli) => outcome,
         interrupted = interrupt::wait_for_interrupt() => Err(match interrupted {
@@ -41,6 +43,21 @@ pub async fn run() -> i32 {
             failure.exit_code()
         }
     }
+}
+
+/// Other tools read with `get` or `describe`. The command with the most similar spelling, `edit`, would be bad advice.
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+        && ["get", "describe", "ls", "list", "show", "view"].contains(&word.as_str())
+    {
+        let tip = "use 'list' or 'show' after the kind of object, as in 'ipamctl pool list' and 'ipamctl claim show NAME'";
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    error
 }
 
 /// The commands and flags of `ipamctl`, from which its man pages and shell completions are generated.

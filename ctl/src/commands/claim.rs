@@ -2,6 +2,7 @@
 
 use allocator::name::Name;
 use api::fields::{ClaimPurpose, ClaimTarget, NodeBlock};
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::pool_selector::PoolSelector;
 use api::requests::{self, generated_name};
 use client::Filter;
@@ -43,9 +44,15 @@ pub(super) async fn run_claim_command(
         ClaimCommand::Log(asked) => super::change_log::print_claim_log(context, &asked).await,
         ClaimCommand::Restore(asked) => super::restore::run_claim_restore(context, &asked).await,
         ClaimCommand::List(asked) => claim_list(context, asked).await,
-        ClaimCommand::Show { name } => context
-            .output
-            .one(&context.client.claim_show(tenant?, &name).await?.body),
+        ClaimCommand::Show { name } => {
+            let claim = context.client.claim_show(tenant?, &name).await?.body;
+            let label = |key| claim.labels.0.get(key).cloned().unwrap_or_default();
+            let details = [
+                ("DNS NAME", label(DNS_NAME_LABEL)),
+                ("MAC", label(MAC_LABEL)),
+            ];
+            context.output.one_with_details(&claim, &details)
+        }
         ClaimCommand::Confirm { name, holding } => {
             let confirm = requests::ClaimConfirm {
                 owner: holding.owner,

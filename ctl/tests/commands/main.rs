@@ -17,6 +17,7 @@ mod import_text;
 mod mock_node;
 mod outages;
 mod owners;
+mod reading;
 mod retries;
 mod runbooks;
 

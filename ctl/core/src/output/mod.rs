@@ -94,6 +94,20 @@ impl Output {
         write(&text)
     }
 
+    /// One object, with further columns for those of the `details` that have a value.
+    pub fn one_with_details<T: Row>(
+        self,
+        item: &T,
+        details: &[(&'static str, String)],
+    ) -> Result<(), CliError> {
+        let (mut columns, mut cells) = (T::COLUMNS.to_vec(), item.cells(clock::now_ms()));
+        columns.extend(details.iter().map(|(title, _)| optional_column(title)));
+        cells.extend(details.iter().map(|(_, value)| value.clone()));
+        self.document(item, &item.name(), |wide| {
+            table::render(&columns, &[cells], wide, self.colour)
+        })
+    }
+
     /// Prints a list. An empty list is noted on stderr, since it prints nothing.
     pub fn list<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), CliError> {
         self.print_items(items, revision, |shown| shown.render_rows(items))

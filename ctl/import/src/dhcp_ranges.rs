@@ -17,7 +17,11 @@ pub(crate) struct PoolDhcpRanges {
 impl PoolDhcpRanges {
     pub(crate) fn of(pool: &Pool) -> Self {
         let former = pool.status.former_addresses.as_deref();
-        let spans = |current| with_former_ranges(current, former).map(to_span).collect();
+        let spans = |current| {
+            with_former_ranges(current, former)
+                .map(AddressSpan::from)
+                .collect()
+        };
         Self {
             whole: spans(&pool.dhcp_ranges),
             leasable: spans(&pool.status.leasable_ranges),
@@ -26,7 +30,7 @@ impl PoolDhcpRanges {
 
     /// Adds the ranges of a row that describes the pool.
     pub(crate) fn add_row(&mut self, row: &PoolCreate) {
-        for span in leased_ranges(row).map(to_span) {
+        for span in leased_ranges(row).map(AddressSpan::from) {
             if !self.whole.contains(&span) {
                 self.whole.push(span);
                 self.leasable.push(span);
@@ -53,8 +57,4 @@ fn with_former_ranges<'a>(
     let former = former.filter(|it| it.was == FormerUse::DhcpRange.as_str());
     let all = current.iter().chain(former.map(|it| &it.addresses));
     all.filter_map(|text| address_range(text))
-}
-
-fn to_span(Range { first, last }: Range) -> AddressSpan {
-    AddressSpan { first, last }
 }

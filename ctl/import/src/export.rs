@@ -97,6 +97,17 @@ struct ExportPageSender<'a> {
 
 impl ExportPageSender<'_> {
     async fn export_all(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
+        self.export_rows(context, export).await?;
+        // To a list, a pool that does not exist is a filter that matches nothing.
+        if let (0, Some(pool)) = (self.rows, &export.pool) {
+            context.client.pool_show(context.tenant()?, pool).await?;
+        }
+        // An export without rows still has its headings.
+        self.send(Vec::<Value>::new()).await;
+        Ok(())
+    }
+
+    async fn export_rows(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
         let (client, tenant) = (&context.client, context.tenant()?);
         let by_pool = [("pool", export.pool.as_ref().map(Name::to_string))];
         let filter = export.narrow.filter(by_pool);
@@ -124,12 +135,12 @@ impl ExportPageSender<'_> {
                     self.send_all_pages(filter, page).await?;
                 }
                 if !self.to.is_closed() {
-                    self.send(
-                        others
-                            .export_as_reservations(client, tenant, export)
-                            .await?,
-                    )
-                    .await;
+                    let rows = others
+                        .export_as_reservations(client, tenant, export)
+                        .await?;
+                    if !rows.is_empty() {
+                        self.send(rows).await;
+                    }
                 }
                 Ok(())
             }
@@ -144,7 +155,9 @@ impl ExportPageSender<'_> {
         let mut filter = filter.limit(LIMIT_MAX);
         while !self.to.is_closed() {
             let list = page(&filter).await?.body;
-            self.send(list.items).await;
+            if !list.items.is_empty() {
+                self.send(list.items).await;
+            }
             match list.next_page_token {
                 Some(token) => filter = filter.page_token(token),
                 None => break,

@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use allocator::prefix::Address;
+
+use crate::address::AddressSpan;
 use crate::evidence::RowKind;
 use crate::headings::{self, TableStart};
 use crate::input::table::{HEADING_SEARCH_ROWS, InputRow};
+use crate::skip_reason::SkipReason;
 use crate::step::RowRef;
 use crate::{address, native_format};
 
@@ -16,8 +20,6 @@ const ROWS_MAX: usize = 1_000_000;
 const END_OF_CELL: char = '\0';
 /// The heading of all cells above the headings, for `--column`.
 const TITLE_CELLS_HEADING: &str = "title";
-/// Why a row outside of a table is skipped.
-pub(crate) const SKIP_REASON_OUTSIDE_TABLE: &str = "it is not under any headings";
 
 /// The source of a table, where that affects how its rows are interpreted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,10 +34,19 @@ pub(crate) enum TableSource {
     Objects,
     /// A hosts file or a lease file.
     HostsOrLeases,
-    /// The addresses of any text, in the columns of `free_text`.
+    /// Any text. The cells describe the addresses in [`ImportTable::text_rows`].
     FreeText,
     /// Text that a reader leaves out on purpose, such as routes.
     Ignored,
+}
+
+/// An address or range of any text.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TextRow {
+    pub(crate) span: AddressSpan,
+    pub(crate) skip_reason: Option<SkipReason>,
+    /// Another address that may be the first of a range, or the address itself if it is an end without a counterpart.
+    pub(crate) neighbor: Option<Address>,
 }
 
 /// A table. All cells share one string, so that a million rows take little more memory than their file.
@@ -47,6 +58,10 @@ pub(crate) struct ImportTable {
     /// What all rows are, if the reader knows that.
     pub(crate) row_kind: Option<RowKind>,
     pub(crate) headings: Vec<String>,
+    /// The number of columns to its left in its sheet.
+    pub(crate) first_column: usize,
+    /// One for each row, if it is made of any text.
+    pub(crate) text_rows: Vec<TextRow>,
     text: String,
     /// The line of each row, and where it ends in `text`.
     rows: Vec<(u64, usize)>,
@@ -59,6 +74,8 @@ impl ImportTable {
             origin,
             headings: headings.iter().map(|one| one.as_ref().to_owned()).collect(),
             row_kind: None,
+            first_column: 0,
+            text_rows: Vec::new(),
             text: String::new(),
             rows: Vec::new(),
         }
@@ -100,8 +117,20 @@ impl ImportTable {
         location
     }
 
-    /// Whether `headings` and the row `next` below them belong to another table: its addresses are in other columns.
-    fn is_start_of_other_table(&self, headings: &[String], next: &[String]) -> bool {
+    /// Whether `headings` and the `next` row with addresses belong to another table: its addresses are in other columns.
+    fn is_followed_by_other_table(
+        &self,
+        headings: &[String],
+        next: Option<&[String]>,
+        is_after_gap: bool,
+    ) -> bool {
+        // A table without addresses may follow directly, if it repeats a heading.
+        let Some(next) = next else {
+            return headings
+                .iter()
+                .zip(&self.headings)
+                .any(|(new, old)| new == old && !old.is_empty());
+        };
         let had_addresses = |column: usize| {
             let mut rows = (0..self.len()).rev().take(HEADING_SEARCH_ROWS);
             rows.any(|row| {
@@ -114,19 +143,21 @@ impl ImportTable {
         let known = headings
             .iter()
             .filter_map(|cell| headings::known_heading_meaning(cell));
-        known.count() > 1
-            || (headings.len() == next.len() && next.len() != self.headings.len())
-            || cells.any(|(column, cell)| {
-                let is_address = headings::has_address_cell(&[cell]);
-                (is_address || cell.parse::<u64>().is_ok()) && is_address != had_addresses(column)
-            })
+        is_after_gap
+            && (known.count() > 1
+                || (headings.len() == next.len() && next.len() != self.headings.len())
+                || cells.any(|(column, cell)| {
+                    let is_address = headings::has_address_cell(&[cell]);
+                    (is_address || cell.parse::<u64>().is_ok())
+                        && is_address != had_addresses(column)
+                }))
     }
 
     /// The name of a column in messages and `--column`.
     pub(crate) fn heading(&self, column: usize) -> String {
         match self.headings.get(column) {
             Some(heading) if !heading.is_empty() => heading.clone(),
-            _ => format!("column {}", column + 1),
+            _ => format!("column {}", self.first_column + column + 1),
         }
     }
 }
@@ -184,24 +215,22 @@ pub(crate) fn split_into_tables(
         if current > 0 && cells == grids[current].headings {
             continue;
         }
+        let may_be_headings = current > 0 && !is_data;
         if has_no_headings {
             current = grids.len();
             grids.push(ImportTable::new(file, TableSource::Sheet, &[""]));
         } else if (start == Some(TableStart::Headings(index)) && kinds.is_empty())
-            || (current > 0
-                && !is_data
+            || (may_be_headings
                 && !kinds.contains_key(&first)
                 && headings::is_header_row(&cells, stated))
-            || (current > 0
-                && !is_data
-                && is_after_gap
+            || (may_be_headings
                 && kinds.is_empty()
                 && headings::may_be_unknown_header_row(&cells)
-                && rows
-                    .peek_address_row()?
-                    .is_some_and(|next| grids[current].is_start_of_other_table(&cells, next)))
-// A table without addresses may follow directly, if it repeats a heading.
-|| (current > 0 && !is_data && kinds.is_empty() && headings::may_be_unknown_header_row(&cells) && cells.iter().zip(&grids[current].headings).any(|(new, old)| new == old && !old.is_empty()) && rows.peek_address_row()?.is_none())
+                && grids[current].is_followed_by_other_table(
+                    &cells,
+                    rows.peek_address_row()?,
+                    is_after_gap,
+                ))
         {
             current = grids.len();
             is_limited = !native_format::has_native_headings(&cells);

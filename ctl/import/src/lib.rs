@@ -8,6 +8,7 @@
 //! 2. Each row asks for exact blocks under names that follow from the files alone. So an import can be repeated.
 //! 3. Every row is created, changed, unchanged, skipped with a reason, or refused with its line and a reason.
 //! 4. `scanner` searches the raw input of tables independently. An address that nothing accounts for stops the import.
+//! 5. `sheet::plan_check` compares the finished plan with the rows. A mask, name or MAC address that differs stops the import.
 
 mod address;
 mod apply;
@@ -21,6 +22,7 @@ mod export;
 mod export_claims;
 mod exported_pool;
 mod files;
+mod findings;
 mod formats;
 mod formula_escape;
 mod free_text;
@@ -42,6 +44,8 @@ mod sanitize_names;
 mod scanner;
 mod servers;
 mod sheet;
+mod side_by_side;
+mod skip_reason;
 mod spaces;
 mod split;
 mod step;
@@ -56,4 +60,5 @@ pub use export::run as export;
 pub use files::ImportInputs;
 pub use observed::{Observed, Sighting, rows_for_import};
 pub use pipeline::ImportPipeline;
+pub use skip_reason::SkipReason;
 pub use step::{ImportStep, RowRef, is_name_of_row};

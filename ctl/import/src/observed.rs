@@ -4,6 +4,8 @@ use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 
 use crate::columns;
+use crate::findings::Findings;
+use crate::step::RowRef;
 
 /// An address that a file shows in use.
 #[derive(Debug, Clone)]
@@ -27,10 +29,23 @@ pub struct Observed {
     pub sightings: Vec<Sighting>,
     /// The networks that the files name or that were scanned, with their spaces.
     pub networks: Vec<(Name, Prefix)>,
-    /// The number of ranges and blocks, which are not compared.
-    pub ranges: usize,
-    /// The number of addresses in rows that are unused, expired or unanswered.
-    pub unused: usize,
+    /// What was not read or is not compared, each with its line.
+    pub notes: Vec<String>,
+}
+
+/// The rows that are not compared, by reason.
+pub(crate) type NotCompared = Findings<String>;
+
+impl NotCompared {
+    pub(crate) fn add_reason(&mut self, row: RowRef, what: &str, reason: &str) {
+        self.add(reason.to_owned(), row, || {
+            format!("{what} is not compared: {reason}")
+        });
+    }
+
+    pub(crate) fn add_range(&mut self, row: RowRef, range: &str) {
+        self.add_reason(row, range, "it is a range");
+    }
 }
 
 /// A table for `import` with these addresses and their spaces.

@@ -54,7 +54,25 @@ impl LastOctetColumns {
             }
             return Ok(None);
         };
-        let title = head[..at].iter().rev().find_map(find_network_in_title);
+        let title = head[..at]
+            .iter()
+            .rev()
+            .find(|row| find_network_in_title(row).is_some());
+        if let Some(row) = title.filter(|_| columns.len() > 1)
+            && row
+                .cells
+                .iter()
+                .filter_map(|cell| find_network_in_name(cell))
+                .count()
+                > 1
+        {
+            let reason = format!(
+                "line {}: the last octets below it are of several networks. Put those tables one below the other",
+                row.line
+            );
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        }
+        let title = title.and_then(find_network_in_title);
         let title = title.map(|network| (network, false));
         let Some((network, has_length)) = title.or_else(|| find_network_in_name(name)) else {
             let (line, heading) = (head[at].line, &head[at].cells[columns[0]]);

@@ -22,6 +22,7 @@ use crate::read::{
 };
 use crate::scanner::ScannedAddresses;
 use crate::servers::{ServerFacts, ServerFileKind};
+use crate::side_by_side::separate_tables;
 use crate::step::RowRef;
 use crate::systems::{self, SourceSystem};
 
@@ -68,7 +69,7 @@ pub(crate) fn read_import_file(
         let book = Workbook::open(source).map_err(wrong)?;
         return read_workbook_sheets(&name, book, options, &mut each);
     }
-    let mut consumed = String::new();
+    let (mut consumed, mut is_text) = (String::new(), options.text == FreeTextMode::Always);
     if let Some(kind) =
         ServerFileKind::detect(&from_bytes(&head)).filter(|_| options.from.is_none())
     {
@@ -103,16 +104,23 @@ pub(crate) fn read_import_file(
                 });
             }
             (Err(reason), FreeTextMode::Never) => return Err(CliError::File(readable(&reason))),
-            (Err(reason), _) => drop(each(
-                0,
-                ParsedRow::Remark(format!("it is read as any text, because {reason}")),
-            )),
+            (Err(reason), _) => {
+                is_text = true;
+                each(
+                    0,
+                    ParsedRow::Remark(format!("it is read as any text, because {reason}")),
+                );
+            }
         }
     }
     let source = Cursor::new(to_bytes(&consumed)).chain(source);
     let text = DecodingReader::with(source, options.encoding).map_err(wrong)?;
     let guessed = text.guessed();
-    let tables = read_tables_and_scan_addresses(path, text, options, &mut each)?;
+    let tables = if is_text {
+        read_free_text(path, text, &mut each)?
+    } else {
+        read_tables_and_scan_addresses(path, text, options, &mut each)?
+    };
     if guessed.load(Ordering::Relaxed) {
         each(0, ParsedRow::Remark(ENCODING_GUESSED.to_owned()));
     }
@@ -131,13 +139,6 @@ fn read_tables_and_scan_addresses(
     each: RowSink<'_>,
 ) -> Result<ScannedTables, CliError> {
     let name: Arc<str> = text::named(path).into();
-    if options.text == FreeTextMode::Always {
-        let tables = read_free_text(path, source)?;
-        if tables.grids[0].len() == 0 {
-            each(0, ParsedRow::Remark("it has no addresses".to_owned()));
-        }
-        return Ok(tables);
-    }
     let copy = RefCell::new(Some(Vec::new()));
     let mut source = CopyingReader {
         source,
@@ -156,7 +157,11 @@ fn read_tables_and_scan_addresses(
     let has_addresses = scanned.as_ref().is_some_and(|file| !file.found.is_empty());
     match grids {
         Err(CliError::File(_)) if has_addresses && options.text == FreeTextMode::Fallback => {
-            read_free_text(path, Cursor::new(bytes.unwrap_or_default()).chain(source))
+            read_free_text(
+                path,
+                Cursor::new(bytes.unwrap_or_default()).chain(source),
+                each,
+            )
         }
         Err(CliError::File(reason)) if has_addresses && options.from.is_none() => {
             Err(CliError::File(format!("{reason}\n{FROM_TEXT_HINT}")))
@@ -170,7 +175,11 @@ fn read_tables_and_scan_addresses(
 }
 
 /// Reads a file with `--from text`.
-fn read_free_text(path: &Path, source: impl Read) -> Result<ScannedTables, CliError> {
+fn read_free_text(
+    path: &Path,
+    source: impl Read,
+    each: RowSink<'_>,
+) -> Result<ScannedTables, CliError> {
     let (name, mut text): (Arc<str>, _) = (text::named(path).into(), String::new());
     let read = source
         .take(free_text::INPUT_BYTES_MAX as u64 + 4)
@@ -178,6 +187,17 @@ fn read_free_text(path: &Path, source: impl Read) -> Result<ScannedTables, CliEr
     let grid = read
         .and_then(|_| free_text::read_free_text(&name, &text))
         .map_err(|error| unreadable(path, error))?;
+    if grid.len() == 0 {
+        each(0, ParsedRow::Remark("it has no addresses".to_owned()));
+    }
+    for (number, line) in free_text::include_lines(&text) {
+        each(
+            0,
+            ParsedRow::Remark(format!(
+                "line {number} includes a file that is not read: {line}"
+            )),
+        );
+    }
     Ok(ScannedTables {
         grids: vec![grid],
         scanned: vec![ScannedAddresses::scan_text(&name, &text)],
@@ -239,7 +259,7 @@ fn read_workbook_sheets(
             let remark = format!("sheet {sheet} has no column of addresses");
             each(0, ParsedRow::Remark(remark));
         }
-        grids.extend(found);
+        grids.extend(separate_tables(found, &options.columns).map_err(wrong)?);
     }
     if grids.iter().all(|grid| grid.origin == TableSource::Title) {
         let reason = format!("{name} has no sheet with a column of addresses");

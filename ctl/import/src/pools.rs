@@ -11,6 +11,7 @@ use api::views::Pool;
 use crate::address::AddressSpan;
 use crate::dhcp_ranges::PoolDhcpRanges;
 use crate::evidence::Evidence;
+use crate::skip_reason::SkipReason;
 
 /// One block of a pool.
 #[derive(Debug, Clone)]
@@ -18,6 +19,8 @@ pub(crate) struct PoolBlock {
     pub(crate) name: String,
     /// The gateway, if the pool reserves it.
     pub(crate) gateway: Option<Address>,
+    /// The subnet that its hosts and new child pools get, if that is not simply their block.
+    pub(crate) subnet: Option<Prefix>,
     /// The subnet whose network and broadcast addresses the pool reserves.
     usable_only_subnet: Option<Prefix>,
     dhcp_ranges: PoolDhcpRanges,
@@ -36,6 +39,7 @@ impl PoolBlock {
         Self {
             name: name.to_owned(),
             gateway,
+            subnet: None,
             usable_only_subnet,
             dhcp_ranges: PoolDhcpRanges::default(),
             is_pending: true,
@@ -49,12 +53,14 @@ impl PoolBlock {
         // A pool of wider blocks reserves no single addresses.
         let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
         status.allocated_cidrs.iter().map(move |block| {
-            let resolved = status
-                .cidrs
-                .iter()
-                .find(|one| one.cidr == *block && is_of_hosts);
+            let resolved = status.cidrs.iter().find(|one| one.cidr == *block);
+            let subnet = resolved
+                .map(|one| one.subnet.0)
+                .filter(|it| *it != block.0 || pool.subnet.is_some());
+            let resolved = resolved.filter(|_| is_of_hosts);
             let known = Self {
                 name: pool.name.to_string(),
+                subnet,
                 gateway: resolved.and_then(|one| one.gateway),
                 usable_only_subnet: resolved
                     .filter(|_| pool.usable_only)
@@ -68,22 +74,23 @@ impl PoolBlock {
     }
 
     /// Why the pool reserves an address, if it does.
-    pub(crate) fn reservation_reason(&self, address: Address) -> Option<&'static str> {
+    pub(crate) fn reservation_reason(&self, address: Address) -> Option<SkipReason> {
         let found = self
             .reserved_addresses()
             .find(|(reserved, _)| *reserved == address);
         found.map(|(_, what)| what)
     }
 
-    fn reserved_addresses(&self) -> impl Iterator<Item = (Address, &'static str)> {
+    fn reserved_addresses(&self) -> impl Iterator<Item = (Address, SkipReason)> {
         let subnet = self
             .usable_only_subnet
             .filter(|subnet| subnet.length() + 1 < subnet.family().bits());
         let broadcasts = subnet.filter(|subnet| subnet.family() == Family::IPv4);
         let all = [
-            self.gateway.map(|gateway| (gateway, "gateway")),
-            subnet.map(|subnet| (subnet.first(), "network address")),
-            broadcasts.map(|subnet| (subnet.last(), "broadcast address")),
+            self.gateway
+                .map(|gateway| (gateway, SkipReason::PoolGateway)),
+            subnet.map(|subnet| (subnet.first(), SkipReason::PoolNetwork)),
+            broadcasts.map(|subnet| (subnet.last(), SkipReason::PoolBroadcast)),
         ];
         all.into_iter().flatten()
     }
@@ -125,7 +132,10 @@ impl ImportPoolIndex {
     }
 
     /// Adds a pending pool, unless another one has the block.
-    pub(crate) fn add_pending_pool(&mut self, space: &Name, block: Prefix, pool: PoolBlock) {
+    pub(crate) fn add_pending_pool(&mut self, space: &Name, block: Prefix, mut pool: PoolBlock) {
+        pool.subnet = pool
+            .subnet
+            .or_else(|| self.innermost_pool_containing(space, block)?.1.subnet);
         self.names.insert(pool.name.clone());
         self.spaces
             .entry(space.clone())
@@ -267,6 +277,17 @@ impl ImportPoolIndex {
     fn pools_of_block(&self, space: &Name, block: Prefix) -> impl Iterator<Item = &PoolBlock> {
         let inside = self.pools_within(space, block).map(|(_, pool)| pool);
         inside.chain(self.pool_for_block(space, block).map(|(_, pool)| pool))
+    }
+
+    /// The network to suggest as a pool for a block that is in none: its /24 or /64, or less if other pools are in that.
+    pub(crate) fn suggested_network(&self, space: &Name, block: Prefix) -> Prefix {
+        let length = if block.first().is_ipv4() { 24 } else { 64 };
+        let is_free =
+            |it: &Prefix| it.length() >= length && self.pools_within(space, *it).next().is_none();
+        enclosing_blocks(block)
+            .take_while(is_free)
+            .last()
+            .unwrap_or(block)
     }
 
     /// Halves a block until no part has a smaller pool in it.

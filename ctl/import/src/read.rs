@@ -27,6 +27,8 @@ use crate::input::table::{CsvReader, HEADING_SEARCH_ROWS, InputRow};
 use crate::native_format;
 use crate::octets::LastOctetColumns;
 use crate::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, parse_claim_row};
+use crate::side_by_side::separate_tables;
+use crate::skip_reason::SkipReason;
 use crate::systems::{self, SourceSystem};
 use crate::terraform_state::parse_terraform_state;
 
@@ -215,7 +217,7 @@ fn read_csv_table(
             {
                 each(
                     row.line,
-                    ParsedRow::Skipped(grid::SKIP_REASON_OUTSIDE_TABLE.to_owned()),
+                    ParsedRow::Skipped(SkipReason::OutsideTable.text().to_owned()),
                 );
             }
             if let Some(remark) = columns.table_note() {
@@ -234,7 +236,8 @@ fn read_csv_table(
         }
         Some(_) => {
             let rows = head.into_iter().map(Ok).chain(rows);
-            grid::split_into_tables(&name, start, rows, stated).map_err(wrong)
+            let grids = grid::split_into_tables(&name, start, rows, stated).map_err(wrong)?;
+            separate_tables(grids, stated).map_err(wrong)
         }
         None if has_extension(path, &["json", "jsonl"]) => Err(CliError::File(format!(
             "{name} is not JSON: it begins with {first}"

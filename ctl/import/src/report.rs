@@ -71,7 +71,10 @@ impl Row for RowCounts {
 #[derive(Debug)]
 pub(crate) struct ImportReport {
     outcomes: Vec<Option<RowOutcome>>,
-    reasons: Vec<String>,
+    /// Each with its first row.
+    reasons: Vec<(String, String)>,
+    /// For each cause of refusals: its first row, and how many more it has.
+    refusals: BTreeMap<(String, String), (String, u64)>,
     /// Pools and reservations that were created, and have no rows of their own.
     pub(crate) implied_counts: (u64, u64),
     /// Skipped rows that were explained one by one.
@@ -103,6 +106,7 @@ impl ImportReport {
         Ok(Self {
             outcomes: Vec::new(),
             reasons: Vec::new(),
+            refusals: BTreeMap::new(),
             implied_counts: (0, 0),
             explained_skips: 0,
             exit_code_max: 0,
@@ -142,8 +146,8 @@ impl ImportReport {
         counts
     }
 
-    /// One line for each reason why rows were skipped.
-    pub(crate) fn skip_reason_lines(&self) -> Vec<String> {
+    /// One line for each reason why rows were skipped, and for each error that was not repeated.
+    pub(crate) fn reason_lines(&self) -> Vec<String> {
         let mut counts: BTreeMap<u8, u64> = BTreeMap::new();
         for outcome in &self.outcomes {
             if let Some(RowOutcome::Skipped(reason)) = outcome {
@@ -151,11 +155,21 @@ impl ImportReport {
             }
         }
         let lines = counts.into_iter().map(|(reason, count)| {
-            let reason = self.reasons.get(usize::from(reason));
-            let reason = reason.map_or("other reasons; --report FILE lists them", String::as_str);
-            format!("{} skipped: {reason}", counted(count, "row"))
+            let rows = counted(count, "row");
+            match self.reasons.get(usize::from(reason)) {
+                Some((reason, at)) if count == 1 => format!("{rows} skipped: {reason} ({at})"),
+                Some((reason, at)) => format!("{rows} skipped: {reason} (first: {at})"),
+                None => format!("{rows} skipped: other reasons; --report FILE lists them"),
+            }
         });
-        lines.collect()
+        let repeated = self.refusals.values().filter(|(_, more)| *more > 0);
+        let repeated = repeated.map(|(at, more)| {
+            format!(
+                "{} refused like {at}; --report FILE lists them",
+                counted(*more, "more row")
+            )
+        });
+        lines.chain(repeated).collect()
     }
 
     /// Records a row whose claim exists with other fields.
@@ -186,10 +200,10 @@ impl ImportReport {
         detail: Option<&str>,
         progress: &Progress,
     ) -> Result<(), CliError> {
-        let known = self.reasons.iter().position(|known| known == reason);
+        let known = self.reasons.iter().position(|(known, _)| known == reason);
         let index = known.unwrap_or(self.reasons.len());
         if known.is_none() && index < SKIP_REASONS_MAX {
-            self.reasons.push(reason.to_owned());
+            self.reasons.push((reason.to_owned(), location.at()));
         }
         self.record_outcome(
             location,
@@ -216,10 +230,17 @@ impl ImportReport {
         exit_code: i32,
         progress: &Progress,
     ) -> Result<(), CliError> {
+        let is_new_row = self.outcome(location.row) != Some(RowOutcome::Refused);
         self.record_outcome(location, RowOutcome::Refused);
         self.exit_code_max = self.exit_code_max.max(exit_code);
+        let cause = (code.to_owned(), detail.to_owned());
+        if let Some((_, more)) = self.refusals.get_mut(&cause) {
+            *more += u64::from(is_new_row);
+            return self.write_report_line(location, "refused", code, detail);
+        }
         self.printed_count += 1;
         if self.printed_count <= MESSAGES_SHOWN_MAX {
+            self.refusals.insert(cause, (location.at(), 0));
             progress.note(&format_refusal(location, code, detail));
         } else if self.printed_count == MESSAGES_SHOWN_MAX + 1 {
             progress.note("further errors are only counted; --report FILE lists them all");

@@ -1,6 +1,7 @@
 //! Turns any text into a valid name or owner, and keeps the original as an annotation.
 
 use allocator::name::{Name, Owner};
+use allocator::prefix::Prefix;
 use serde_json::{Map, Value, json};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
@@ -9,6 +10,8 @@ use unicode_normalization::char::is_combining_mark;
 pub(crate) const ORIGINAL_NAME_ANNOTATION: &str = "writtenName";
 /// The annotation that keeps an owner as it was written.
 pub(crate) const ORIGINAL_OWNER_ANNOTATION: &str = "writtenOwner";
+/// The beginning of the name of a refused row's reservation.
+pub(crate) const REFUSED_ROW_NAME_PREFIX: &str = "refused-";
 
 /// The maximum length of a generated name, which leaves room for an address suffix.
 const NAME_BYTES_MAX: usize = 200;
@@ -20,6 +23,12 @@ pub(crate) fn sanitize_name(text: &str) -> Option<String> {
     });
     let name = name.trim_start_matches(|character: char| !character.is_ascii_alphanumeric());
     (!name.is_empty()).then(|| name.to_owned())
+}
+
+/// Whether a text has letters that no name can stand for.
+pub(crate) fn has_foreign_letters(text: &str) -> bool {
+    let mut letters = text.matches(|it: char| !it.is_ascii() && it.is_alphabetic());
+    letters.any(|it| sanitize_name(it).is_none())
 }
 
 fn sanitize_owner(text: &str) -> Option<String> {
@@ -55,6 +64,15 @@ fn slugify(text: &str, keeps: impl Fn(char) -> bool) -> String {
 /// The name of a claim whose row has none.
 pub(crate) fn default_claim_name(cidr: &str) -> String {
     format!("import-{}", cidr.replace('/', "-"))
+}
+
+/// The name of a pool whose row has none.
+pub(crate) fn default_pool_name(block: Prefix) -> String {
+    format!("net-{}", dashed_cidr(block))
+}
+
+pub(crate) fn dashed_cidr(block: Prefix) -> String {
+    block.to_string().replace('/', "-")
 }
 
 /// Whether `held` is the name that the row had before the sheet was corrected, when its name was missing, unique or repeated.

@@ -13,6 +13,7 @@ use ctl_servers::source::Location;
 
 use crate::evidence::{RowKind, TerraformResource};
 use crate::sanitize_names::is_pre_edit_name;
+use crate::skip_reason::SkipReason;
 
 /// One thing that an import does. A row may lead to several: a range is several blocks.
 #[derive(Debug)]
@@ -51,8 +52,8 @@ pub enum ImportStep {
         /// The explanation for this row.
         detail: Option<String>,
     },
-    /// An address of the files is not imported, for this reason. Only `--report` asks for these steps.
-    SkippedAddress(RowRef, &'static str),
+    /// An address of the files is not imported, for this reason. Only `--report` and `compare` ask for these steps.
+    SkippedAddress(RowRef, SkipReason),
     /// The row cannot be imported.
     Refused {
         /// The row.
@@ -219,6 +220,15 @@ impl RowRef {
             _ => return None,
         };
         block.contains(self.cidr.parse().ok()?).then_some(reason)
+    }
+
+    /// The same as [`Self::at`], without the file if a message has named it for another row.
+    pub(crate) fn at_beside(&self, other: &Self) -> String {
+        if self.file == other.file && self.line > 0 {
+            format!("{} {}", self.unit, self.line)
+        } else {
+            self.at()
+        }
     }
 
     /// The file and the line.

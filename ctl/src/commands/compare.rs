@@ -89,7 +89,7 @@ pub(super) async fn run_compare_command(
     let pools = inventory.pools.clone();
     let (mut seen, mut outside) = (
         BTreeMap::<&str, SightingsByAddress<'_>>::new(),
-        BTreeSet::new(),
+        BTreeMap::new(),
     );
     for one in &observed.sightings {
         match one.pool.as_deref().filter(|pool| pools.contains_key(*pool)) {
@@ -99,25 +99,16 @@ pub(super) async fn run_compare_command(
                 .entry(one.address)
                 .or_default()
                 .push(one),
-            None => drop(outside.insert(one.address)),
+            None => drop(outside.insert(one.address, &one.at)),
         }
     }
-    if let Some(first) = outside.first() {
-        output::note(&format!(
-            "not compared: {} in no pool, such as {first}",
-            format_address_count(outside.len())
-        ));
+    for note in &observed.notes {
+        output::note(note);
     }
-    if observed.ranges > 0 {
+    if let Some((first, at)) = outside.first_key_value() {
+        let count = format_address_count(outside.len());
         output::note(&format!(
-            "not compared: {}",
-            counted(observed.ranges, "range")
-        ));
-    }
-    if observed.unused > 0 {
-        output::note(&format!(
-            "not compared: {} that the files show as unused",
-            format_address_count(observed.unused)
+            "not compared: {count} in no pool, such as {first} ({at})"
         ));
     }
     // A failed scan must not pass for a network without differences.

@@ -122,6 +122,44 @@ async fn compare_accepts_csv_json_lease_files_and_scans() {
 }
 
 #[tokio::test]
+async fn compare_reads_a_whole_zone_with_its_includes() {
+    let records =
+        "@\tIN\tMX\t10 web\nh1   IN A 10.82.0.1\nh2\tIN\tA\t10.82.0.2\nh3\tIN\tA\t10.82.0.3\n";
+    let included = write_temp_file("h4 IN A 10.82.0.4\n");
+    let zone = format!(
+        "$ORIGIN example.org.\n{records}$INCLUDE {}\n",
+        included.path().display()
+    );
+    assert_eq!(compare_findings_summary(&zone, "--unseen").await, "");
+    assert_eq!(
+        compare_findings_summary(records, "--unseen").await,
+        "unseen .4"
+    );
+    let outcome = run_compare(
+        &format!("$ORIGIN example.org.\n$INCLUDE missing.inc\n{records}"),
+        "",
+    )
+    .await;
+    assert_eq!(outcome.code, 1);
+    outcome.assert_stderr("line 2: $INCLUDE missing.inc");
+}
+
+#[tokio::test]
+async fn compare_names_the_lines_that_it_leaves_out() {
+    let text = "IP,Host,Status,Shelf\n10.82.0.1,a,,x\n10.82.0.7,,free,\n10.82.0.8-10.82.0.10,b,,\nDHCP,c,,\n192.0.2.1,d,,\n";
+    let outcome = run_compare(text, "").await;
+    for part in [
+        "ignored columns: Shelf",
+        "line 3: 10.82.0.7 is not compared: listed as unused",
+        "line 4: 10.82.0.8-10.82.0.10 is not compared: it is a range",
+        "line 5: the row is not compared: it has no address",
+        "line 6)",
+    ] {
+        outcome.assert_stderr(part);
+    }
+}
+
+#[tokio::test]
 async fn compare_fails_if_no_address_is_in_a_pool() {
     for text in [
         "",

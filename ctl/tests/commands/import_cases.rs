@@ -187,10 +187,7 @@ async fn damaged_or_contradictory_files_stop_the_import_and_name_the_cell() {
             "cell-errors.xlsx",
             r#"line 4: column "IP Address" has #REF!, an error"#,
         ),
-        (
-            "cell-errors.xlsx",
-            r#"line 5: column "IP Address" has #N/A, an error"#,
-        ),
+        ("cell-errors.xlsx", "like it: line 5"),
         (
             "formula-without-result.xlsx",
             "without results, as in D3, D4",

@@ -84,6 +84,28 @@ async fn an_export_writes_page_after_page_to_stdout() {
 }
 
 #[tokio::test]
+async fn export_of_an_unknown_pool_fails_but_that_of_an_empty_one_has_headings() {
+    let nothing = || json!({ "items": [], "revision": 9 });
+    let node = MockNode::start([
+        ("GET /v1/tenants/acme/claims?*", 200, nothing()),
+        ("GET /v1/tenants/acme/allocations?*", 200, nothing()),
+        ("GET /v1/tenants/acme/pools?*", 200, nothing()),
+        (
+            "GET /v1/tenants/acme/pools/p?*",
+            200,
+            super::edits::pool_json(),
+        ),
+    ])
+    .await;
+    for what in ["claims", "allocations"] {
+        let typo = run_as_acme(&node, &format!("export {what} --pool typo")).await;
+        assert_eq!((typo.code, typo.stdout.as_str()), (4, ""));
+        let empty = run_as_acme(&node, &format!("export {what} --pool p")).await;
+        assert_eq!((empty.code, empty.stdout.lines().count()), (0, 1));
+    }
+}
+
+#[tokio::test]
 async fn rows_are_sent_in_one_batch_and_reported_by_line() {
     let taken = problem_json(&Problem::new(Code::AddressTaken, "10.0.0.9/32 is held."));
     let node = MockNode::start([
@@ -120,7 +142,7 @@ async fn rows_are_sent_in_one_batch_and_reported_by_line() {
     expect![[r#"
         error: rows, line 5: 10.0.0.1/8 for bad: ttlSeconds is the string "soon"; allowed: a whole number from 0 to 4294967295 (invalid_field)
         error: rows, line 4: 10.0.0.9/32 for import-10.0.0.9-32: 10.0.0.9/32 is held. (address_taken)
-        1 row skipped: its purpose is Reservation
+        1 row skipped: its purpose is Reservation (rows, line 6)
         error: 2 of 5 failed
     "#]].assert_eq(&outcome.stderr.replace(&name, "rows"));
     expect![[r#"

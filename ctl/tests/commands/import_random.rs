@@ -1,13 +1,15 @@
 //! Tables, JSON and text with addresses in random places. Each address is held or listed as skipped, or the import stops.
+//! Each host has the mask, name and MAC address of its own cells.
 
 use allocator::prefix::Prefix;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
 
 use super::import_cases::{imported_blocks, lan_pool, start_mock_node};
 use super::import_export::write_temp_file;
+use super::import_plan::{TWO_POOLS, dry_run, summarize};
 use super::run_as_acme;
 
 /// `IPAM_TESTS_FILES` sets another number.
@@ -156,4 +158,77 @@ async fn import_of_random_files_never_drops_an_address_silently() {
         imported.iter().all(|count| count * 30 >= files),
         "{imported:?}"
     );
+}
+
+/// The headings of a column of addresses, of names and of MAC addresses.
+const HOST_HEADINGS: [[&str; 3]; 3] = [
+    ["IP Address", "Hostname", "MAC"],
+    ["IP-Adresse", "Rechnername", "MAC-Adresse"],
+    ["Address", "Name", "Carte"],
+];
+
+#[tokio::test]
+async fn random_tables_side_by_side_give_each_host_its_own_cells_or_stop_at_a_wrong_mask() {
+    for seed in 0..40 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (has_gaps, has_typo) = (random.random_bool(0.6), random.random_bool(0.3));
+        let (mut lines, mut expected) = (vec![Vec::new(); 5], Vec::new());
+        let (mut headings, mut order) = (HOST_HEADINGS[0], [0, 1, 2]);
+        let typo_row = random.random_range(1..3);
+        for table in 0..random.random_range(1..4) {
+            // Without a gap, only repeated headings show where a table ends.
+            if has_gaps || table == 0 {
+                headings = *HOST_HEADINGS.choose(&mut random).unwrap();
+                order.shuffle(&mut random);
+            }
+            let (rows, third) = (random.random_range(3..5), random.random_range(3..5));
+            for (row, line) in lines.iter_mut().enumerate() {
+                let host = 100 + table * 10 + row;
+                let length = if has_typo && (table, row) == (0, typo_row) {
+                    *[16, 23, 25].choose(&mut random).unwrap()
+                } else {
+                    24
+                };
+                let (address, name, mac) = (
+                    format!("10.2.{third}.{host}"),
+                    format!("h{host}"),
+                    format!("02:00:00:00:00:{host:x}"),
+                );
+                let cells = match row {
+                    0 => headings.map(str::to_owned),
+                    _ if row > rows => Default::default(),
+                    _ => {
+                        expected.push(
+                            json!({ "cidr": address, "name": name, "labels": { "mac": mac } }),
+                        );
+                        [format!("{address}/{length}"), name, mac]
+                    }
+                };
+                line.extend((has_gaps && table > 0).then(String::new));
+                line.extend(order.map(|at| cells[at].clone()));
+            }
+        }
+        let text = lines
+            .iter()
+            .map(|cells| cells.join(";"))
+            .collect::<Vec<_>>()
+            .join("\n");
+        let (outcome, claims) = dry_run(TWO_POOLS, &text, "").await;
+        let context = format!("seed {seed}\n{text}\n{}", outcome.stderr);
+        if has_typo {
+            assert!(
+                outcome.code == 1
+                    && outcome
+                        .stderr
+                        .contains(&format!("error: f, line {}: ", typo_row + 1)),
+                "{context}"
+            );
+        } else {
+            assert_eq!(
+                (outcome.code, summarize(&claims)),
+                (0, summarize(&expected)),
+                "{context}"
+            );
+        }
+    }
 }

@@ -12,6 +12,7 @@ mod exit_codes;
 mod host_labels;
 mod import_cases;
 mod import_export;
+mod import_plan;
 mod import_random;
 mod import_text;
 mod mock_node;

@@ -186,6 +186,15 @@ async fn importing_address_with_prefix_length_creates_its_pool() -> Result<()> {
         .expect_stderr("pool net-10.63.0.0-24 is not created");
     assert_eq!(fixture.taken_last_octets([10, 63, 0])?, "0-1 9");
     assert_eq!(fixture.taken_last_octets([10, 63, 7])?, "0");
+    // It has a host in this subnet, so the new one would get its mask.
+    fixture.run_ok("claim create old --pool lan --cidr 10.63.8.5/32")?;
+    fixture.write("used.csv", "IP,Host\n10.63.8.9/24,c\n")?;
+    let outcome = fixture.run("import used.csv")?;
+    outcome.expect_stderr("line 2: 10.63.8.9 has the mask /24, but pool lan gives it /16");
+    assert_eq!(
+        (outcome.code, &*fixture.taken_last_octets([10, 63, 8])?),
+        (1, "5")
+    );
     Ok(())
 }
 

@@ -22,7 +22,6 @@ use crate::servers::{HostSource, MergedHost, ServerFacts, merge_hosts};
 use crate::step::{ImportStep, RowRef};
 
 const EXAMPLES_MAX: usize = 10;
-const SKIP_REASON_NO_POOL: &str = "its address is not in any pool";
 
 /// The space, after the import's other rows.
 #[derive(Debug, Default)]
@@ -72,12 +71,11 @@ impl ImportRun<'_> {
                 ..self.pipeline.next_row(&host.at)
             };
             if let Some(reason) = self.reason_to_skip(host, &content) {
-                let network =
-                    Prefix::around(host.address, if host.address.is_ipv4() { 24 } else { 64 });
-                if let Some(network) =
-                    network.filter(|_| reason == SKIP_REASON_NO_POOL && !location.is_implied)
-                {
-                    *outside.entry(network).or_default() += 1;
+                let (pools, space) = (&self.pipeline.spaces.pools, &self.import.space);
+                if !location.is_implied && pools.pool_for_block(space, block).is_none() {
+                    *outside
+                        .entry(pools.suggested_network(space, block))
+                        .or_default() += 1;
                 }
                 self.record_local_step(ImportStep::skipped(location, reason))?;
                 continue;
@@ -133,9 +131,7 @@ impl ImportRun<'_> {
                 .ranges
                 .iter()
                 .flat_map(|it| it.without(held.iter().copied().chain(ends)));
-            for block in
-                parts.flat_map(|Range { first, last }| AddressSpan { first, last }.blocks())
-            {
+            for block in parts.flat_map(|it| AddressSpan::from(it).blocks()) {
                 let fields = [
                     ("cidr", json!(block.to_string())),
                     ("purpose", json!("Reservation")),
@@ -219,7 +215,7 @@ impl ImportRun<'_> {
             .pools
             .pool_for_block(&self.import.space, block)
         {
-            None => Some(SKIP_REASON_NO_POOL),
+            None => Some("its address is not in any pool"),
             Some((_, pool))
                 if pool.gateway != Some(address) && pool.reservation_reason(address).is_some() =>
             {
@@ -295,6 +291,12 @@ impl ImportRun<'_> {
             None => default_claim_name(&location.cidr),
         };
         let note = &host.note[..host.note.floor_char_boundary(DESCRIPTION_BYTES_MAX)];
+        if note.len() < host.note.len() {
+            self.print_note(&format!(
+                "{}: its description is cut to {DESCRIPTION_BYTES_MAX} bytes",
+                host.at
+            ));
+        }
         let note = if location.is_implied {
             "Router"
         } else {

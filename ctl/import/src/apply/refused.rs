@@ -20,12 +20,11 @@ use serde_json::json;
 
 use super::run::ImportRun;
 use crate::pools::ImportPoolIndex;
+use crate::sanitize_names::REFUSED_ROW_NAME_PREFIX;
 use crate::step::RowRef;
 
 /// The label of these reservations.
 pub(super) const REFUSED_ROW_LABEL: &str = "ipamd/refused-row";
-/// The beginning of their names.
-const REFUSED_ROW_NAME_PREFIX: &str = "refused-";
 const RESERVATIONS_PER_BATCH_MAX: usize = 500;
 
 impl ImportRun<'_> {

@@ -127,7 +127,7 @@ impl<'a> ImportRun<'a> {
             }
             ImportStep::SkippedAddress(location, reason) => {
                 self.report
-                    .write_report_line(&location, "skipped", "address", reason)?;
+                    .write_report_line(&location, "skipped", "address", reason.text())?;
             }
             ImportStep::Note(text) => self.print_note(&text),
             ImportStep::Skipped { .. }
@@ -164,7 +164,7 @@ impl<'a> ImportRun<'a> {
                 "{count} {verb} for {what} that have no rows of their own"
             ));
         }
-        for line in self.report.skip_reason_lines() {
+        for line in self.report.reason_lines() {
             self.pipeline.progress.note(&line);
         }
     }

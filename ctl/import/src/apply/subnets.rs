@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::Range;
 use api::views::Pool;
 use ctl_core::failure::CliError;
 use serde_json::json;
@@ -79,7 +78,7 @@ impl ImportRun<'_> {
                     let blocks = subnet
                         .ranges
                         .iter()
-                        .flat_map(|&Range { first, last }| AddressSpan { first, last }.blocks());
+                        .flat_map(|it| AddressSpan::from(*it).blocks());
                     self.refused.extend(blocks.map(|it| RowRef {
                         cidr: it.to_string(),
                         ..location.clone()

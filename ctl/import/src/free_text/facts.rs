@@ -2,6 +2,8 @@
 
 use allocator::prefix::Address;
 use api::host_labels::parse_mac;
+use quick_xml::XmlVersion;
+use quick_xml::events::attributes::Attributes;
 
 use crate::scanner::{self, AddressToken};
 
@@ -15,17 +17,65 @@ const HOST_NAME_KEYWORDS: [&str; 6] = [
     "name",
 ];
 /// Text that says that nothing has answered at an address.
-const NO_RESPONSE_PHRASES: [&str; 9] = [
+const NO_RESPONSE_PHRASES: [&str; 7] = [
     "incomplete",
     "INCOMPLETE",
     "Incomplete",
     "FAILED",
-    "state=\"down\"",
     "Status: Down",
-    "state=\"unknown\"",
     "Status: Unknown",
     "[host down]",
 ];
+/// Text of nmap that shows an answer. A port that is `open|filtered` has given none.
+const RESPONSE_PHRASES: [&str; 7] = [
+    "s latency)",
+    " open ",
+    "/open/",
+    "/closed/",
+    " closed ",
+    "/tcp open",
+    "/tcp closed",
+];
+
+/// Whether a host has answered. Of several statements about it, the last of their variants counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Liveness {
+    #[default]
+    Unknown,
+    /// A scan was told to take it for up.
+    Assumed,
+    Answered,
+    Silent,
+}
+
+impl Liveness {
+    fn of_statement(text: &str) -> Self {
+        let tag = text
+            .strip_prefix('<')
+            .and_then(|tag| tag.split_once(char::is_whitespace));
+        let attribute = |key: &str| {
+            let found = Attributes::new(tag?.1, 0)
+                .map_while(Result::ok)
+                .find(|it| it.key.0 == key)?;
+            Some(
+                found
+                    .normalized_value(XmlVersion::Implicit1_0)
+                    .ok()?
+                    .into_owned(),
+            )
+        };
+        let is_status = tag.is_some_and(|(name, _)| name == "status");
+        match attribute("state").as_deref() {
+            Some("down" | "unknown" | "skipped") if is_status => Self::Silent,
+            Some("up") if attribute("reason").as_deref() == Some("user-set") => Self::Assumed,
+            Some("open" | "closed" | "unfiltered") => Self::Answered,
+            _ if NO_RESPONSE_PHRASES.iter().any(|it| text.contains(it)) => Self::Silent,
+            _ if RESPONSE_PHRASES.iter().any(|it| text.contains(it)) => Self::Answered,
+            _ if text.contains("received user-set") => Self::Assumed,
+            _ => Self::Unknown,
+        }
+    }
+}
 
 /// A value that counts only if there is exactly one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,24 +111,25 @@ pub(super) struct HostFacts<'a> {
     pub(super) addresses: [UniqueValue<Address>; 2],
     pub(super) mac: UniqueValue<&'a str>,
     pub(super) name: UniqueValue<&'a str>,
-    pub(super) is_unanswered: bool,
+    pub(super) liveness: Liveness,
 }
 
 impl<'a> HostFacts<'a> {
     /// `heading` is the last YAML key without a value, which names a host in an inventory.
     pub(super) fn from_statement(text: &'a str, tokens: &[AddressToken], heading: &'a str) -> Self {
         let mut facts = Self {
-            is_unanswered: NO_RESPONSE_PHRASES.iter().any(|word| text.contains(word)),
+            liveness: Liveness::of_statement(text),
             ..Self::default()
         };
         for word in text.split(|one| !is_host_name_char(one) && one != ':') {
             let word = word.trim_matches(['.', ':']);
             // Twelve digits in one or two groups may be anything.
             let is_grouped = word.len() > 10 && word.matches([':', '-', '.']).count() > 1;
-            if word == "00:00:00:00:00:00" {
-                facts.is_unanswered |= text.contains("0x0 ");
+            if word == "00:00:00:00:00:00" && text.contains("0x0 ") {
+                facts.liveness = Liveness::Silent;
             } else if is_grouped && parse_mac(word).is_ok() {
                 facts.mac.merge(UniqueValue::One(word));
+                facts.liveness = facts.liveness.max(Liveness::Answered);
             }
         }
         // In XML, `name` is also an attribute of services and interfaces.
@@ -128,7 +179,7 @@ impl<'a> HostFacts<'a> {
         }
         self.mac.merge(other.mac);
         self.name.merge(other.name);
-        self.is_unanswered |= other.is_unanswered;
+        self.liveness = self.liveness.max(other.liveness);
     }
 }
 

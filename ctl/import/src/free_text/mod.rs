@@ -11,13 +11,12 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
-use ctl_core::output::shown;
-
 use crate::address::AddressItem;
-use crate::grid::{ImportTable, TableSource, check_row_limit};
+use crate::grid::{ImportTable, TableSource, TextRow, check_row_limit};
 use crate::scanner;
+use crate::skip_reason::SkipReason;
 use elements::{ROOT_ELEMENT_INDEX, TextStatement};
-use facts::{HostFacts, UniqueValue};
+use facts::{HostFacts, Liveness, UniqueValue};
 use roles::{FreeTextAddress, FreeTextAddressCollector, KeywordRole};
 
 /// The largest text: it is held in memory.
@@ -29,45 +28,48 @@ const DESCRIPTION_LINE_BYTES_MAX: usize = 300;
 /// How many elements around an address are searched.
 const ENCLOSING_SEARCH_DEPTH_MAX: usize = 4;
 
-/// The headings of the table, with their fields of `--column`.
-pub(crate) const FREE_TEXT_COLUMNS: [(&str, &str); 6] = [
-    ("address", "cidr"),
-    ("hostname", "name"),
-    ("mac", "label:mac"),
-    ("text", "description"),
-    ("skipped", "ignore"),
-    ("neighbor", "ignore"),
+/// The beginnings of lines with which a configuration includes another file.
+const INCLUDE_DIRECTIVES: [&str; 6] = [
+    "include ",
+    "<?include",
+    "conf-file=",
+    "conf-dir=",
+    "addn-hosts=",
+    "dhcp-hostsfile=",
 ];
-/// The column with the reason why the row is skipped.
-pub(crate) const SKIP_REASON_COLUMN_INDEX: usize = 4;
-/// The column with another address of the same statement, if neither has a role.
-pub(crate) const OTHER_ADDRESS_COLUMN_INDEX: usize = 5;
 
-pub(crate) const SKIP_REASON_NETWORK: &str = "a network in a text may be a route or an access list";
-pub(crate) const SKIP_REASON_SCAN_TARGET: &str = "it is the target of a scan";
-pub(crate) const SKIP_REASON_NO_RESPONSE: &str = "nothing answered at its address";
-const SKIP_REASON_COMMENT: &str = "it is in a comment";
-const SKIP_REASON_BROADCAST: &str = "it is a broadcast address";
-pub(crate) const SKIP_REASONS: [&str; 5] = [
-    SKIP_REASON_NETWORK,
-    SKIP_REASON_SCAN_TARGET,
-    SKIP_REASON_NO_RESPONSE,
-    SKIP_REASON_COMMENT,
-    SKIP_REASON_BROADCAST,
-];
+/// The lines that include other files, which are not read.
+pub(crate) fn include_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
+    let lines = scanner::numbered_lines(text).map(|(number, line)| (number, line.trim()));
+    lines.filter(|(_, line)| INCLUDE_DIRECTIVES.iter().any(|it| line.starts_with(it)))
+}
 
 pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTable> {
-    check_text_fully_readable(text)
-        .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason))?;
+    let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
+    check_text_fully_readable(text).map_err(invalid)?;
+    // With `-Pn`, nmap reports every target as up. Its XML says so for each host.
+    let is_scan_xml = text.contains("<nmaprun");
+    let assumes_up = !is_scan_xml
+        && text.contains("Nmap")
+        && [" -Pn", "(-Pn)", " -PN"].iter().any(|it| text.contains(it));
     let mut addresses = FreeTextAddressCollector::default();
     let (mut own_facts, mut elements) = (Vec::new(), Vec::<HostFacts<'_>>::new());
     let mut heading = "";
-    let parents = elements::for_each_statement(text, |statement| {
+    let parents = elements::for_each_statement(text, |mut statement| {
         if check_row_limit(addresses.addresses.len()).is_err() {
             return;
         }
         let tokens = scanner::scan_address_tokens(statement.text);
+        // The targets of a scan, its hops and the output of its scripts are not its hosts.
+        statement.is_comment |= is_scan_xml
+            && !tokens.is_empty()
+            && !["<address", "<hostname"]
+                .iter()
+                .any(|it| statement.text.starts_with(it));
         let mut facts = HostFacts::from_statement(statement.text, &tokens, heading);
+        if assumes_up {
+            facts.liveness = facts.liveness.max(Liveness::Assumed);
+        }
         heading = statement.text.strip_suffix(':').unwrap_or(heading);
         let new = addresses.add_statement(statement, &tokens);
         if !statement.is_comment {
@@ -80,6 +82,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
             elements[statement.element].merge(&facts);
         }
     });
+    let parents = parents.map_err(invalid)?;
     let found = addresses.finish();
     check_row_limit(found.len())?;
     elements.resize(parents.len(), HostFacts::default());
@@ -91,7 +94,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
     let mut grid = ImportTable::new(
         file,
         TableSource::FreeText,
-        &FREE_TEXT_COLUMNS.map(|(heading, _)| heading),
+        &["hostname", "mac", "description"],
     );
     let mut rows = Vec::new();
     for one in &found {
@@ -169,6 +172,14 @@ fn check_text_fully_readable(text: &str) -> Result<(), String> {
                 "line {number}: this $GENERATE cannot be read; write its addresses as FIRST-LAST"
             ));
         }
+        if line
+            .get(.."$INCLUDE".len())
+            .is_some_and(|it| it.eq_ignore_ascii_case("$INCLUDE"))
+        {
+            return Err(format!(
+                "line {number}: {line} is followed only in a valid zone file with an $ORIGIN. Correct the zone, or name that file too and delete the line"
+            ));
+        }
         previous = line;
     }
     Ok(())
@@ -184,7 +195,7 @@ fn link_addresses_to_host_facts(
     let is_described = found.len() == 1
         && (facts.mac != UniqueValue::None
             || facts.name != UniqueValue::None
-            || facts.is_unanswered);
+            || facts.liveness == Liveness::Silent);
     let is_subject = |one: &&mut FreeTextAddress<'_>| {
         matches!(one.item, AddressItem::Host(..)) && (is_described || one.role == KeywordRole::None)
     };
@@ -223,37 +234,46 @@ fn push_address_row(
         is_comment,
         ..
     } = found.statement;
-    let skipped = match found.item {
+    let liveness = scopes.iter().map(|facts| facts.liveness).max();
+    let skip_reason = match found.item {
         _ if ["<nmaprun", "<target ", "# Nmap "]
             .iter()
             .any(|it| text.starts_with(it)) =>
         {
-            SKIP_REASON_SCAN_TARGET
+            Some(SkipReason::ScanTarget)
         }
         // A heading in Markdown.
-        AddressItem::Network(_) if line.starts_with("##") => SKIP_REASON_NETWORK,
-        _ if is_comment => SKIP_REASON_COMMENT,
-        AddressItem::Network(_) => SKIP_REASON_NETWORK,
-        AddressItem::Host(..) if found.role == KeywordRole::Broadcast => SKIP_REASON_BROADCAST,
-        _ if scopes.iter().any(|facts| facts.is_unanswered) => SKIP_REASON_NO_RESPONSE,
-        _ => "",
+        AddressItem::Network(_) if line.starts_with("##") => Some(SkipReason::NetworkInText),
+        _ if is_comment && text.starts_with('<') && !text.starts_with("<!--") => {
+            Some(SkipReason::Mentioned)
+        }
+        _ if is_comment => Some(SkipReason::Comment),
+        AddressItem::Network(_) => Some(SkipReason::NetworkInText),
+        AddressItem::Host(..) if found.role == KeywordRole::Broadcast => {
+            Some(SkipReason::Broadcast)
+        }
+        _ => matches!(liveness, Some(Liveness::Assumed | Liveness::Silent))
+            .then_some(SkipReason::NoResponse),
     };
     let description = if line.len() <= DESCRIPTION_LINE_BYTES_MAX {
         line
     } else {
         &text[..text.floor_char_boundary(DESCRIPTION_LINE_BYTES_MAX)]
     };
-    let cells = [
-        found.item.span().to_string(),
-        UniqueValue::from_nearest_scope(scopes.iter().map(|facts| facts.name))
-            .unwrap_or_default()
-            .to_owned(),
-        UniqueValue::from_nearest_scope(scopes.iter().map(|facts| facts.mac))
-            .unwrap_or_default()
-            .to_owned(),
-        description.split_whitespace().collect::<Vec<_>>().join(" "),
-        skipped.to_owned(),
-        shown(found.neighbor),
-    ];
-    grid.push(number, &cells);
+    let name = UniqueValue::from_nearest_scope(scopes.iter().map(|facts| facts.name));
+    let mac = UniqueValue::from_nearest_scope(scopes.iter().map(|facts| facts.mac));
+    let description = description.split_whitespace().collect::<Vec<_>>().join(" ");
+    grid.push(
+        number,
+        &[
+            name.unwrap_or_default(),
+            mac.unwrap_or_default(),
+            &description,
+        ],
+    );
+    grid.text_rows.push(TextRow {
+        span: found.item.span(),
+        skip_reason,
+        neighbor: found.neighbor,
+    });
 }

@@ -17,6 +17,8 @@ const UNAMBIGUOUS_BOUND_KEYWORDS: &str = "start startip begin end endip stop low
 const FILLER_KEYWORDS: &str = "ip ipv v address addr range pool dhcp";
 /// How many of the latest unjoined ends are searched for a counterpart.
 const UNPAIRED_ENDS_SEARCHED_MAX: usize = 16;
+/// How many bytes after an address are searched for a shortened one.
+const SHORTENED_END_DISTANCE_MAX: usize = 60;
 
 /// What the word before an address says about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,7 +124,11 @@ impl<'a> FreeTextAddressCollector<'a> {
                 let is_reversed = is_second
                     && self.range_start.is_some()
                     && matches!(self.addresses[count - 1].item, AddressItem::Host(other, _) if other > address);
-                if is_reversed || is_truncated_range(address, &text[end..]) {
+                let after = &text[end..comment_start.unwrap_or(text.len()).max(end)];
+                if is_reversed
+                    || has_any_word(last_word(gap), "between zwischen entre")
+                    || is_truncated_range(address, after)
+                {
                     range_end = Some(RangeBoundKey {
                         is_certain: true,
                         ..RangeBoundKey::default()
@@ -262,25 +268,37 @@ fn split_key_into_words(key: &str) -> String {
     words.replace("dhcp", " dhcp ")
 }
 
-/// Whether the text after an address continues a range whose other end is shortened, as in `- .120`, or on the next line.
+/// Whether the text after an address continues it with a shortened one, as in `and .120` or `to 120`, or on the next line.
 fn is_truncated_range(address: Address, rest: &str) -> bool {
     const MARKUP_CHARS: [char; 7] = [' ', '\t', '`', '*', '"', '\'', '|'];
-    let after_markup = rest.trim_start_matches(MARKUP_CHARS);
-    let mut links = ["-", "–", "to ", "through "].iter();
-    let after_link = links.find_map(|link| after_markup.strip_prefix(link));
+    const RANGE_LINKS: &str = "- – — to through thru until till bis à hasta";
+    let Address::V4(first) = address else {
+        return false;
+    };
+    let near =
+        rest[..rest.floor_char_boundary(SHORTENED_END_DISTANCE_MAX)].replace(['-', '–'], " - ");
+    let mut words = near
+        .split(MARKUP_CHARS)
+        .filter(|word| !word.is_empty())
+        .map(|word| word.trim_end_matches(['.', ',', ':', ';', ')']));
+    if words
+        .clone()
+        .any(|word| word.starts_with('.') && address::is_last_octet_shorthand(word))
+    {
+        return true;
+    }
     // A dash in a cell of its own is an empty value.
-    let after_link = after_link.filter(|it| !it.trim_start().starts_with('|'));
-    let end = after_link
-        .unwrap_or(after_markup)
-        .trim_start_matches(MARKUP_CHARS);
-    let octet = end.strip_prefix('.').or(after_link.and(Some(end)));
-    let octet = octet.and_then(|it| {
-        it.split(|one: char| !one.is_alphanumeric() && !".:".contains(one))
-            .next()
-    });
-    let octet = octet.and_then(|it| it.trim_end_matches(['.', ':']).parse::<u8>().ok());
-    let is_later = |last: u8| matches!(address, Address::V4(first) if first.octets()[3] < last);
-    octet.is_some_and(is_later) || (rest.starts_with('`') && after_link.is_some() && end.is_empty())
+    let is_linked = words
+        .next()
+        .is_some_and(|word| word_list_contains(RANGE_LINKS, word))
+        && !near
+            .split('|')
+            .any(|cell| cell.trim() == "-" && near.contains('|'));
+    is_linked
+        && words.next().map_or(rest.starts_with('`'), |end| {
+            let octets: Option<Vec<u8>> = end.split('.').map(|it| it.parse().ok()).collect();
+            octets.is_some_and(|it| it.len() < 4 && it[..] > first.octets()[4 - it.len()..])
+        })
 }
 
 fn has_any_word(text: &str, words: &str) -> bool {

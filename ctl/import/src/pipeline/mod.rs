@@ -33,6 +33,7 @@ use crate::parsed_row::{
 };
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
+use crate::sanitize_names::default_pool_name;
 use crate::servers::ServerFacts;
 use crate::sheet::ImportTables;
 use crate::spaces::SpacePoolCache;
@@ -67,7 +68,7 @@ pub struct ImportPipeline<'a> {
     pub(crate) accepts_exports: Option<bool>,
     marks: MarkSupport,
     /// Addresses that cells mention as used, and that were allocated already. No step asks for them.
-    held_mentions: Vec<Evidence>,
+    pub(crate) held_mentions: Vec<Evidence>,
 }
 
 impl<'a> ImportPipeline<'a> {
@@ -364,11 +365,16 @@ impl<'a> ImportPipeline<'a> {
             .and_then(|gateway| gateway.parse().ok());
         for block in new.blocks() {
             let usable_of = new.pool.usable_only.then_some(block);
-            self.spaces.pools.add_pending_pool(
-                &space,
-                block,
-                PoolBlock::pending(&new.pool.name, usable_of, gateway),
-            );
+            let mut pending = PoolBlock::pending(&new.pool.name, usable_of, gateway);
+            let resolved = new
+                .location
+                .networks
+                .iter()
+                .find(|it| it.cidr.0 == block && it.subnet.0 != block);
+            pending.subnet = resolved
+                .map(|it| it.subnet.0)
+                .or_else(|| new.pool.subnet.as_ref()?.parse().ok());
+            self.spaces.pools.add_pending_pool(&space, block, pending);
             self.spaces.pools.add_dhcp_ranges(&space, block, &new.pool);
         }
         Ok(())
@@ -444,9 +450,12 @@ impl<'a> ImportPipeline<'a> {
                 Some(&pools.innermost_pool_containing(&space, block)?.1.name)
             });
             let Some(name) = name else {
-                let detail = format!(
-                    "no pool of space {space} has this block; create one with 'ipamctl pool create'"
-                );
+                let network = block.map(|block| pools.suggested_network(&space, block));
+                let command = network
+                    .map(|it| pool_create_command(it, &space))
+                    .unwrap_or_default();
+                let detail =
+                    format!("no pool of space {space} has this block; create one with '{command}'");
                 return Ok(ImportStep::Refused {
                     location,
                     code: "pool_not_found".to_owned(),
@@ -507,5 +516,16 @@ fn named_row_ref(location: RowRef, fields: &Map<String, Value>) -> RowRef {
             .map(|(field, _)| field.clone())
             .collect(),
         ..location
+    }
+}
+
+fn pool_create_command(network: Prefix, space: &Name) -> String {
+    let command = format!(
+        "ipamctl pool create {} --cidr {network}",
+        default_pool_name(network)
+    );
+    match space.as_str() {
+        "default" => command,
+        space => format!("{command} --space {space}"),
     }
 }

@@ -12,7 +12,9 @@ use super::ImportPipeline;
 use crate::address::AddressSpan;
 use crate::evidence::Evidence;
 use crate::open::FROM_TEXT_HINT;
+use crate::pools::enclosing_blocks;
 use crate::read::has_extension;
+use crate::sanitize_names::REFUSED_ROW_NAME_PREFIX;
 use crate::scanner::ScannedAddresses;
 use crate::sheet::{AddressesLeftFree, UnvalidatedRequest};
 use crate::step::ImportStep;
@@ -49,11 +51,16 @@ impl ImportPipeline<'_> {
         let account = self.sheets.account_for_addresses(
             scanned,
             &self.spaces.pools,
-            self.import.report.is_some(),
+            self.import.report.is_some() || self.import.accepts_text,
         );
         // The items of a row that cannot be read need no second message.
         if stops.is_empty() {
             stops = account.fatal_errors;
+        }
+        let misses_addresses = !stops.is_empty();
+        if !self.import.accepts_text {
+            self.forget_blocked_subnets(&queued).await?;
+            stops.extend(self.sheets.check_plan(&self.spaces.pools));
         }
         if !stops.is_empty() {
             for stop in stops {
@@ -71,13 +78,19 @@ impl ImportPipeline<'_> {
             }
             let reason = if self.import.accepts_text {
                 "addresses that may be in use would be missed: nothing was compared"
-            } else {
+            } else if misses_addresses {
                 "the import would leave addresses free that may be in use: nothing was changed"
+            } else {
+                "the result would differ from the rows: nothing was changed"
             };
             return Err(CliError::File(reason.to_owned()));
         }
-        self.ready_steps
-            .extend(account.summary.into_iter().map(ImportStep::Note));
+        if self.import.accepts_text {
+            self.sheets.notes = self.sheets.column_remarks(&self.import.columns);
+        } else {
+            self.ready_steps
+                .extend(account.summary.into_iter().map(ImportStep::Note));
+        }
         self.ready_steps.extend(
             account
                 .skipped
@@ -90,6 +103,46 @@ impl ImportPipeline<'_> {
             .extend(self.sheets.notes.drain(..).map(ImportStep::Note));
         for queued in queued {
             self.process_request(queued).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes a subnet without a row out of the plan if the pool around it uses its addresses: its hosts would go to that pool.
+    async fn forget_blocked_subnets(
+        &mut self,
+        queued: &[UnvalidatedRequest],
+    ) -> Result<(), CliError> {
+        for request in queued.iter().filter(|_| !self.sheets.is_for_recovery) {
+            if let UnvalidatedRequest::Pool(location, fields) = request
+                && location.is_implied
+                && let (Some(space), Ok(block)) = (&location.space, location.cidr.parse::<Prefix>())
+                && let Some(parent) = block.parent()
+                && enclosing_blocks(parent).any(|it| {
+                    self.spaces
+                        .pools
+                        .find_exact(space, it)
+                        .is_some_and(|it| !it.is_pending)
+                })
+            {
+                let held = self
+                    .list_allocations(space, "within", block.to_string())
+                    .await?;
+                // Neither an earlier import of these rows nor the pool's own bounds show that it has other hosts.
+                let is_in_use = |one: &Allocation| match &one.claim {
+                    Some(name) => {
+                        !name.as_str().starts_with(REFUSED_ROW_NAME_PREFIX)
+                            && !self.sheets.has_row_for(space, one.cidr.0)
+                    }
+                    None => ![block.first(), block.last()]
+                        .map(Prefix::single)
+                        .contains(&one.cidr.0),
+                };
+                if held.iter().any(is_in_use) {
+                    self.spaces
+                        .pools
+                        .remove_pending_pool(fields["name"].as_str().unwrap_or_default());
+                }
+            }
         }
         Ok(())
     }

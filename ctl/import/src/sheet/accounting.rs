@@ -12,21 +12,15 @@ use super::classify::ClassificationBasis;
 use super::table::ClassifiedTable;
 use super::{EntryDisposition, ImportTables, to_u32_index};
 use crate::address::{self, AddressItem, AddressSpan};
-use crate::free_text::SKIP_REASONS;
 use crate::grid::TableSource;
 use crate::headings::ColumnMeaning;
 use crate::pools::ImportPoolIndex;
 use crate::scanner::ScannedAddresses;
+use crate::skip_reason::SkipReason;
 use crate::step::RowRef;
 
 /// The number of items that a message names.
 const EXAMPLES_MAX: usize = 5;
-
-const SKIP_REASON_MASK_OR_SPECIAL: &str = "a mask or a special address";
-const SKIP_REASON_UNUSED: &str = "listed as unused";
-const SKIP_REASON_NO_POOL: &str = "not in any pool";
-const SKIP_REASON_MENTIONED: &str = "only mentioned";
-const SKIP_REASON_NETWORK_BOUNDS: &str = "the bounds of a network";
 
 /// The result for one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +31,7 @@ enum AddressOutcome {
     Reservation,
     /// It is in a field of ipamd's own format.
     Native,
-    Skipped(&'static str),
+    Skipped(SkipReason),
     /// It is a network in this column of this table, and would not become a pool.
     Dropped(usize, usize),
     /// No reader has seen it.
@@ -48,7 +42,7 @@ enum AddressOutcome {
 #[derive(Debug, Default)]
 pub(crate) struct AddressOutcomeReport {
     pub(crate) summary: Vec<String>,
-    pub(crate) skipped: Vec<(RowRef, &'static str)>,
+    pub(crate) skipped: Vec<(RowRef, SkipReason)>,
     pub(crate) fatal_errors: Vec<String>,
 }
 
@@ -95,7 +89,7 @@ impl ImportTables {
                 !matches!(item, AddressItem::Range(..)) || explained.contains_key(&span.last);
             let outcome = outcome.or(explained.get(&span.first).copied().filter(|_| is_seen));
             let outcome = outcome.unwrap_or(if one.is_comment {
-                AddressOutcome::Skipped("in a comment")
+                AddressOutcome::Skipped(SkipReason::Comment)
             } else {
                 AddressOutcome::Unread
             });
@@ -143,18 +137,18 @@ impl ImportTables {
             let outcome = match (entry.role, entry.disposition) {
                 (AddressRole::Native, _) => AddressOutcome::Native,
                 (AddressRole::Free, _) if self.locate_row(entry.row).0.native.is_none() => {
-                    AddressOutcome::Skipped(SKIP_REASON_UNUSED)
+                    AddressOutcome::Skipped(SkipReason::Unused)
                 }
                 (AddressRole::Network | AddressRole::Free, _)
                 | (_, EntryDisposition::Outside | EntryDisposition::Dropped) => continue,
                 _ if pool.is_none() && !pools.has_forced_pool() => continue,
-                _ if reserved == Some("gateway") => AddressOutcome::Gateway,
-                _ if reserved.is_some() => AddressOutcome::Skipped(SKIP_REASON_NETWORK_BOUNDS),
+                _ if reserved == Some(SkipReason::PoolGateway) => AddressOutcome::Gateway,
+                _ if reserved.is_some() => AddressOutcome::Skipped(SkipReason::NetworkBounds),
                 (role, _) if role.is_implied_reservation() => AddressOutcome::Reservation,
                 _ => AddressOutcome::Claim,
             };
             assigned.push((
-                outcome == AddressOutcome::Skipped(SKIP_REASON_UNUSED),
+                outcome == AddressOutcome::Skipped(SkipReason::Unused),
                 entry.role,
                 entry.span,
                 outcome,
@@ -200,27 +194,24 @@ impl ImportTables {
         for grid in &self.ignored {
             for cell in (0..grid.len()).flat_map(|row| grid.cells(row)) {
                 note(cell, &|_, _| {
-                    Some(AddressOutcome::Skipped(
-                        "in a route, rule, option or replaced entry",
-                    ))
+                    Some(AddressOutcome::Skipped(SkipReason::LeftOut))
                 });
             }
         }
-        for (number, table) in self.tables.iter().enumerate() {
+        for (number, table) in self
+            .tables
+            .iter()
+            .enumerate()
+            .filter(|it| it.1.grid.text_rows.is_empty())
+        {
             for heading in &table.grid.headings {
                 note(heading, &|item, is_alone| {
                     (matches!(item, AddressItem::Network(_)) && !is_alone)
-                        .then_some(AddressOutcome::Skipped(SKIP_REASON_MENTIONED))
+                        .then_some(AddressOutcome::Skipped(SkipReason::Mentioned))
                 });
             }
             for row in 0..table.grid.len() {
-                // The other columns of a text repeat the addresses of other rows.
-                let width = if table.grid.origin == TableSource::FreeText {
-                    1
-                } else {
-                    usize::MAX
-                };
-                for (column, cell) in table.grid.cells(row).into_iter().enumerate().take(width) {
+                for (column, cell) in table.grid.cells(row).into_iter().enumerate() {
                     note(cell, &|item, is_alone| {
                         let space = &self.spaces[self.space_index_of_row(table, row) as usize];
                         let is_pool = matches!(item, AddressItem::Network(block) if pools.find_exact(space, block).is_some());
@@ -231,11 +222,18 @@ impl ImportTables {
                             match self.skip_reason(table, row, item, ledger, pools) {
                                 Some(reason) => AddressOutcome::Skipped(reason),
                                 None if is_alone => AddressOutcome::Dropped(number, column),
-                                None => AddressOutcome::Skipped(SKIP_REASON_MENTIONED),
+                                None => AddressOutcome::Skipped(SkipReason::Mentioned),
                             }
                         }))
                     });
                 }
+            }
+        }
+        for row in self.tables.iter().flat_map(|table| &table.grid.text_rows) {
+            let outcome = AddressOutcome::Skipped(row.skip_reason.unwrap_or(SkipReason::NoPool));
+            for end in [row.span.first, row.span.last] {
+                let known = explained.entry(end).or_insert(outcome);
+                *known = outcome.max(*known);
             }
         }
         explained
@@ -261,27 +259,33 @@ impl ImportTables {
         }
         Some(AddressOutcome::Skipped(
             match (unused, column.map(|one| (&one.meaning, one.basis))) {
-                (Some(RowSkipReason::Skipped(cause)), _)
-                    if table.grid.origin == TableSource::FreeText =>
-                {
-                    SKIP_REASONS.into_iter().find(|reason| reason == cause)?
-                }
-                _ if table.grid.origin == TableSource::FreeText => SKIP_REASON_NO_POOL,
                 // An invalid row stops the import by itself.
                 (Some(RowSkipReason::Free(_) | RowSkipReason::Invalid(_)), _)
                     if table.native.is_none() =>
                 {
-                    SKIP_REASON_UNUSED
+                    SkipReason::Unused
                 }
-                (_, Some((ColumnMeaning::Reference, _))) => "a name server or another reference",
+                (_, Some((ColumnMeaning::Reference, _))) => SkipReason::Reference,
+                (_, Some((ColumnMeaning::First | ColumnMeaning::Last, _)))
+                    if self.is_network_row(table, row) =>
+                {
+                    SkipReason::NetworkBounds
+                }
                 (_, Some((meaning, ClassificationBasis::Flag)))
                     if meaning.is_free_text() || *meaning == ColumnMeaning::Ignored =>
                 {
-                    "ignored by --column"
+                    SkipReason::IgnoredByFlag
                 }
                 _ => return None,
             },
         ))
+    }
+
+    fn is_network_row(&self, table: &ClassifiedTable, row: usize) -> bool {
+        let entries = &self.entries[self.entry_indexes_of_row(to_u32_index(table.first_row + row))];
+        entries
+            .first()
+            .is_some_and(|it| it.role == AddressRole::Network)
     }
 
     /// Why an item is skipped; `None` for a network that has nothing to do with any pool or row. Whether an item may stay free
@@ -293,7 +297,7 @@ impl ImportTables {
         item: AddressItem,
         ledger: &ImportedAddresses,
         pools: &ImportPoolIndex,
-    ) -> Option<&'static str> {
+    ) -> Option<SkipReason> {
         let (span, space) = (
             item.span(),
             &self.spaces[self.space_index_of_row(table, row) as usize],
@@ -311,12 +315,12 @@ impl ImportTables {
             && own.is_none_or(|own| own.span.first < span.first);
         match item {
             AddressItem::Network(_) | AddressItem::Range(..) if is_around => {
-                Some(SKIP_REASON_NETWORK_BOUNDS)
+                Some(SkipReason::NetworkBounds)
             }
-            _ if pools.pool_for_block(space, block).is_some() => Some(SKIP_REASON_MENTIONED),
+            _ if pools.pool_for_block(space, block).is_some() => Some(SkipReason::Mentioned),
             AddressItem::Network(_) => None,
             _ if is_bare_network && table.grid.origin != TableSource::HostsOrLeases => None,
-            _ => Some(SKIP_REASON_NO_POOL),
+            _ => Some(SkipReason::NoPool),
         }
     }
 
@@ -340,9 +344,10 @@ impl ImportTables {
                 AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
                 AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
                 AddressOutcome::Skipped(reason) => {
-                    results.push(format!("{count} skipped ({reason})"));
-                    if ![SKIP_REASON_MASK_OR_SPECIAL, SKIP_REASON_UNUSED, SKIP_REASON_NETWORK_BOUNDS].contains(&reason) && !SKIP_REASONS.contains(&reason) {
-                        account.summary.push(format!("skipped ({reason}): {names}"));
+                    results.push(format!("{count} skipped ({})", reason.text()));
+                    // The others are counted as rows.
+                    if !reason.describes_network() && !matches!(reason, SkipReason::Unused | SkipReason::NoResponse) {
+                        account.summary.push(format!("{at}: skipped ({}): {names}", reason.text()));
                     }
                 }
                 AddressOutcome::Dropped(table, column) => {
@@ -409,9 +414,9 @@ impl ImportedAddresses {
             return outcomes.max();
         }
         if address::is_special_use_address(span.first) {
-            return Some(AddressOutcome::Skipped(SKIP_REASON_MASK_OR_SPECIAL));
+            return Some(AddressOutcome::Skipped(SkipReason::MaskOrSpecial));
         }
         (block.is_single() && self.broadcasts.contains(&span.first))
-            .then_some(AddressOutcome::Skipped(SKIP_REASON_NETWORK_BOUNDS))
+            .then_some(AddressOutcome::Skipped(SkipReason::NetworkBounds))
     }
 }

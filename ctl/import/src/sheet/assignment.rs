@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::{Address, Family, address_number, address_of_number};
+use allocator::prefix::Address;
 
 use crate::address::AddressSpan;
 
@@ -31,7 +31,7 @@ impl AddressIntervalMap {
 
     /// The unassigned parts of a span.
     pub(super) fn gaps(&self, space: u32, span: AddressSpan) -> Vec<AddressSpan> {
-        subtract_spans(span, self.overlapping(space, span).map(|(span, _)| span))
+        span.without(self.overlapping(space, span).map(|(span, _)| span))
     }
 
     /// Assigns the unassigned parts of a span to a holder.
@@ -40,26 +40,4 @@ impl AddressIntervalMap {
             self.0.insert((space, gap.first), (gap.last, holder));
         }
     }
-}
-
-/// A span without its holes. The holes come in the order of their first addresses.
-pub(crate) fn subtract_spans(
-    span: AddressSpan,
-    holes: impl IntoIterator<Item = AddressSpan>,
-) -> Vec<AddressSpan> {
-    let moved = |address: Address, by: i128| {
-        let number = address_number(address).checked_add_signed(by)?;
-        address_of_number(Family::of(address), number)
-    };
-    let (mut left, mut next) = (Vec::new(), Some(span.first));
-    for hole in holes.into_iter().filter(|hole| hole.overlaps(span)) {
-        let Some(first) = next else { break };
-        if let Some(last) = moved(hole.first, -1).filter(|last| first <= *last) {
-            left.push(AddressSpan { first, last });
-        }
-        next = moved(hole.last, 1).map(|after| after.max(first));
-    }
-    let rest = next.filter(|first| *first <= span.last);
-    left.extend(rest.map(|first| AddressSpan { first, ..span }));
-    left
 }

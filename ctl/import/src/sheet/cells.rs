@@ -5,14 +5,14 @@ use ctl_core::output::joined;
 
 use super::classify::{ClassificationBasis, ClassifiedColumn};
 use super::status_words::{is_free_status, is_no, is_status_word, is_yes};
-use super::table::{ClassifiedTable, RowCells};
+use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::columns::parse_integer_cell;
-use crate::grid::{SKIP_REASON_OUTSIDE_TABLE, TableSource};
+use crate::grid::TableSource;
 use crate::headings::{
-    ColumnMeaning, NETWORK_LOCATION_LABELS, RESERVED_RANGE_KEYWORDS, heading_has_any_word,
-    normalize_heading, word_list_contains,
+    ColumnMeaning, NETWORK_LOCATION_LABELS, normalize_heading, word_list_contains,
 };
+use crate::skip_reason::SkipReason;
 
 /// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,13 +59,34 @@ pub(super) struct RowAddressSpan {
     pub(super) column: usize,
 }
 
+impl RowAddressSpan {
+    /// Addresses whose subnet the row does not state.
+    pub(super) fn new(role: AddressRole, span: AddressSpan, column: usize) -> Self {
+        Self {
+            role,
+            span,
+            subnet: None,
+            column,
+        }
+    }
+}
+
 /// Why a row is not imported. It may still name a gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RowSkipReason {
     /// It says that its addresses are free.
     Free(String),
-    Skipped(String),
-    Invalid(String),
+    Skipped(SkipReason),
+    Invalid(RowFault),
+}
+
+impl RowSkipReason {
+    pub(super) fn text(&self) -> &str {
+        match self {
+            Self::Free(text) | Self::Invalid(RowFault { text, .. }) => text,
+            Self::Skipped(reason) => reason.text(),
+        }
+    }
 }
 
 /// The parts of a row, its own first.
@@ -104,27 +125,29 @@ impl ClassifiedTable {
         row: usize,
         cells: &RowCells<'_>,
         record: &mut RowAddresses,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         if cells.is_too_wide && self.grid.origin != TableSource::Title {
-            return Err(self
+            let text = self
                 .grid
                 .row(row)
-                .extra_cells_error(self.columns.columns.len())
-                .unwrap_or_default());
+                .extra_cells_error(self.columns.columns.len());
+            return Err(RowFault {
+                column: None,
+                text: text.unwrap_or_default(),
+            });
         }
         self.require_unconverted_cells(row)?;
         let parts = &mut record.spans;
-        let mask = cells.first_with_meaning(&ColumnMeaning::Mask);
         let network = cells.with_meaning(&ColumnMeaning::Network).next();
-        let around = network.and_then(|(_, cell)| {
-            match address::parse_address_cell(cell, mask).ok()?.first()? {
+        let around = network.and_then(|(column, cell)| {
+            match cells.parse_addresses(column, cell, true).ok()?.first()? {
                 AddressItem::Network(block) => Some(*block),
                 AddressItem::Host(_, subnet) | AddressItem::Range(_, subnet) => *subnet,
             }
         });
-        self.read_primary_addresses(cells, mask, around, parts)?;
-        if let (true, Some((column, cell))) = (parts.is_empty(), network) {
-            parse_network_cell(column, cell, mask, parts)?;
+        self.read_primary_addresses(cells, around, parts)?;
+        if let (true, Some((column, _))) = (parts.is_empty(), network) {
+            self.read_network_cell(cells, column, parts)?;
         }
         self.read_secondary_addresses(cells, parts);
         let is_network = parts
@@ -141,12 +164,12 @@ impl ClassifiedTable {
         let own = parts.first().copied();
         record.skip_reason = match (own, self.reason_row_is_unused(cells, is_network)) {
             (_, _) if self.grid.origin == TableSource::Title => {
-                Some(RowSkipReason::Skipped(SKIP_REASON_OUTSIDE_TABLE.to_owned()))
+                Some(RowSkipReason::Skipped(SkipReason::OutsideTable))
             }
             (_, Some(reason)) => Some(RowSkipReason::Free(reason)),
-            (None, None) => Some(RowSkipReason::Skipped("it has no address".to_owned())),
+            (None, None) => Some(RowSkipReason::Skipped(SkipReason::NoAddress)),
             (Some(own), None) if !is_network && !self.has_evidence_of_use(cells, own) => {
-                Some(RowSkipReason::Skipped("it names no holder".to_owned()))
+                Some(RowSkipReason::Skipped(SkipReason::NoHolder))
             }
             (Some(_), None) => None,
         };
@@ -181,18 +204,20 @@ impl ClassifiedTable {
     fn read_primary_addresses(
         &self,
         cells: &RowCells<'_>,
-        mask: &str,
         around: Option<Prefix>,
         parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         for (nth, (column, cell)) in cells.with_meaning(&ColumnMeaning::Address).enumerate() {
             let items = match nth {
-                0 => address::parse_address_cell(
+                0 => cells.parse_addresses(
+                    column,
                     &address::complete_partial_address(cell, around),
-                    mask,
+                    true,
                 )?,
                 // It becomes a label, and the coverage check looks at it.
-                _ => address::parse_address_cell(cell, "").unwrap_or_default(),
+                _ => cells
+                    .parse_addresses(column, cell, false)
+                    .unwrap_or_default(),
             };
             let count = self.columns.count.filter(|_| nth == 0);
             let count = count.and_then(|count| parse_integer_cell(cells.at(count)));
@@ -210,16 +235,64 @@ impl ClassifiedTable {
             .iter()
             .filter(|pair| self.is_primary_range(**pair))
         {
-            for item in parse_range_cells(cells.at(first), cells.at(last), mask, around)? {
-                let is_bounds =
-                    around.is_some_and(|block| covers_whole_network(item.span(), block, &[]));
-                if !is_bounds || self.is_full_network_range_used(cells, first) {
-                    push_unique_span(
-                        parts,
-                        item_to_row_span(item, first, &self.columns.columns[first]),
-                    );
-                }
+            for item in parse_range_cells(cells, (first, last), around, true)? {
+                push_unique_span(
+                    parts,
+                    item_to_row_span(item, first, &self.columns.columns[first]),
+                );
             }
+        }
+        // A range with a mask beside it may be all that the row says about its network.
+        let own = parts.iter().find(|it| it.role == AddressRole::Network);
+        let stated = around.or(own.map(|it| it.span.smallest_enclosing_block()));
+        let has_mask = cells.with_meaning(&ColumnMeaning::Mask).next().is_some();
+        parts.retain_mut(|part| {
+            let network = stated.or(part.subnet.filter(|_| has_mask)).filter(|it| {
+                part.role == AddressRole::Range
+                    && self.shows_only_bounds(cells, part.column, part.span, *it)
+            });
+            if let Some(network) = network {
+                *part = RowAddressSpan::new(AddressRole::Network, network.into(), part.column);
+            }
+            network.is_none() || stated.is_none()
+        });
+        Ok(())
+    }
+
+    /// The cell of a network in a row without other addresses.
+    fn read_network_cell(
+        &self,
+        cells: &RowCells<'_>,
+        column: usize,
+        parts: &mut Vec<RowAddressSpan>,
+    ) -> Result<(), RowFault> {
+        let (cell, heading) = (cells.at(column), &self.columns.columns[column].heading);
+        for item in cells.parse_addresses(column, cell, true)? {
+            let span = item.span();
+            let (role, subnet) = match (item, span.blocks().as_slice()) {
+                // A router's interface, or a loopback.
+                (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
+                (_, [one]) if !one.is_single() => (AddressRole::Network, None),
+                (_, [_]) => {
+                    let text = format!(
+                        "{cell} is a network without a length or mask; if its column has hosts, add --column '{heading}=cidr'"
+                    );
+                    return Err(RowFault::new(column, text));
+                }
+                (_, several) => {
+                    let blocks = joined(several).replace(',', ", ");
+                    let text =
+                        format!("{cell} is not a single network: write a row for each of {blocks}");
+                    return Err(RowFault::new(column, text));
+                }
+            };
+            push_unique_span(
+                parts,
+                RowAddressSpan {
+                    subnet,
+                    ..RowAddressSpan::new(role, span, column)
+                },
+            );
         }
         Ok(())
     }
@@ -229,9 +302,7 @@ impl ClassifiedTable {
         let column = &self.columns.columns[first];
         let has_others = self.columns.has_column_meaning(&ColumnMeaning::Address)
             || self.columns.has_column_meaning(&ColumnMeaning::Network);
-        !has_others
-            || (column.basis != ClassificationBasis::Content
-                && !self.is_user_marked_range_start(first))
+        !has_others || column.basis == ClassificationBasis::Heading
     }
 
     /// Further networks and addresses of a row, such as those of the other family.
@@ -240,8 +311,15 @@ impl ClassifiedTable {
         for (column, cell) in further.chain(cells.with_meaning(&ColumnMeaning::Other)) {
             let is_sure = self.columns.has_unknown_headings
                 || self.columns.columns[column].basis != ClassificationBasis::Content;
-            let found = address::scan_for_addresses(cell);
-            for item in found.items.iter().filter(|_| found.has_only_addresses()) {
+            let has_mask = self
+                .columns
+                .companion(column, &ColumnMeaning::Mask)
+                .is_some();
+            let items = cells
+                .parse_addresses(column, cell, false)
+                .unwrap_or_default();
+            let is_plain = address::scan_for_addresses(cell).has_only_addresses();
+            for item in items.iter().filter(|_| is_plain) {
                 let span = item.span();
                 let own = parts.first().copied();
                 let is_network = own.map(|own| own.role == AddressRole::Network);
@@ -255,16 +333,14 @@ impl ClassifiedTable {
                     }
                     AddressItem::Host(_, subnet) if is_network != Some(true) => (
                         AddressRole::Extra,
-                        subnet.filter(|_| is_sure || is_other_family),
+                        subnet.filter(|_| is_sure || is_other_family || has_mask),
                     ),
                     _ => continue,
                 };
                 if !parts.iter().any(|part| part.span.overlaps(span)) {
                     parts.push(RowAddressSpan {
-                        role,
-                        span,
                         subnet,
-                        column,
+                        ..RowAddressSpan::new(role, span, column)
                     });
                 }
             }
@@ -276,7 +352,7 @@ impl ClassifiedTable {
         own: Option<RowAddressSpan>,
         around: Option<Prefix>,
         parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         for (column, cell) in cells.with_meaning(&ColumnMeaning::Gateway) {
             let is_mark = is_yes(cell) && own.is_some_and(|own| own.role == AddressRole::Host);
             let text = address::complete_partial_address(cell, around.filter(|_| !is_mark));
@@ -294,12 +370,10 @@ impl ClassifiedTable {
             let ranges = items
                 .iter()
                 .filter(|item| matches!(item, AddressItem::Range(..)));
-            parts.extend(ranges.map(|range| RowAddressSpan {
-                role: AddressRole::Reserved,
-                span: range.span(),
-                subnet: None,
-                column,
-            }));
+            parts.extend(
+                ranges
+                    .map(|range| RowAddressSpan::new(AddressRole::Reserved, range.span(), column)),
+            );
             let mut spans: Vec<AddressSpan> = items
                 .iter()
                 .map(|item| AddressSpan::single(item.span().first))
@@ -316,14 +390,16 @@ impl ClassifiedTable {
                 && is_mistyped
                 && own.is_some_and(|own| own.role == AddressRole::Network)
             {
-                return Err(format!("the gateway {cell:?} is not an address"));
+                return Err(RowFault::new(
+                    column,
+                    format!("the gateway {cell:?} is not an address"),
+                ));
             }
-            parts.extend(spans.into_iter().map(|span| RowAddressSpan {
-                role: AddressRole::Gateway,
-                span,
-                subnet: None,
-                column,
-            }));
+            parts.extend(
+                spans
+                    .into_iter()
+                    .map(|span| RowAddressSpan::new(AddressRole::Gateway, span, column)),
+            );
         }
         Ok(())
     }
@@ -333,7 +409,7 @@ impl ClassifiedTable {
         cells: &RowCells<'_>,
         around: Option<Prefix>,
         parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         let mut found = Vec::new();
         for (column, cell) in cells.with_meaning(&ColumnMeaning::Reserved) {
             let completed = address::complete_partial_address(cell, around);
@@ -344,7 +420,7 @@ impl ClassifiedTable {
                     address::scan_for_addresses(&address::expand_octet_shorthand(cell, near)).items
                 }
                 ClassificationBasis::Heading | ClassificationBasis::Content => {
-                    address::parse_address_cell(cell, "")?
+                    cells.parse_addresses(column, cell, false)?
                 }
             };
             found.push((column, items));
@@ -357,40 +433,17 @@ impl ClassifiedTable {
         {
             found.push((
                 first,
-                parse_range_cells(cells.at(first), cells.at(last), "", around)?,
+                parse_range_cells(cells, (first, last), around, false)?,
             ));
         }
         for (column, items) in found {
             for span in items.into_iter().map(AddressItem::span) {
-                let is_bounds =
-                    around.is_some_and(|block| covers_whole_network(span, block, parts));
-                if !is_bounds || self.is_full_network_range_used(cells, column) {
-                    parts.push(RowAddressSpan {
-                        role: AddressRole::Reserved,
-                        span,
-                        subnet: None,
-                        column,
-                    });
+                if !around.is_some_and(|block| self.shows_only_bounds(cells, column, span, block)) {
+                    parts.push(RowAddressSpan::new(AddressRole::Reserved, span, column));
                 }
             }
         }
         Ok(())
-    }
-
-    /// Whether a range that is its whole network is in use, and does not just show the network's bounds.
-    fn is_full_network_range_used(&self, cells: &RowCells<'_>, column: usize) -> bool {
-        let column = &self.columns.columns[column];
-        let mut texts = cells
-            .with_meaning(&ColumnMeaning::Description)
-            .chain(cells.with_meaning(&ColumnMeaning::Name));
-        column.basis == ClassificationBasis::Flag
-            || heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS)
-            || self
-                .columns
-                .columns
-                .iter()
-                .any(|one| heading_has_any_word(&one.heading, "scope"))
-            || texts.any(|(_, cell)| heading_has_any_word(cell, "dhcp reserv"))
     }
 
     /// Whether anything in the row suggests that its address is in use. People list unused addresses too.
@@ -487,70 +540,20 @@ fn push_unique_span(parts: &mut Vec<RowAddressSpan>, part: RowAddressSpan) {
     }
 }
 
-/// The cell of a network in a row without other addresses.
-fn parse_network_cell(
-    column: usize,
-    cell: &str,
-    mask: &str,
-    parts: &mut Vec<RowAddressSpan>,
-) -> Result<(), String> {
-    for item in address::parse_address_cell(cell, mask)? {
-        let span = item.span();
-        let (role, subnet) = match (item, span.blocks().as_slice()) {
-            // A router's interface, or a loopback.
-            (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
-            (_, [one]) if !one.is_single() => (AddressRole::Network, None),
-            (_, [_]) => {
-                return Err(format!(
-                    "{cell} is a network without a length or mask; if its column has hosts, add --column 'HEADING=cidr'"
-                ));
-            }
-            (_, several) => {
-                let blocks = joined(several).replace(',', ", ");
-                return Err(format!(
-                    "{cell} is not a single network: write a row for each of {blocks}"
-                ));
-            }
-        };
-        push_unique_span(
-            parts,
-            RowAddressSpan {
-                role,
-                span,
-                subnet,
-                column,
-            },
-        );
-    }
-    Ok(())
-}
-
 fn parse_range_cells(
-    first: &str,
-    last: &str,
-    mask: &str,
+    cells: &RowCells<'_>,
+    (column, last): (usize, usize),
     around: Option<Prefix>,
-) -> Result<Vec<AddressItem>, String> {
-    let completed = address::complete_partial_address(first, around);
-    let first = &*completed;
-    if first.is_empty() || last.is_empty() {
-        return address::parse_address_cell(&format!("{first}{last}"), mask);
-    }
-    address::parse_address_cell(&format!("{first}-{last}"), mask)
-}
-
-/// Whether a range is all usable addresses of a network, with or without its gateway.
-fn covers_whole_network(span: AddressSpan, network: Prefix, parts: &[RowAddressSpan]) -> bool {
-    let is_gateway = |number: u128| {
-        let mut gateways = parts
-            .iter()
-            .filter(|part| part.role == AddressRole::Gateway);
-        gateways.any(|part| address_number(part.span.first) == number)
+    takes_mask: bool,
+) -> Result<Vec<AddressItem>, RowFault> {
+    let (first, last) = (
+        address::complete_partial_address(cells.at(column), around),
+        cells.at(last),
+    );
+    let dash = if first.is_empty() || last.is_empty() {
+        ""
+    } else {
+        "-"
     };
-    let [first, last, low, high] =
-        [span.first, span.last, network.first(), network.last()].map(address_number);
-    network.contains(span.smallest_enclosing_block())
-        && first < last
-        && (first - low <= 1 || (first - low == 2 && is_gateway(low + 1)))
-        && (high - last <= 1 || (high - last == 2 && is_gateway(high - 1)))
+    cells.parse_addresses(column, &format!("{first}{dash}{last}"), takes_mask)
 }

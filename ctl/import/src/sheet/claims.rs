@@ -9,9 +9,8 @@ use api::plural::counted;
 use api::views::Allocation;
 use serde_json::{Map, Value};
 
-use super::assignment::subtract_spans;
 use super::coverage::column_flag_field_name;
-use super::host_labels::row_macs;
+use super::table::cut_to_limits;
 use super::{
     AddressEntry, AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index,
 };
@@ -73,13 +72,12 @@ impl ImportTables {
                 }
                 queued.push(UnvalidatedRequest::Row(location.clone(), parsed));
             }
-            (None, Some(RowSkipReason::Free(cause) | RowSkipReason::Skipped(cause)))
-                if self.is_row_counted(row) =>
-            {
-                queued.push(UnvalidatedRequest::Step(ImportStep::skipped(
-                    location.clone(),
-                    cause,
-                )));
+            (None, Some(cause)) if self.is_row_counted(row) => {
+                let step = ImportStep::skipped(location.clone(), cause.text());
+                queued.extend(
+                    (!matches!(cause, RowSkipReason::Invalid(_)))
+                        .then_some(UnvalidatedRequest::Step(step)),
+                );
             }
             (None, _) => {}
         }
@@ -110,7 +108,7 @@ impl ImportTables {
                     let pool = pools.pool_for_block(&self.spaces[entry.space as usize], block);
                     queued.push(
                         match pool.and_then(|(_, pool)| pool.reservation_reason(block.first())) {
-                            Some(what) => skipped(&format!("it is the {what} of its pool")),
+                            Some(what) => skipped(what.text()),
                             None => self.claim_request(
                                 entry,
                                 location,
@@ -152,13 +150,13 @@ impl ImportTables {
         let [kept, skipped] = [first.row, second.row].map(|row| self.location(row));
         let span = second.span;
         if table.first_row != other_table.first_row {
-            let labels = [(table, one), (other_table, other)].map(|(table, row)| {
-                let cells = table.cells(row);
-                [
-                    table.row_dns_name(&cells),
-                    row_macs(&cells).map(|it| it.join(", ")),
-                ]
-            });
+            let labels =
+                [(table, one, first), (other_table, other, second)].map(|(table, row, entry)| {
+                    [
+                        table.row_dns_name(&table.cells(row)),
+                        self.entry_macs(entry).map(|it| it.join(", ")),
+                    ]
+                });
             let mut text = format!("{span} is also in {}, which is imported", kept.at());
             for pair in labels[0].iter().zip(&labels[1]) {
                 if let (Some(kept), Some(other)) = pair
@@ -243,14 +241,12 @@ impl ImportTables {
             .assigned
             .overlapping(entry.space, entry.span)
             .filter(|(_, holder)| *holder != to_u32_index(at));
-        let mut holes: Vec<AddressSpan> = others.map(|(span, _)| span).collect();
-        holes.extend(
-            pools
-                .reserved_addresses(space, entry.span.smallest_enclosing_block())
-                .map(AddressSpan::single),
+        let reserved = pools.reserved_addresses(space, entry.span.smallest_enclosing_block());
+        let wanted = entry.span.without(
+            others
+                .map(|(span, _)| span)
+                .chain(reserved.map(AddressSpan::single)),
         );
-        holes.sort_by_key(|hole| hole.first);
-        let wanted = subtract_spans(entry.span, holes);
         let is_wanted =
             |one: &&Allocation| wanted.iter().any(|span| span.overlaps(one.cidr.0.into()));
         let held = held
@@ -271,12 +267,8 @@ impl ImportTables {
         let (own, foreign): (Vec<&Allocation>, Vec<&Allocation>) =
             held.into_iter().partition(is_own);
         let blocks_around = |holes: &[&[&Allocation]]| -> BTreeSet<Prefix> {
-            let mut holes: Vec<AddressSpan> =
-                holes.concat().iter().map(|one| one.cidr.0.into()).collect();
-            holes.sort_by_key(|hole| hole.first);
-            let spans = wanted
-                .iter()
-                .flat_map(|span| subtract_spans(*span, holes.iter().copied()));
+            let holes = holes.iter().copied().flatten().map(|one| one.cidr.0.into());
+            let spans = wanted.iter().flat_map(|span| span.without(holes.clone()));
             spans
                 .flat_map(AddressSpan::blocks)
                 .flat_map(|block| pools.split_around_pools(space, block))
@@ -351,7 +343,8 @@ impl ImportTables {
             fields.insert("description".to_owned(), heading.into());
         } else {
             fields = table.row_metadata_fields(row, false);
-            table.set_host_labels(row, self.takes_row_dns_name_and_mac(entry), &mut fields);
+            cut_to_limits(&mut fields);
+            self.set_host_labels(entry, &mut fields);
             self.shared_labels.apply(entry, &mut fields);
             annotate_original_name(&mut fields, table.row_name(row), &name);
         }
@@ -365,18 +358,6 @@ impl ImportTables {
         }
         sanitize_fields(&mut fields);
         UnvalidatedRequest::Row(location, ParsedRow::Claim(fields))
-    }
-
-    /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
-    /// and a further interface have neither.
-    pub(super) fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
-        if entry.role != AddressRole::Extra {
-            return entry.role == AddressRole::Host;
-        }
-        let own = &self.entries[self.entry_indexes_of_row(entry.row).start];
-        let heading = &self.locate_row(entry.row).0.columns.columns[entry.column as usize].heading;
-        own.span.first.is_ipv4() != entry.span.first.is_ipv4()
-            && !headings::heading_has_any_word(heading, headings::EXTRA_INTERFACE_KEYWORDS)
     }
 }
 

@@ -4,22 +4,15 @@
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
 //!    has no better column. Otherwise it is [`ColumnMeaning::Other`], and the coverage check decides whether the import may go on.
 
-use std::collections::{BTreeSet, HashSet};
-
 use allocator::name::LABEL_KEY_BYTES_MAX;
 
-use super::status_words::{is_empty_or_placeholder, is_status_word};
-use crate::address::{self, AddressItem};
-use crate::formula_escape::unescape_formula;
+use super::column_statistics::ColumnStatistics;
 use crate::grid::{ImportTable, TableSource};
 use crate::headings::{
     self, ColumnMeaning, LAST_OCTET_HEADINGS, RESERVED_RANGE_KEYWORDS, heading_has_any_word,
     normalize_heading, word_list_contains,
 };
 use crate::sanitize_names::sanitize_name;
-
-/// The number of cells per column that are sampled.
-const COLUMN_SAMPLE_CELLS: usize = 2_000;
 
 /// The evidence for a column's meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,42 +32,14 @@ pub(super) struct ClassifiedColumn {
     pub(super) content: ColumnStatistics,
 }
 
-/// Counts of a column's cells.
-#[derive(Debug, Default)]
-pub(super) struct ColumnStatistics {
-    /// Cells that were looked at, none of them empty.
-    cells: usize,
-    has_gaps: bool,
-    pub(super) distinct: usize,
-    /// Cells with an address anywhere in them, or with a mistyped one.
-    mentions: usize,
-    /// Cells that consist of addresses.
-    pub(super) addresses: usize,
-    private: usize,
-    pub(super) bare_hosts: usize,
-    /// The prefix lengths of hosts, except those that may be the second address of a pair.
-    pub(super) host_lengths: BTreeSet<u8>,
-    /// Hosts with a subnet that is more than themselves.
-    pub(super) masked_hosts: usize,
-    /// Networks of more than two addresses.
-    pub(super) networks: usize,
-    ranges: usize,
-    /// Only the last octets of ranges.
-    octet_ranges: usize,
-    masks: usize,
-    lengths: usize,
-    numbers: usize,
-    macs: usize,
-    domain_names: usize,
-    pub(super) states: usize,
-}
-
 /// What the columns of a table mean.
 #[derive(Debug)]
 pub(super) struct ClassifiedColumns {
     pub(super) columns: Vec<ClassifiedColumn>,
     /// The columns with the first and the last address of each range.
     pub(super) pairs: Vec<(usize, usize)>,
+    /// Columns of hosts, each with a column of names, masks or MAC addresses that is only for it.
+    companions: Vec<(usize, usize)>,
     /// The column with the number of addresses, if the rows have only the start of a range.
     pub(super) count: Option<usize>,
     /// No known heading is for addresses, so the others are probably unknown too.
@@ -95,12 +60,14 @@ impl ClassifiedColumns {
         let mut columns = Self {
             columns: all.collect(),
             pairs: Vec::new(),
+            companions: Vec::new(),
             count: None,
             has_unknown_headings: false,
             has_holder_column: false,
             has_details: false,
         };
-        if grid.origin != TableSource::Title {
+        let is_table = !matches!(grid.origin, TableSource::Title | TableSource::FreeText);
+        if is_table {
             let has_addresses = columns.columns.iter().any(|one| one.content.addresses > 0);
             let has_networks = columns.has_column_meaning(&ColumnMeaning::Network)
                 && !columns.has_column_meaning(&ColumnMeaning::Address);
@@ -108,15 +75,19 @@ impl ClassifiedColumns {
                 column.reclassify_by_content(has_networks);
             }
         }
+        if grid.origin == TableSource::Sheet {
+            columns.classify_network_bounds(grid);
+        }
         columns.pair_range_columns();
-        if grid.origin != TableSource::Title {
+        if is_table {
             columns.has_unknown_headings = !columns
                 .columns
                 .iter()
                 .any(ClassifiedColumn::is_primary_by_heading);
             columns.choose_address_columns(&grid.origin);
-            columns.choose_name_column(&grid.origin);
+            columns.choose_name_column(grid);
             columns.choose_count_column();
+            columns.find_companions();
         }
         for column in columns
             .columns
@@ -138,15 +109,78 @@ impl ClassifiedColumns {
         self.columns.iter().any(|column| column.meaning == *meaning)
     }
 
-    /// Pairs the ends of ranges, in the order of their columns.
+    pub(super) fn indexes_with(&self, meanings: &[ColumnMeaning]) -> impl Iterator<Item = usize> {
+        (0..self.columns.len()).filter(|at| meanings.contains(&self.columns[*at].meaning))
+    }
+
+    /// The column with this meaning that is only for the hosts in `column`.
+    pub(super) fn companion(&self, column: usize, meaning: &ColumnMeaning) -> Option<usize> {
+        let mut own = self.companions.iter().filter(|(hosts, _)| *hosts == column);
+        own.find(|(_, at)| self.columns[*at].meaning == *meaning)
+            .map(|(_, at)| *at)
+    }
+
+    pub(super) fn is_companion(&self, column: usize) -> bool {
+        self.companions.iter().any(|(_, at)| *at == column)
+    }
+
+    /// The column that names the hosts in `column`, if others have other names. Under a repeated heading, it is where the first
+    /// hosts have theirs.
+    pub(super) fn name_column_of(&self, column: usize) -> Option<usize> {
+        self.companion(column, &ColumnMeaning::Name).or_else(|| {
+            let mut earlier = self.columns[..column].iter();
+            let first = earlier.position(|it| it.heading == self.columns[column].heading)?;
+            let name = self.indexes_with(&[ColumnMeaning::Name]).next()?;
+            let at = name + (column - first);
+            (name.abs_diff(first) == 1 && self.columns.get(at)?.meaning == ColumnMeaning::Unknown)
+                .then_some(at)
+        })
+    }
+
+    /// Columns belong together if they alternate, as in `LAN IP, LAN MAC, WLAN IP, WLAN MAC`.
+    fn find_companions(&mut self) {
+        let hosts: Vec<usize> = self
+            .indexes_with(&[ColumnMeaning::Address, ColumnMeaning::Other])
+            .collect();
+        for meaning in [
+            ColumnMeaning::Name,
+            ColumnMeaning::Mask,
+            ColumnMeaning::Label("mac".to_owned()),
+        ] {
+            let others: Vec<usize> = self.indexes_with(&[meaning]).collect();
+            let mut hosts = hosts.clone();
+            if hosts.len() > others.len() {
+                hosts.retain(|at| others.contains(&(at + 1)));
+            }
+            let pairs: Vec<(usize, usize)> =
+                hosts.iter().copied().zip(others.iter().copied()).collect();
+            let alternate = pairs
+                .windows(2)
+                .all(|it| it[0].0.max(it[0].1) < it[1].0.min(it[1].1));
+            if hosts.len() > 1 && hosts.len() == others.len() && alternate {
+                self.companions.extend(pairs);
+            }
+        }
+    }
+
+    /// Pairs the other ends of ranges, in the order of their columns.
     fn pair_range_columns(&mut self) {
-        let with = |all: &[ClassifiedColumn], meaning: ColumnMeaning| -> Vec<usize> {
-            let indexes = 0..all.len();
-            indexes.filter(|at| all[*at].meaning == meaning).collect()
-        };
-        let mut firsts = with(&self.columns, ColumnMeaning::First).into_iter();
-        let mut addresses = with(&self.columns, ColumnMeaning::Address).into_iter();
-        for last in with(&self.columns, ColumnMeaning::Last) {
+        let [mut firsts, lasts, mut addresses] = [
+            ColumnMeaning::First,
+            ColumnMeaning::Last,
+            ColumnMeaning::Address,
+        ]
+        .map(|meaning| {
+            let mut all: Vec<usize> = self.indexes_with(&[meaning]).collect();
+            all.retain(|at| {
+                !self
+                    .pairs
+                    .iter()
+                    .any(|(first, last)| first == at || last == at)
+            });
+            all.into_iter()
+        });
+        for last in lasts {
             // "Moved to" beside a column of addresses is no end of a range.
             let is_sure = self.columns[last].basis != ClassificationBasis::Content;
             match firsts.next().or_else(|| addresses.find(|_| is_sure)) {
@@ -253,19 +287,32 @@ impl ClassifiedColumns {
         }
     }
 
-    /// Without a column of names, a device, a domain name or the text in a column `Subnet` is the name.
-    fn choose_name_column(&mut self, origin: &TableSource) {
+    /// Without a column of names, the name is a device, a domain name, the text in a column `Subnet`, or the only text under a title.
+    fn choose_name_column(&mut self, grid: &ImportTable) {
         if self.has_column_meaning(&ColumnMeaning::Name) {
             return;
         }
         let device = ColumnMeaning::Label("device".to_owned());
         let is_foreign = self.has_unknown_headings;
+        let is_under_title = grid.headings.iter().filter(|it| !it.is_empty()).count() == 1
+            && self
+                .columns
+                .iter()
+                .filter(|it| it.content.cells > 0)
+                .count()
+                == 2;
         let is_name = |one: &&mut ClassifiedColumn| match &one.meaning {
             ColumnMeaning::Unknown => {
-                is_foreign && one.content.is_majority(one.content.domain_names)
+                let content = &one.content;
+                is_foreign
+                    && (content.is_majority(content.domain_names)
+                        || (is_under_title
+                            && content.numbers == 0
+                            && content.distinct == content.cells
+                            && content.cells > 0))
             }
             ColumnMeaning::Ignored => {
-                *origin == TableSource::Sheet
+                grid.origin == TableSource::Sheet
                     && one.basis == ClassificationBasis::Content
                     && one.content.cells > 0
                     && one.content.distinct == one.content.cells
@@ -323,7 +370,7 @@ impl ClassifiedColumn {
         }
     }
 
-    fn set_guessed_meaning(&mut self, meaning: ColumnMeaning) {
+    pub(super) fn set_guessed_meaning(&mut self, meaning: ColumnMeaning) {
         (self.meaning, self.basis) = (meaning, ClassificationBasis::Content);
     }
 
@@ -426,107 +473,6 @@ impl ClassifiedColumn {
         };
         self.set_guessed_meaning(meaning);
     }
-}
-
-impl ColumnStatistics {
-    fn sample_columns(grid: &ImportTable) -> Vec<Self> {
-        let width = grid.headings.len();
-        let mut all: Vec<Self> = (0..width).map(|_| Self::default()).collect();
-        let mut seen = vec![HashSet::new(); width];
-        for row in 0..grid.len() {
-            let cells = grid.cells(row);
-            let mut filled = cells.iter().filter(|cell| !cell.is_empty());
-            if let (Some(only), None) = (filled.next(), filled.next())
-                && width > 1
-                && !only.contains(|one: char| one.is_ascii_digit())
-            {
-                // A section title says nothing about the column that it is in.
-                continue;
-            }
-            for (index, content) in all.iter_mut().enumerate() {
-                let cell = cells
-                    .get(index)
-                    .map_or("", |cell| unescape_formula(cell).trim());
-                if is_empty_or_placeholder(cell) {
-                    content.has_gaps = true;
-                } else if content.cells < COLUMN_SAMPLE_CELLS {
-                    content.distinct += usize::from(seen[index].insert(cell));
-                    content.tally_cell(cell);
-                }
-            }
-        }
-        all
-    }
-
-    fn tally_cell(&mut self, cell: &str) {
-        let add = |count: &mut usize, is: bool| *count += usize::from(is);
-        let scan = address::scan_for_addresses(cell);
-        let length = address::parse_length_or_netmask(cell).filter(|length| *length <= 128);
-        let is_mask = length.is_some() && (cell.starts_with("255.") || cell.starts_with('/'));
-        let is_mac = address::is_mac(cell);
-        self.cells += 1;
-        add(&mut self.masks, is_mask);
-        add(
-            &mut self.lengths,
-            length.is_some() && scan.items.is_empty() && !cell.contains(' '),
-        );
-        add(&mut self.numbers, cell.parse::<f64>().is_ok());
-        add(&mut self.macs, is_mac);
-        add(
-            &mut self.octet_ranges,
-            address::is_last_octet_shorthand(cell),
-        );
-        add(&mut self.states, is_status_word(cell));
-        add(&mut self.domain_names, is_domain_name(cell));
-        let is_mistyped = address::is_malformed_address(cell) && !is_mac && !cell.contains("//");
-        add(&mut self.mentions, !scan.items.is_empty() || is_mistyped);
-        let Some(item) = scan
-            .items
-            .first()
-            .filter(|_| scan.has_only_addresses() && !is_mask)
-        else {
-            return;
-        };
-        self.addresses += 1;
-        add(
-            &mut self.private,
-            address::is_private_address(item.span().first),
-        );
-        match *item {
-            AddressItem::Host(_, None) => self.bare_hosts += 1,
-            AddressItem::Host(host, Some(subnet)) => {
-                add(&mut self.masked_hosts, !subnet.is_single());
-                if !address::has_pair_shorthand(cell, host) {
-                    self.host_lengths.insert(subnet.length());
-                }
-            }
-            AddressItem::Network(block) => add(
-                &mut self.networks,
-                block.length() + 1 < block.family().bits(),
-            ),
-            AddressItem::Range(..) => self.ranges += 1,
-        }
-    }
-
-    pub(super) fn is_majority(&self, count: usize) -> bool {
-        count * 2 > self.cells
-    }
-
-    fn has_only_networks(&self) -> bool {
-        self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
-    }
-
-    /// Every row has a number or the same text here, so a cell says nothing about its own row.
-    pub(super) fn is_uninformative(&self) -> bool {
-        let is_uniform = self.numbers == self.cells || self.distinct == 1;
-        !self.has_gaps && self.cells > 1 && is_uniform
-    }
-}
-
-fn is_domain_name(cell: &str) -> bool {
-    let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
-    let last = cell.rsplit_once('.').map_or("", |(_, last)| last);
-    cell.chars().all(is_allowed) && last.len() > 1 && last.chars().all(char::is_alphabetic)
 }
 
 /// The meaning of a field of `--column`.

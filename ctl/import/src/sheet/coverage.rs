@@ -3,20 +3,21 @@
 use std::collections::BTreeMap;
 
 use allocator::name::Name;
-use api::plural::counted;
+use allocator::prefix::Prefix;
 
 use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;
 use super::status_words::only_refers_to_address;
 use super::table::ClassifiedTable;
-use super::{EntryDisposition, ImportTables, RowSkipReason, to_u32_index};
+use super::{AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index};
 use crate::address::{self, AddressItem, AddressSpan};
+use crate::findings::Findings;
 use crate::grid::TableSource;
 use crate::headings::ColumnMeaning;
 use crate::pools::ImportPoolIndex;
 
 /// Addresses of a column that are kept, to be looked up in the cluster.
-pub(super) const EXAMPLE_ADDRESSES_MAX: usize = 50;
+const EXAMPLE_ADDRESSES_MAX: usize = 50;
 
 /// Addresses of one column that would stay free.
 #[derive(Debug)]
@@ -57,30 +58,32 @@ impl AddressesLeftFree {
 }
 
 impl ImportTables {
-    /// One message for each of the first rows that cannot be read. Such a row may hold any address, so it stops the import.
+    /// One message for each column with cells that cannot be read. Their rows may hold any address, so they stop the import.
     pub(crate) fn unreadable_row_messages(&self) -> Vec<String> {
-        let mut rows = self
-            .skipped_rows
-            .iter()
-            .filter_map(|(row, unused)| match unused {
-                RowSkipReason::Invalid(reason) if self.locate_row(*row).0.native.is_none() => {
-                    Some((*row, reason))
-                }
-                _ => None,
-            });
-        let first = rows.by_ref().take(EXAMPLE_ADDRESSES_MAX);
-        let mut messages: Vec<String> = first
-            .map(|(row, reason)| {
-                format!(
-                    "{}: {reason}. Correct or delete the row",
-                    self.location(row).at()
+        let mut found = Findings::new();
+        for (row, reason) in &self.skipped_rows {
+            let table = self.locate_row(*row).0;
+            let (RowSkipReason::Invalid(fault), None) = (reason, &table.native) else {
+                continue;
+            };
+            let column = fault.column.map(|at| &table.columns.columns[at]);
+            // Ignoring the rows' own addresses would drop them all.
+            let other = column.filter(|it| {
+                !matches!(
+                    it.meaning,
+                    ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First
                 )
-            })
-            .collect();
-        if let more @ 1.. = rows.count() {
-            messages.push(format!("{} cannot be read", counted(more, "more row")));
+            });
+            found.add(column.map(|it| &it.heading), self.location(*row), || {
+                let flag = other.map(|it| format!(", or add --column '{}=ignore'", it.heading));
+                format!(
+                    "{}. Correct or delete the row{}",
+                    fault.text,
+                    flag.unwrap_or_default()
+                )
+            });
         }
-        messages
+        found.into_messages()
     }
 
     /// The addresses that would stay free, by column.
@@ -168,7 +171,23 @@ impl ImportTables {
             let is_listed_free =
                 (is_prose || meaning.is_free_text() || *meaning == ColumnMeaning::Address)
                     && self.listed_free.gaps(space, span).is_empty();
-            if is_title || is_own || is_listed_free {
+            let is_bounds = !is_prose
+                && matches!(meaning, ColumnMeaning::Address | ColumnMeaning::Reference)
+                && matches!(item, AddressItem::Range(..))
+                && self.entries[self.entry_indexes_of_row(row)]
+                    .iter()
+                    .any(|it| {
+                        let block = it
+                            .subnet
+                            .and_then(|length| Prefix::around(it.span.first, length));
+                        let block = block.or((it.role == AddressRole::Network)
+                            .then(|| it.span.smallest_enclosing_block()));
+                        let cells = table.cells(row as usize - table.first_row);
+                        block.is_some_and(|block| {
+                            table.shows_only_bounds(&cells, column, span, block)
+                        })
+                    });
+            if is_title || is_own || is_listed_free || is_bounds {
                 continue;
             }
             let Some(is_declared) =

@@ -4,7 +4,7 @@
 use allocator::prefix::Address;
 
 use super::classify::{ClassificationBasis, ClassifiedColumn};
-use super::table::{ClassifiedTable, RowCells};
+use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::formula_escape::is_month;
 use crate::headings::{
@@ -14,7 +14,7 @@ use crate::headings::{
 
 impl ClassifiedTable {
     /// Fails if a cell in or beside a column of addresses was converted.
-    pub(super) fn require_unconverted_cells(&self, row: usize) -> Result<(), String> {
+    pub(super) fn require_unconverted_cells(&self, row: usize) -> Result<(), RowFault> {
         let (cells, columns) = (self.grid.cells(row), &self.columns.columns);
         if self.native.is_some() || !self.is_hand_written() {
             return Ok(());
@@ -36,9 +36,10 @@ impl ClassifiedTable {
                 _ => continue,
             };
             let heading = &column.heading;
-            return Err(format!(
-                "column {heading:?} has {cell}, {what} in place of an address; format the cell as text, or add --column '{heading}=ignore'"
-            ));
+            let text = format!(
+                "column {heading:?} has {cell}, {what} in place of an address; format the cell as text"
+            );
+            return Err(RowFault::new(at, text));
         }
         Ok(())
     }
@@ -48,7 +49,7 @@ impl ClassifiedTable {
         &self,
         cells: &RowCells<'_>,
         network: AddressSpan,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         for (column, cell) in cells.with_meaning(&ColumnMeaning::Reference) {
             if let [AddressItem::Host(Address::V4(found), _)] =
                 address::scan_for_addresses(cell).items[..]
@@ -59,10 +60,11 @@ impl ClassifiedTable {
                     "broadcast diffusion",
                 )
             {
-                return Err(format!(
+                let text = format!(
                     "the broadcast address of {network} is {}, not {found}",
                     network.last
-                ));
+                );
+                return Err(RowFault::new(column, text));
             }
         }
         Ok(())

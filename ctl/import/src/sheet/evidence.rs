@@ -1,6 +1,5 @@
 //! Decides what each entry of the tables proves, and lists the addresses that a recovery must not leave free.
 
-use super::host_labels::row_macs;
 use super::table::ClassifiedTable;
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::evidence::{Evidence, RowKind};
@@ -64,14 +63,12 @@ impl ImportTables {
             )
         });
         in_use.map(move |entry| {
-            let (table, row) = self.locate_row(entry.row);
             let space = &self.spaces[entry.space as usize];
-            let has_macs = self.takes_row_dns_name_and_mac(entry)
-                && self.entry_kind(entry, pools).is_sighting();
+            let has_macs = self.entry_kind(entry, pools).is_sighting();
             Evidence {
                 lists_claims: entry.role.skips_existing_allocations(),
                 seen_macs: has_macs
-                    .then(|| row_macs(&table.cells(row)))
+                    .then(|| self.entry_macs(entry))
                     .flatten()
                     .unwrap_or_default(),
                 ..pools.mention(space, entry.span, self.location(entry.row).at())

@@ -7,9 +7,9 @@ use super::status_words::{
 };
 use super::table::{ClassifiedTable, RowCells};
 use crate::columns::parse_integer_cell;
-use crate::free_text::SKIP_REASON_NO_RESPONSE;
 use crate::grid::TableSource;
 use crate::headings::{ColumnMeaning, normalize_heading};
+use crate::skip_reason::SkipReason;
 
 /// A smaller number is not a Unix time, but a lease duration or a spreadsheet's date serial.
 const EXPIRY_UNIX_SECONDS_MIN: u64 = 100_000_000;
@@ -37,7 +37,7 @@ impl ClassifiedTable {
                 .non_empty()
                 .any(|(_, cell)| is_unanswered_arp_status(cell))
         {
-            return Some(SKIP_REASON_NO_RESPONSE.to_owned());
+            return Some(SkipReason::NoResponse.text().to_owned());
         }
         if is_free_status(state) {
             let is_working = normalize_heading(state) == "available"

@@ -4,29 +4,53 @@
 //! value is kept as an annotation. The labels of ipamd's own format do not pass through here, so an export is imported as it is.
 
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name, parse_mac};
-use api::plural::counted;
 use serde_json::{Map, Value};
 
 use super::table::{ClassifiedTable, RowCells};
+use super::{AddressEntry, AddressRole, ImportTables};
 use crate::grid::TableSource;
-use crate::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
+use crate::headings::{
+    ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, heading_has_any_word, normalize_heading,
+};
 use crate::sanitize_names::add_annotation;
 
 /// The annotation that keeps a cell which is not the claim's DNS name.
 pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
 /// The annotation that keeps a cell which is not exactly the claim's MAC address.
 const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
-const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
+pub(super) const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
 
-impl ClassifiedTable {
-    /// Corrects the labels in the `fields` of a claim. `is_host`: the claim is for one of the host's own addresses.
-    pub(super) fn set_host_labels(
-        &self,
-        row: usize,
-        is_host: bool,
-        fields: &mut Map<String, Value>,
-    ) {
-        let cells = self.cells(row);
+impl ImportTables {
+    /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
+    /// and a further interface have neither.
+    pub(super) fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
+        if entry.role != AddressRole::Extra {
+            return entry.role == AddressRole::Host;
+        }
+        let own = &self.entries[self.entry_indexes_of_row(entry.row).start];
+        let heading = &self.locate_row(entry.row).0.columns.columns[entry.column as usize].heading;
+        own.span.first.is_ipv4() != entry.span.first.is_ipv4()
+            && !heading_has_any_word(heading, EXTRA_INTERFACE_KEYWORDS)
+    }
+
+    /// The MAC addresses of a host: those beside it if each column of addresses has its own, else those of its row.
+    pub(super) fn entry_macs(&self, entry: &AddressEntry) -> Option<Vec<String>> {
+        let (table, row) = self.locate_row(entry.row);
+        let cells = table.cells(row);
+        match table
+            .columns
+            .companion(entry.column as usize, &mac_meaning())
+        {
+            Some(own) => macs_in_cell(cells.at(own)).filter(|_| entry.role.is_host()),
+            None => row_macs(&cells).filter(|_| {
+                entry.role == AddressRole::Native || self.takes_row_dns_name_and_mac(entry)
+            }),
+        }
+    }
+
+    /// Corrects the labels in the `fields` of an entry's claim.
+    pub(super) fn set_host_labels(&self, entry: &AddressEntry, fields: &mut Map<String, Value>) {
+        let (table, row) = self.locate_row(entry.row);
         let mut labels = match fields.remove("labels") {
             Some(Value::Object(labels)) => labels,
             _ => Map::new(),
@@ -36,16 +60,17 @@ impl ClassifiedTable {
                 DNS_NAME_LABEL,
                 ORIGINAL_DNS_NAME_ANNOTATION,
                 parse_dns_name as fn(&str) -> _,
-                self.row_dns_name(&cells),
+                table
+                    .row_dns_name(&table.cells(row))
+                    .filter(|_| self.takes_row_dns_name_and_mac(entry)),
             ),
             (
                 MAC_LABEL,
                 ORIGINAL_MAC_ANNOTATION,
                 parse_mac,
-                row_macs(&cells).map(|macs| macs.join(", ")),
+                self.entry_macs(entry).map(|macs| macs.join(", ")),
             ),
         ] {
-            let value = value.filter(|_| is_host);
             if let Some(Value::String(written)) = labels.remove(key)
                 && (value.is_none() || parse(&written).ok() != value)
             {
@@ -57,7 +82,9 @@ impl ClassifiedTable {
             fields.insert("labels".to_owned(), labels.into());
         }
     }
+}
 
+impl ClassifiedTable {
     /// The labels for which it has no column.
     pub(super) fn find_unknown_labels(&self) -> &'static [&'static str] {
         let has_column = |key| {
@@ -122,25 +149,11 @@ impl ClassifiedTable {
         }
     }
 
-    /// Says how many rows have something else in place of a MAC address, if any have.
-    pub(super) fn invalid_macs_remark(&self) -> Option<String> {
-        let meaning = label_column_meaning(MAC_LABEL);
-        let is_read = self.native.is_none()
-            || (0..self.columns.columns.len())
-                .any(|it| self.native_host_label(it) == Some(MAC_LABEL));
-        if !is_read || !self.columns.has_column_meaning(&meaning) {
-            return None;
-        }
-        let mut invalid = (0..self.grid.len()).filter_map(|row| {
-            let cells = self.cells(row);
-            let written = cells.first_with_meaning(&meaning);
-            (!written.is_empty() && row_macs(&cells).is_none()).then_some(written)
-        });
-        let example = invalid.next()?;
-        Some(format!(
-            "the MAC address is not valid in {}, such as {example:?}; it is kept as the annotation {ORIGINAL_MAC_ANNOTATION}",
-            counted(1 + invalid.count(), "row")
-        ))
+    /// The cell that has something else in place of a MAC address.
+    pub(super) fn invalid_mac<'a>(&self, cells: &RowCells<'a>) -> Option<&'a str> {
+        let (column, written) = cells.with_meaning(&mac_meaning()).next()?;
+        let is_read = self.native.is_none() || self.native_host_label(column).is_some();
+        (is_read && row_macs(cells).is_none()).then_some(written)
     }
 
     /// The first qualified host name. A column that says that it has DNS names goes before other names.
@@ -158,16 +171,22 @@ impl ClassifiedTable {
 }
 
 /// The MAC addresses in the first cell that has any.
-pub(super) fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
+fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
+    cells
+        .with_meaning(&mac_meaning())
+        .find_map(|(_, cell)| macs_in_cell(cell))
+}
+
+fn macs_in_cell(cell: &str) -> Option<Vec<String>> {
     /// As many as fit into the value of a label.
     const MACS_MAX: usize = 13;
-    let meaning = label_column_meaning(MAC_LABEL);
-    let mut lists = cells
-        .with_meaning(&meaning)
-        .map(|(_, cell)| macs_in_label(cell));
-    let mut macs = lists.find(|macs| !macs.is_empty())?;
+    let mut macs = macs_in_label(cell);
     macs.truncate(MACS_MAX);
-    Some(macs)
+    (!macs.is_empty()).then_some(macs)
+}
+
+pub(super) fn mac_meaning() -> ColumnMeaning {
+    label_column_meaning(MAC_LABEL)
 }
 
 fn label_column_meaning(key: &str) -> ColumnMeaning {

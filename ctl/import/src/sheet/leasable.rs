@@ -3,11 +3,11 @@
 //! A DHCP range keeps ipamd from allocating an address, but not the server from leasing it. So it accounts only for leases, and for
 //! the range itself. Any other address in it must belong to a host, whose claim becomes a fixed host or is refused.
 
-use super::assignment::subtract_spans;
-use super::coverage::{EXAMPLE_ADDRESSES_MAX, column_flag_field_name};
+use super::coverage::column_flag_field_name;
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
 use crate::evidence::RowKind;
+use crate::findings::Findings;
 use crate::grid::TableSource;
 use crate::headings::{heading_has_any_word, normalize_heading, word_list_contains};
 use crate::pools::ImportPoolIndex;
@@ -20,7 +20,7 @@ const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients lease
 const DYNAMIC_HEADINGS: &str = "pool pools scope";
 
 impl ImportTables {
-    /// One message for each of the first entries whose addresses would stay leasable. They stop the import.
+    /// One message for each column whose addresses would stay leasable. They stop the import.
     pub(crate) fn leasable_address_messages(&self, pools: &ImportPoolIndex) -> Vec<String> {
         let entries = self.entries.iter().filter(|entry| {
             (entry.role == AddressRole::Range || entry.role.is_implied_reservation())
@@ -30,8 +30,18 @@ impl ImportTables {
                     .is_empty()
                 && !self.is_for_dhcp_clients(entry, pools)
         });
-        let messages = entries.map(|entry| self.leasable_address_message(entry));
-        messages.take(EXAMPLE_ADDRESSES_MAX).collect()
+        let mut found = Findings::new();
+        for entry in entries {
+            let heading = self
+                .locate_row(entry.row)
+                .0
+                .grid
+                .heading(entry.column as usize);
+            found.add(heading, self.location(entry.row), || {
+                self.leasable_address_message(entry)
+            });
+        }
+        found.into_messages()
     }
 
     fn leasable_address_message(&self, entry: &AddressEntry) -> String {
@@ -46,9 +56,9 @@ impl ImportTables {
             );
             format!("add --column '{heading}={field}' if that column has no fixed hosts")
         };
-        let (at, span) = (self.location(entry.row).at(), entry.span);
+        let span = entry.span;
         format!(
-            "{at}: {span} overlaps a current or former DHCP range, so another client could get it. Give each fixed host a row of its own, or {otherwise}"
+            "{span} overlaps a current or former DHCP range, so another client could get it. Give each fixed host a row of its own, or {otherwise}"
         )
     }
 
@@ -81,10 +91,11 @@ impl ImportTables {
                         holder.role.is_host() && !self.may_stay_leasable(holder, pools)
                     });
                 let reserved = pools.reserved_addresses(name, part.smallest_enclosing_block());
-                let mut holes: Vec<AddressSpan> = reserved.map(AddressSpan::single).collect();
-                holes.extend(hosts.map(|(host, _)| host));
-                holes.sort_by_key(|hole| hole.first);
-                subtract_spans(part, holes)
+                part.without(
+                    reserved
+                        .map(AddressSpan::single)
+                        .chain(hosts.map(|(host, _)| host)),
+                )
             });
         parts.collect()
     }

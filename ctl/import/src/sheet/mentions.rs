@@ -5,7 +5,7 @@ use allocator::prefix::{Prefix, address_number};
 use super::cells::{AddressRole, RowAddressSpan};
 use super::classify::ClassificationBasis;
 use super::status_words::only_refers_to_address;
-use super::table::{ClassifiedTable, RowCells};
+use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::headings::{self, ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
 
@@ -21,7 +21,7 @@ impl ClassifiedTable {
         own: RowAddressSpan,
         around: Option<Prefix>,
         parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RowFault> {
         parts.extend(around.and_then(|network| self.likely_router(cells, network)));
         for (index, cell) in cells
             .non_empty()
@@ -40,10 +40,7 @@ impl ClassifiedTable {
                     | ColumnMeaning::Unknown
             );
             if may_have_addresses && address::is_mistyped_nearby_address(cell, own.span.first) {
-                let heading = &column.heading;
-                return Err(format!(
-                    "{cell:?} is not an address; if column {heading:?} has none, add --column '{heading}=ignore'"
-                ));
+                return Err(RowFault::new(index, format!("{cell:?} is not an address")));
             }
             let text = address::expand_octet_shorthand(cell, Some(own.span.first));
             let scan = address::scan_for_addresses(&text);
@@ -67,12 +64,11 @@ impl ClassifiedTable {
                     .items
                     .iter()
                     .filter(|item| matches!(item, AddressItem::Host(..)));
-                parts.extend(hosts.map(|host| RowAddressSpan {
-                    role: AddressRole::Mentioned,
-                    span: host.span(),
-                    subnet: None,
-                    column: index,
-                }));
+                parts.extend(
+                    hosts.map(|host| {
+                        RowAddressSpan::new(AddressRole::Mentioned, host.span(), index)
+                    }),
+                );
             }
         }
         Ok(())
@@ -120,11 +116,10 @@ impl ClassifiedTable {
         let is_edge = number.abs_diff(low) == 1 || number.abs_diff(high) == 1;
         let is_unknown = headings::guess_heading_meaning(&self.columns.columns[column].heading)
             == ColumnMeaning::Other;
-        (is_edge && is_unknown && network.contains_address(host)).then_some(RowAddressSpan {
-            role: AddressRole::Mentioned,
-            span: AddressSpan::single(host),
-            subnet: None,
+        (is_edge && is_unknown && network.contains_address(host)).then_some(RowAddressSpan::new(
+            AddressRole::Mentioned,
+            AddressSpan::single(host),
             column,
-        })
+        ))
     }
 }

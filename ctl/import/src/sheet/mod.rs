@@ -7,13 +7,16 @@
 //! 3. Every address goes to one row. A range is claimed around the hosts in it.
 //!
 //! [`classify`] reads the columns and [`cells`] a row; [`networks`] lays out the pools, and [`claims`] makes the requests.
+//! [`plan_check`] compares the result with the rows.
 
 mod accounting;
 mod assignment;
+mod bounds;
 mod cells;
 mod claims;
 mod classify;
 mod clouds;
+mod column_statistics;
 mod coverage;
 mod damage;
 mod evidence;
@@ -24,6 +27,7 @@ mod mentions;
 mod names;
 mod networks;
 mod pairs;
+mod plan_check;
 mod shared_labels;
 mod sightings;
 mod status_words;
@@ -101,7 +105,7 @@ pub(super) struct ImportTables {
     listed_free: AddressIntervalMap,
     shared_labels: SharedLabels,
     /// The tables are the evidence of a recovery.
-    is_for_recovery: bool,
+    pub(super) is_for_recovery: bool,
     /// Messages about the whole import.
     pub(super) notes: Vec<String>,
 }
@@ -160,6 +164,12 @@ impl ImportTables {
         last.map_or(0, |table| table.first_row + table.grid.len())
     }
 
+    /// Whether the rows have all addresses of a block.
+    pub(super) fn has_row_for(&self, space: &Name, block: Prefix) -> bool {
+        let space = self.space_indexes.get(space.as_str());
+        space.is_some_and(|space| self.assigned.gaps(*space, block.into()).is_empty())
+    }
+
     /// The spaces whose pools the rows need.
     pub(super) fn spaces(&self) -> &[Name] {
         if self.tables.is_empty() {
@@ -196,12 +206,12 @@ impl ImportTables {
         self.drop_replaced_leases();
         self.classify_ambiguous_native_tables(pools);
         self.add_ha_partner_addresses(pools);
-        for table in &self.tables {
-            let remarks = table.remarks(stated).into_iter();
-            let remarks = remarks.chain(table.invalid_macs_remark());
-            let remarks = remarks.map(|remark| format!("{}: {remark}", table.grid.file));
-            self.notes.extend(remarks);
-        }
+        self.notes.extend(self.column_remarks(stated));
+        self.notes.extend(
+            self.tables
+                .iter()
+                .filter_map(ClassifiedTable::lease_expiry_remark),
+        );
         self.choose_names();
         let queued = self.build_pool_requests(pools);
         self.assign_addresses(pools);
@@ -210,15 +220,31 @@ impl ImportTables {
         queued
     }
 
+    /// Says which columns were guessed, and which are not read.
+    pub(super) fn column_remarks(&self, stated: &[(String, String)]) -> Vec<String> {
+        let of = |table: &ClassifiedTable| {
+            let file = table.grid.file.clone();
+            table
+                .remarks(stated)
+                .into_iter()
+                .map(move |remark| format!("{file}: {remark}"))
+        };
+        let mut remarks: Vec<String> = self.tables.iter().flat_map(of).collect();
+        // The tables of one file may have the same remarks.
+        let mut seen = HashSet::new();
+        remarks.retain(|remark| seen.insert(remark.clone()));
+        remarks
+    }
+
     fn read_table_entries(&mut self, table: usize) {
         let table = &self.tables[table];
         // Every host of a network may name its gateway.
         let mut mentioned = HashSet::new();
         let mut range_starts = HashMap::new();
         for row in 0..table.grid.len() {
-            let mut record = match table.grid.origin {
-                TableSource::FreeText => table.text_row_addresses(row),
-                _ => table.row_addresses(row),
+            let mut record = match table.grid.text_rows.get(row) {
+                Some(text) => text_rows::text_row_addresses(text),
+                None => table.row_addresses(row),
             };
             let own = record
                 .spans

@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use allocator::prefix::Prefix;
 
 use super::{AddressEntry, AddressRole, ImportTables};
-use crate::sanitize_names::{default_claim_name, sanitize_name};
+use crate::sanitize_names::{dashed_cidr, default_claim_name, default_pool_name, sanitize_name};
 
 impl ImportTables {
     /// Names are compared by their hashes, to save memory. A collision only makes a name longer.
@@ -95,15 +95,6 @@ impl ImportTables {
         }
         name
     }
-}
-
-/// The name of a pool whose row has none.
-pub(super) fn default_pool_name(block: Prefix) -> String {
-    format!("net-{}", dashed_cidr(block))
-}
-
-pub(super) fn dashed_cidr(block: Prefix) -> String {
-    block.to_string().replace('/', "-")
 }
 
 fn hash_to_u64(value: impl Hash) -> u64 {

@@ -6,16 +6,16 @@ use allocator::prefix::{Address, Prefix};
 use serde_json::{Map, json};
 
 use super::claims::{UnvalidatedRequest, annotate_original_name};
-use super::names::{dashed_cidr, default_pool_name};
+use super::table::cut_to_limits;
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables, to_u32_index};
 use crate::address::{self, AddressSpan};
 use crate::headings::ColumnMeaning;
 use crate::pools::{ImportPoolIndex, PoolBlock, enclosing_blocks};
-use crate::sanitize_names::{add_annotation, sanitize_name};
+use crate::sanitize_names::{add_annotation, dashed_cidr, default_pool_name, sanitize_name};
 use crate::step::ImportStep;
 
 /// A shorter mask is a placeholder.
-const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
+pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
 
 /// The networks of the files, by space and block.
 type ImportedNetworks = BTreeMap<(u32, Prefix), ImportedNetwork>;
@@ -289,6 +289,7 @@ impl ImportTables {
         } else {
             name
         };
+        cut_to_limits(&mut fields);
         // A root pool has no owner.
         if let Some(owner) = fields.remove("owner") {
             add_annotation(&mut fields, "owner", owner.as_str().unwrap_or_default());
@@ -317,6 +318,7 @@ impl ImportTables {
             PoolBlock::pending(&name, is_leaf.then_some(block), network.gateway),
         );
         pools.mark_pool_declared(space, block);
+        (location.space, location.cidr) = (Some(space.clone()), block.to_string());
         UnvalidatedRequest::Pool(location, fields)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use serde_json::{Map, Value, json};
 
-use super::host_labels::{ORIGINAL_DNS_NAME_ANNOTATION, row_macs};
+use super::host_labels::ORIGINAL_DNS_NAME_ANNOTATION;
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::address::AddressSpan;
 use crate::headings::ColumnMeaning;
@@ -40,7 +40,7 @@ impl ImportTables {
                     .entry((entry.space, entry.span))
                     .or_default();
                 labels.extend(table.row_dns_name(&cells).map(|it| (DNS_NAME_LABEL, it)));
-                labels.extend(row_macs(&cells).map(|it| (MAC_LABEL, it.join(", "))));
+                labels.extend(self.entry_macs(entry).map(|it| (MAC_LABEL, it.join(", "))));
             }
         }
         let name_of = |entry: &AddressEntry| {

@@ -13,7 +13,6 @@ use super::status_words::is_empty_or_placeholder;
 use crate::address::{self, AddressItem};
 use crate::columns::parse_integer_cell;
 use crate::formula_escape::unescape_formula;
-use crate::free_text;
 use crate::grid::{ImportTable, TableSource};
 use crate::headings::{self, ColumnMeaning, normalize_heading};
 use crate::native_format;
@@ -39,8 +38,6 @@ pub(super) struct ClassifiedTable {
     pub(super) is_all_available: bool,
     /// Networks that are named above the headings.
     pub(super) title_networks: Vec<Prefix>,
-    /// The columns that `--column` calls `first`.
-    range_start_columns: Vec<usize>,
 }
 
 /// The cells of a row; placeholders such as "n/a" are empty.
@@ -49,6 +46,21 @@ pub(super) struct RowCells<'a> {
     columns: &'a ClassifiedColumns,
     texts: Vec<&'a str>,
     pub(super) is_too_wide: bool,
+}
+
+/// Why a row cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct RowFault {
+    /// `None` if the row is wrong as a whole.
+    pub(super) column: Option<usize>,
+    pub(super) text: String,
+}
+
+impl RowFault {
+    pub(super) fn new(column: usize, text: String) -> Self {
+        let column = Some(column);
+        Self { column, text }
+    }
 }
 
 impl<'a> RowCells<'a> {
@@ -75,6 +87,42 @@ impl<'a> RowCells<'a> {
             .next()
             .map_or("", |(_, cell)| cell)
     }
+
+    /// The column with the mask for a column of addresses. A mask that belongs to none is for the row's first address of its family.
+    pub(super) fn mask_column(&self, column: usize, is_first: bool) -> Option<usize> {
+        if let Some(own) = self.columns.companion(column, &ColumnMeaning::Mask) {
+            return Some(own);
+        }
+        let mut masks = self.with_meaning(&ColumnMeaning::Mask);
+        let (at, mask) = masks.find(|(at, _)| !self.columns.is_companion(*at))?;
+        let is_ipv6 = |cell: &str| cell.matches(':').count() > 1;
+        let has_several = self.columns.indexes_with(&[ColumnMeaning::Address]).count() > 1;
+        let is_for_ipv4 = mask.starts_with("255.")
+            || (has_several && address::parse_length_or_netmask(mask).is_some_and(|it| it <= 32));
+        let applies = if is_ipv6(self.at(column)) {
+            is_first && !is_for_ipv4
+        } else {
+            let mut ipv4 = self
+                .with_meaning(&ColumnMeaning::Address)
+                .filter(|(_, cell)| !is_ipv6(cell));
+            is_first || (is_for_ipv4 && ipv4.next().is_some_and(|(first, _)| first == column))
+        };
+        applies.then_some(at)
+    }
+
+    /// Parses the `text` of a column with its mask.
+    pub(super) fn parse_addresses(
+        &self,
+        column: usize,
+        text: &str,
+        is_first: bool,
+    ) -> Result<Vec<AddressItem>, RowFault> {
+        let mask = self.mask_column(column, is_first);
+        address::parse_address_cell(text, mask.map_or("", |mask| self.at(mask))).map_err(|reason| {
+            let mask = mask.filter(|_| address::parse_address_cell(text, "").is_ok());
+            RowFault::new(mask.unwrap_or(column), reason)
+        })
+    }
 }
 
 impl ClassifiedTable {
@@ -83,18 +131,12 @@ impl ClassifiedTable {
         first_row: usize,
         stated: &[(String, String)],
     ) -> Result<Self, CliError> {
-        let fixed = free_text::FREE_TEXT_COLUMNS
-            .map(|(heading, field)| (heading.to_owned(), field.to_owned()));
         let stated = if grid.origin == TableSource::FreeText {
-            &fixed
+            &[]
         } else {
             stated
         };
         let columns = ClassifiedColumns::classify(&grid, stated);
-        let field_of = |column: usize| {
-            headings::column_flag_override(&columns.columns[column].heading, stated)
-        };
-        let indexes = 0..columns.columns.len();
         // Infoblox and others call the length `cidr`.
         let has_blocks = columns.columns.iter().any(|column| {
             match normalize_heading(&column.heading).as_str() {
@@ -109,9 +151,6 @@ impl ClassifiedTable {
                 .transpose()
                 .map_err(|reason| CliError::File(format!("{}: {reason}", grid.file)))?;
         let mut table = Self {
-            range_start_columns: indexes
-                .filter(|at| field_of(*at) == Some("first"))
-                .collect(),
             is_kea: grid
                 .headings
                 .iter()
@@ -195,10 +234,6 @@ impl ClassifiedTable {
         self.grid.origin == TableSource::Sheet && !self.is_kea
     }
 
-    pub(super) fn is_user_marked_range_start(&self, column: usize) -> bool {
-        self.range_start_columns.contains(&column)
-    }
-
     /// The space that a row names; empty for the default.
     pub(super) fn row_space_name(&self, row: usize) -> String {
         if !self.columns.has_column_meaning(&ColumnMeaning::Space) {
@@ -227,7 +262,7 @@ impl ClassifiedTable {
         networks.collect()
     }
 
-    /// The owner, description and labels of a row, cut to what a node accepts.
+    /// The owner, description and labels of a row.
     pub(super) fn row_metadata_fields(&self, row: usize, is_network: bool) -> Map<String, Value> {
         let cells = self.cells(row);
         let notes: Vec<&str> = cells
@@ -236,10 +271,7 @@ impl ClassifiedTable {
             .collect();
         let mut fields = Map::new();
         let texts = [
-            (
-                "description",
-                truncate_to_bytes(notes.join("\n"), DESCRIPTION_BYTES_MAX),
-            ),
+            ("description", notes.join("\n")),
             (
                 "owner",
                 cells.first_with_meaning(&ColumnMeaning::Owner).to_owned(),
@@ -267,10 +299,7 @@ impl ClassifiedTable {
                     // Programs that count write a VLAN as `30.0`.
                     let number = parse_integer_cell(cell).filter(|_| key == "vlan");
                     let text = number.map_or_else(|| cell.to_owned(), |number| number.to_string());
-                    labels.insert(
-                        key.clone(),
-                        truncate_to_bytes(text, LABEL_VALUE_BYTES_MAX).into(),
-                    );
+                    labels.insert(key.clone(), text.into());
                 }
                 continue;
             };
@@ -297,15 +326,12 @@ impl ClassifiedTable {
                 Some(existing) => format!("{existing}, {cell}"),
                 None => cell.to_owned(),
             };
-            labels.insert(
-                key.clone(),
-                truncate_to_bytes(text, LABEL_VALUE_BYTES_MAX).into(),
-            );
+            labels.insert(key.clone(), text.into());
         }
         labels
     }
 
-    /// Messages about the whole table.
+    /// Messages about its columns.
     pub(super) fn remarks(&self, stated: &[(String, String)]) -> Vec<String> {
         let mut remarks = Vec::new();
         if matches!(self.grid.origin, TableSource::Title | TableSource::FreeText) {
@@ -319,9 +345,9 @@ impl ClassifiedTable {
                 (Some(native), _) if native.fields[index].is_some() => continue,
                 _ if self.native_host_label(index).is_some() => continue,
                 (_, ColumnMeaning::Gateway) => "gateways",
-                (_, ColumnMeaning::Reserved | ColumnMeaning::First | ColumnMeaning::Last) => {
-                    "reserved addresses"
-                }
+                (_, ColumnMeaning::Reserved) => "reserved addresses",
+                (_, ColumnMeaning::First) => "first addresses",
+                (_, ColumnMeaning::Last) => "last addresses",
                 (None, ColumnMeaning::Address) => "addresses",
                 (None, ColumnMeaning::Network) => "networks",
                 (None, ColumnMeaning::Mask) => "masks",
@@ -356,10 +382,6 @@ impl ClassifiedTable {
                 "ignored columns: {ignored}; --column 'HEADING=label:KEY' imports one"
             ));
         }
-        let ends = [ColumnMeaning::Expires, ColumnMeaning::ExpiresText];
-        if self.native.is_none() && ends.iter().any(|end| self.columns.has_column_meaning(end)) {
-            remarks.push(LEASE_EXPIRY_NOTE.to_owned());
-        }
         let native = self
             .native
             .as_ref()
@@ -367,9 +389,37 @@ impl ClassifiedTable {
         remarks.extend(native.map(str::to_owned));
         remarks
     }
+
+    pub(super) fn lease_expiry_remark(&self) -> Option<String> {
+        let mut ends = self
+            .columns
+            .indexes_with(&[ColumnMeaning::Expires, ColumnMeaning::ExpiresText]);
+        (self.native.is_none() && ends.next().is_some())
+            .then(|| format!("{}: {LEASE_EXPIRY_NOTE}", self.grid.file))
+    }
 }
 
-fn truncate_to_bytes(mut text: String, bytes: usize) -> String {
-    text.truncate(text.floor_char_boundary(bytes));
-    text
+/// Cuts the description and the labels to what a node accepts. Returns those that were too long, with their limits.
+pub(super) fn cut_to_limits(fields: &mut Map<String, Value>) -> Vec<(String, usize)> {
+    let mut cut = Vec::new();
+    let mut limit = |kind: &str, key: &str, value: &mut Value, bytes: usize| {
+        if let Value::String(text) = value
+            && text.len() > bytes
+        {
+            text.truncate(text.floor_char_boundary(bytes));
+            cut.push((format!("{kind}{key}"), bytes));
+        }
+    };
+    if let Some(text) = fields.get_mut("description") {
+        limit("", "description", text, DESCRIPTION_BYTES_MAX);
+    }
+    for (key, text) in fields
+        .get_mut("labels")
+        .and_then(Value::as_object_mut)
+        .into_iter()
+        .flatten()
+    {
+        limit("label ", key, text, LABEL_VALUE_BYTES_MAX);
+    }
+    cut
 }

@@ -32,7 +32,9 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
     queued.extend(
         (0..sheets.row_count()).flat_map(|row| sheets.row_requests(row, &pools, &[], &tenant)),
     );
+    let stops = sheets.check_plan(&pools);
     let mut messages = sheets.notes.clone();
+    messages.extend(stops);
     messages.extend(
         sheets
             .unreadable_row_messages()
@@ -95,7 +97,7 @@ fn vlan_numbers_and_gateways_are_normalized() {
         "Subnet,VLAN,Gateway,Comment\n10.1.0.0/24,30.0,10.1.0.1/24,a\n10.2.0.0/24,3.1E+01,10.2.0.1 (fw),b\n\
          10.3.0.0/24,Lab,fw-3,c\n10.4.0.0/24,,10.4.0.O1,d\n",
         &expect![[r#"
-            stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row
+            stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row, or add --column 'Gateway=ignore'
             2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
             3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
             4 pool {"cidrs":["10.3.0.0/24"],"description":"c","labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}"#]],
@@ -341,7 +343,7 @@ fn only_qualified_names_and_valid_macs_become_host_labels() {
         "IP,Name,FQDN,DNS Name,MAC\n10.1.0.1,jo.doe,PC.Example.org.,,0200.5EAA.0001\n10.1.0.2,db.example.org,,db,00:00:00:00:00:00\n\
          10.1.0.3,my_pc.example.org,,,$INCLUDE x\n10.1.0.4,nas,,,02-00-5E-AA-00-04; 02-00-5E-AA-00-05\n",
         &expect![[r#"
-            f: the MAC address is not valid in 2 rows, such as "00:00:00:00:00:00"; it is kept as the annotation writtenMac
+            f, line 3: "00:00:00:00:00:00" is not a MAC address, and is kept only as an annotation (1 more row like it: line 4)
             2 claim {"cidr":"10.1.0.1/32","labels":{"dns-name":"pc.example.org","fqdn":"PC.Example.org.","mac":"02:00:5e:aa:00:01"},"name":"jo.doe"}
             3 claim {"annotations":{"writtenDnsName":"db","writtenMac":"00:00:00:00:00:00"},"cidr":"10.1.0.2/32","labels":{"dns-name":"db.example.org"},"name":"db.example.org"}
             4 claim {"annotations":{"writtenMac":"$INCLUDE x"},"cidr":"10.1.0.3/32","name":"my_pc.example.org"}

@@ -5,39 +5,29 @@ use std::collections::BTreeSet;
 use allocator::prefix::Prefix;
 
 use super::cells::{AddressRole, RowAddressSpan, RowAddresses, RowSkipReason};
-use super::table::ClassifiedTable;
+use super::table::RowFault;
 use super::{EntryDisposition, ImportTables};
-use crate::address::{self, AddressItem};
-use crate::free_text::{OTHER_ADDRESS_COLUMN_INDEX, SKIP_REASON_COLUMN_INDEX, SKIP_REASON_NETWORK};
-use crate::grid::TableSource;
+use crate::grid::{TableSource, TextRow};
 use crate::pools::ImportPoolIndex;
+use crate::skip_reason::SkipReason;
 
 /// The number of addresses that are shown before the import.
 const ADDRESSES_SHOWN_MAX: usize = 20;
 
-impl ClassifiedTable {
-    pub(super) fn text_row_addresses(&self, row: usize) -> RowAddresses {
-        let (cells, mut record) = (self.cells(row), RowAddresses::default());
-        if !cells.at(SKIP_REASON_COLUMN_INDEX).is_empty() {
-            record.skip_reason = Some(RowSkipReason::Skipped(
-                cells.at(SKIP_REASON_COLUMN_INDEX).to_owned(),
-            ));
-            return record;
-        }
-        for item in address::scan_for_addresses(cells.at(0)).items {
-            let role = if matches!(item, AddressItem::Host(..)) {
-                AddressRole::Host
-            } else {
-                AddressRole::Range
-            };
-            record.spans.push(RowAddressSpan {
-                role,
-                span: item.span(),
-                subnet: None,
-                column: 0,
-            });
-        }
-        record
+pub(super) fn text_row_addresses(row: &TextRow) -> RowAddresses {
+    let role = if row.span.first == row.span.last {
+        AddressRole::Host
+    } else {
+        AddressRole::Range
+    };
+    RowAddresses {
+        spans: Vec::from_iter(
+            row.skip_reason
+                .is_none()
+                .then(|| RowAddressSpan::new(role, row.span, 0)),
+        ),
+        skip_reason: row.skip_reason.map(RowSkipReason::Skipped),
+        range_bound: None,
     }
 }
 
@@ -46,6 +36,13 @@ impl ImportTables {
     pub(crate) fn has_free_text_table(&self) -> bool {
         let mut tables = self.tables.iter();
         tables.any(|table| table.grid.origin == TableSource::FreeText)
+    }
+
+    /// The blocks that texts name, and that are skipped for a reason.
+    pub(super) fn skipped_text_blocks(&self, reason: SkipReason) -> impl Iterator<Item = Prefix> {
+        let rows = self.tables.iter().flat_map(|table| &table.grid.text_rows);
+        rows.filter(move |row| row.skip_reason == Some(reason))
+            .flat_map(|row| row.span.blocks())
     }
 
     /// Stops at two addresses of one pool in one statement, and lists the addresses and the networks that were found.
@@ -64,10 +61,10 @@ impl ImportTables {
                 continue;
             }
             let (cells, span) = (table.cells(row), entry.span);
-            if let Ok(lower) = cells.at(OTHER_ADDRESS_COLUMN_INDEX).parse()
+            if let Some(lower) = table.grid.text_rows[row].neighbor
                 && pool_of(lower) == pool_of(span.first)
             {
-                let reason = if lower == span.first {
+                let text = if lower == span.first {
                     format!(
                         "{span} is one end of a range whose other end was not found; write the range as FIRST-LAST"
                     )
@@ -76,14 +73,17 @@ impl ImportTables {
                         "{lower} and {span} may be the ends of a range; write {lower}-{span}, or put each on its own line"
                     )
                 };
-                invalid.push((entry.row, RowSkipReason::Invalid(reason)));
+                invalid.push((
+                    entry.row,
+                    RowSkipReason::Invalid(RowFault { column: None, text }),
+                ));
             }
             if entry.disposition == EntryDisposition::Import && shown.len() <= ADDRESSES_SHOWN_MAX {
                 let text = format!(
                     "{}: {span} {} {}",
                     self.location(entry.row).at(),
-                    cells.at(1),
-                    cells.at(2)
+                    cells.at(0),
+                    cells.at(1)
                 );
                 let text = text.trim_end().replace("  ", " ");
                 shown.push(if shown.len() < ADDRESSES_SHOWN_MAX {
@@ -93,19 +93,10 @@ impl ImportTables {
                 });
             }
         }
-        let mut networks = BTreeSet::new();
-        for table in self
-            .tables
-            .iter()
-            .filter(|table| table.grid.origin == TableSource::FreeText)
-        {
-            let rows = (0..table.grid.len()).map(|row| table.cells(row));
-            let blocks = rows
-                .filter(|cells| cells.at(SKIP_REASON_COLUMN_INDEX) == SKIP_REASON_NETWORK)
-                .filter_map(|cells| cells.at(0).parse::<Prefix>().ok());
-            networks
-                .extend(blocks.filter(|block| pools.find_exact(&self.spaces[0], *block).is_none()));
-        }
+        let networks = self.skipped_text_blocks(SkipReason::NetworkInText);
+        let networks: BTreeSet<Prefix> = networks
+            .filter(|block| pools.find_exact(&self.spaces[0], *block).is_none())
+            .collect();
         if !networks.is_empty() {
             shown.push("--from text creates no pools; save the networks that you want from these rows, and import that file first:".to_owned());
             shown.push("Subnet".to_owned());

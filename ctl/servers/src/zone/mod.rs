@@ -100,7 +100,9 @@ pub fn looks_like_zone(mut head: &str) -> bool {
                     ("A" | "AAAA", _) => {
                         words.address().is_some() && !entry.text.trim_end().ends_with(';')
                     }
-                    ("NS" | "PTR" | "CNAME" | "MX", [.., (_, name)]) => name.ends_with('.'),
+                    ("NS" | "PTR" | "CNAME" | "MX" | "SRV" | "TXT" | "CAA", [.., (_, name)]) => {
+                        name.ends_with('.') || entry.words.iter().any(|(_, word)| *word == "IN")
+                    }
                     (kind, data) => kind == "SOA" && data.len() == 7,
                 });
         let directives = ["$ORIGIN", "$TTL", "$INCLUDE", "$GENERATE"];

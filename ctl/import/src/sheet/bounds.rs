@@ -1,0 +1,151 @@
+//! Recognizes columns and ranges that only show where a network begins and ends. They are not addresses in use.
+
+use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
+
+use super::classify::{ClassificationBasis, ClassifiedColumns};
+use super::table::{ClassifiedTable, RowCells};
+use crate::address::{self, AddressItem, AddressSpan};
+use crate::grid::ImportTable;
+use crate::headings::{ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
+use crate::input::table::HEADING_SEARCH_ROWS;
+
+impl ClassifiedColumns {
+    /// Finds the columns of network addresses, and of first and last usable addresses, by their values.
+    pub(super) fn classify_network_bounds(&mut self, grid: &ImportTable) {
+        use ColumnMeaning::{Address, First, Last, Mask, Network, Other, Reference};
+        let rows: Vec<_> = (0..grid.len().min(HEADING_SEARCH_ROWS))
+            .map(|row| grid.cells(row))
+            .collect();
+        let mask = self.indexes_with(&[Mask]).next();
+        let item = |row: &[&str], at: usize| {
+            let mask = mask.and_then(|mask| row.get(mask)).unwrap_or(&"");
+            address::parse_address_cell(row.get(at)?, mask)
+                .ok()?
+                .first()
+                .copied()
+        };
+        let network = |row: &[&str], at: usize| match item(row, at)? {
+            AddressItem::Network(block) => Some(block),
+            _ => None,
+        };
+        let is_of_networks = |at: &usize| {
+            let filled = rows.iter().filter_map(|row| item(row, *at)).count();
+            rows.iter().filter_map(|row| network(row, *at)).count() * 2 > filled
+        };
+        let meanings = [[Network], [Address], [Other]];
+        let candidates: Vec<usize> = meanings
+            .iter()
+            .flat_map(|it| self.indexes_with(it))
+            .collect();
+        let Some(networks) = candidates.into_iter().find(is_of_networks) else {
+            return;
+        };
+        if self.columns[networks].meaning == Other
+            && mask.is_some()
+            && !self.has_column_meaning(&Network)
+        {
+            self.columns[networks].set_guessed_meaning(Network);
+        }
+        let are_bounds = |&(first, last): &(usize, usize)| {
+            let mut verdicts = rows.iter().filter_map(|row| {
+                let address = |at| Some(item(row, at)?.span().first);
+                let (first, last) = (address(first)?, address(last)?);
+                let (span, block) = (AddressSpan { first, last }, network(row, networks)?);
+                let is_in_row = |it| (0..row.len()).any(|at| address(at) == Some(it));
+                let is_inside = block.contains(span.smallest_enclosing_block());
+                Some(is_inside && covers_whole_network(span, block, is_in_row))
+            });
+            // `Core 1` and `Core 2` are two routers.
+            let stem = |at: usize| grid.headings[at].trim_end_matches(char::is_numeric);
+            let are_peers =
+                stem(first) == stem(last) && grid.headings[first] != grid.headings[last];
+            !are_peers && verdicts.next() == Some(true) && verdicts.all(|it| it)
+        };
+        // The two hosts of a link are its bounds too.
+        let mut blocks = rows.iter().filter_map(|row| network(row, networks));
+        if blocks.all(|it| it.length() + 2 >= it.family().bits()) {
+            return;
+        }
+        let is_end = |at: &usize| {
+            let column = &self.columns[*at];
+            let is_usable = column.meaning == Reference
+                && heading_has_any_word(&column.heading, "usable useable assignable");
+            *at != networks
+                && column.basis != ClassificationBasis::Flag
+                && (is_usable || matches!(column.meaning, Other | First | Last))
+        };
+        let ends: Vec<usize> = (0..self.columns.len()).filter(is_end).collect();
+        let pairs = ends
+            .iter()
+            .flat_map(|first| ends.iter().map(|last| (*first, *last)));
+        if let Some((first, last)) = pairs
+            .filter(are_bounds)
+            .min_by_key(|(first, last)| first.abs_diff(*last))
+        {
+            self.columns[first].set_guessed_meaning(First);
+            self.columns[last].set_guessed_meaning(Last);
+            self.pairs.push((first, last));
+        }
+    }
+}
+
+impl ClassifiedTable {
+    /// Whether a range in a column is all usable addresses of its row's network, and nothing says that they are in use.
+    pub(super) fn shows_only_bounds(
+        &self,
+        cells: &RowCells<'_>,
+        column: usize,
+        span: AddressSpan,
+        network: Prefix,
+    ) -> bool {
+        let is_router = |router: Address| {
+            let mut routers = cells
+                .with_meaning(&ColumnMeaning::Gateway)
+                .chain(cells.with_meaning(&ColumnMeaning::Other));
+            routers.any(|(_, cell)| {
+                let items = address::scan_for_addresses(&address::complete_partial_address(
+                    cell,
+                    Some(network),
+                ))
+                .items;
+                items.iter().any(|it| it.span().first == router)
+            })
+        };
+        network.contains(span.smallest_enclosing_block())
+            && covers_whole_network(span, network, is_router)
+            && !self.says_range_is_used(cells, column)
+    }
+
+    /// Whether a flag, a heading or the row's text says that the range in a column is in use.
+    pub(super) fn says_range_is_used(&self, cells: &RowCells<'_>, column: usize) -> bool {
+        let (all, column) = (&self.columns.columns, &self.columns.columns[column]);
+        let mut texts = cells
+            .with_meaning(&ColumnMeaning::Description)
+            .chain(cells.with_meaning(&ColumnMeaning::Name));
+        column.basis == ClassificationBasis::Flag
+            || heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS)
+            || all
+                .iter()
+                .any(|one| heading_has_any_word(&one.heading, "scope"))
+            || texts.any(|(_, cell)| heading_has_any_word(cell, "dhcp reserv"))
+    }
+}
+
+/// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.
+pub(super) fn covers_whole_network(
+    span: AddressSpan,
+    network: Prefix,
+    is_taken: impl Fn(Address) -> bool,
+) -> bool {
+    let [first, last, low, high] =
+        [span.first, span.last, network.first(), network.last()].map(address_number);
+    let reaches = |gap: u128, edge: u128| {
+        gap <= 1
+            || (gap == 2 && address_of_number(Family::of(span.first), edge).is_some_and(&is_taken))
+    };
+    first < last
+        && low < high
+        && span.overlaps(network.into())
+        && reaches(first.saturating_sub(low), low + 1)
+        && reaches(high.saturating_sub(last), high - 1)
+}

@@ -1,0 +1,142 @@
+//! Counts what the cells of each column look like, for its classification.
+
+use std::collections::{BTreeSet, HashSet};
+
+use super::status_words::{is_empty_or_placeholder, is_status_word};
+use crate::address::{self, AddressItem};
+use crate::formula_escape::unescape_formula;
+use crate::grid::ImportTable;
+
+/// The number of cells per column that are sampled.
+const COLUMN_SAMPLE_CELLS: usize = 2_000;
+
+/// Counts of a column's cells.
+#[derive(Debug, Default)]
+pub(super) struct ColumnStatistics {
+    /// Cells that were looked at, none of them empty.
+    pub(super) cells: usize,
+    has_gaps: bool,
+    pub(super) distinct: usize,
+    /// Cells with an address anywhere in them, or with a mistyped one.
+    pub(super) mentions: usize,
+    /// Cells that consist of addresses.
+    pub(super) addresses: usize,
+    pub(super) private: usize,
+    pub(super) bare_hosts: usize,
+    /// The prefix lengths of hosts, except those that may be the second address of a pair.
+    pub(super) host_lengths: BTreeSet<u8>,
+    /// Hosts with a subnet that is more than themselves.
+    pub(super) masked_hosts: usize,
+    /// Networks of more than two addresses.
+    pub(super) networks: usize,
+    pub(super) ranges: usize,
+    /// Only the last octets of ranges.
+    pub(super) octet_ranges: usize,
+    pub(super) masks: usize,
+    pub(super) lengths: usize,
+    pub(super) numbers: usize,
+    pub(super) macs: usize,
+    pub(super) domain_names: usize,
+    pub(super) states: usize,
+}
+
+impl ColumnStatistics {
+    pub(super) fn sample_columns(grid: &ImportTable) -> Vec<Self> {
+        let width = grid.headings.len();
+        let mut all: Vec<Self> = (0..width).map(|_| Self::default()).collect();
+        let mut seen = vec![HashSet::new(); width];
+        for row in 0..grid.len() {
+            let cells = grid.cells(row);
+            let mut filled = cells.iter().filter(|cell| !cell.is_empty());
+            if let (Some(only), None) = (filled.next(), filled.next())
+                && width > 1
+                && !only.contains(|one: char| one.is_ascii_digit())
+            {
+                // A section title says nothing about the column that it is in.
+                continue;
+            }
+            for (index, content) in all.iter_mut().enumerate() {
+                let cell = cells
+                    .get(index)
+                    .map_or("", |cell| unescape_formula(cell).trim());
+                if is_empty_or_placeholder(cell) {
+                    content.has_gaps = true;
+                } else if content.cells < COLUMN_SAMPLE_CELLS {
+                    content.distinct += usize::from(seen[index].insert(cell));
+                    content.tally_cell(cell);
+                }
+            }
+        }
+        all
+    }
+
+    fn tally_cell(&mut self, cell: &str) {
+        let add = |count: &mut usize, is: bool| *count += usize::from(is);
+        let scan = address::scan_for_addresses(cell);
+        let length = address::parse_length_or_netmask(cell).filter(|length| *length <= 128);
+        let is_mask = length.is_some() && (cell.starts_with("255.") || cell.starts_with('/'));
+        let is_mac = address::is_mac(cell);
+        self.cells += 1;
+        add(&mut self.masks, is_mask);
+        add(
+            &mut self.lengths,
+            length.is_some() && scan.items.is_empty() && !cell.contains(' '),
+        );
+        add(&mut self.numbers, cell.parse::<f64>().is_ok());
+        add(&mut self.macs, is_mac);
+        add(
+            &mut self.octet_ranges,
+            address::is_last_octet_shorthand(cell),
+        );
+        add(&mut self.states, is_status_word(cell));
+        add(&mut self.domain_names, is_domain_name(cell));
+        let is_mistyped = address::is_malformed_address(cell) && !is_mac && !cell.contains("//");
+        add(&mut self.mentions, !scan.items.is_empty() || is_mistyped);
+        let Some(item) = scan
+            .items
+            .first()
+            .filter(|_| scan.has_only_addresses() && !is_mask)
+        else {
+            return;
+        };
+        self.addresses += 1;
+        add(
+            &mut self.private,
+            address::is_private_address(item.span().first),
+        );
+        match *item {
+            AddressItem::Host(_, None) => self.bare_hosts += 1,
+            AddressItem::Host(host, Some(subnet)) => {
+                add(&mut self.masked_hosts, !subnet.is_single());
+                if !address::has_pair_shorthand(cell, host) {
+                    self.host_lengths.insert(subnet.length());
+                }
+            }
+            AddressItem::Network(block) => add(
+                &mut self.networks,
+                block.length() + 1 < block.family().bits(),
+            ),
+            AddressItem::Range(..) => self.ranges += 1,
+        }
+    }
+
+    pub(super) fn is_majority(&self, count: usize) -> bool {
+        count * 2 > self.cells
+    }
+
+    pub(super) fn has_only_networks(&self) -> bool {
+        self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
+    }
+
+    /// Every row has a number or the same text here, so a cell says nothing about its own row.
+    pub(super) fn is_uninformative(&self) -> bool {
+        let is_uniform = self.numbers == self.cells || self.distinct == 1;
+        !self.has_gaps && self.cells > 1 && is_uniform
+    }
+}
+
+fn is_domain_name(cell: &str) -> bool {
+    let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
+    let last = cell.rsplit_once('.').map_or("", |(_, last)| last);
+    cell.chars().all(is_allowed) && last.len() > 1 && last.chars().all(char::is_alphabetic)
+}

@@ -52,6 +52,20 @@ pub(crate) struct ReadOptions {
     pub(crate) bytes: Arc<AtomicU64>,
 }
 
+impl ReadOptions {
+    /// Whether `--column` refers to a position. Then a file is a table, and each delimiter counts.
+    fn numbers_columns(&self) -> bool {
+        let mut headings = self
+            .columns
+            .iter()
+            .map(|(it, _)| headings::normalize_heading(it));
+        headings.any(|it| {
+            it.strip_prefix("column")
+                .is_some_and(|it| it.parse::<u16>().is_ok())
+        })
+    }
+}
+
 /// When a file is read as any text, instead of as a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FreeTextMode {
@@ -168,7 +182,7 @@ fn read_by_format(
         objects.check_size_limits().map_err(wrong)?;
         return Ok(objects.into_tables());
     }
-    match formats::detect_file_format(head) {
+    match formats::detect_file_format(head).filter(|_| !options.numbers_columns()) {
         None if has_extension(path, &["json", "jsonl"]) && begin.starts_with('`') => {
             Err(CliError::File(format!(
                 "{name} is not JSON: remove the code fence at its beginning"
@@ -189,6 +203,8 @@ fn read_csv_table(
     let wrong = |error| unreadable(path, error);
     let mut rows =
         CsvReader::new(source, |head| headings::score_column_split(head, stated)).map_err(wrong)?;
+    rows.aligned_cell_count
+        .take_if(|_| options.numbers_columns());
     let head: io::Result<Vec<InputRow>> = rows.by_ref().take(HEADING_SEARCH_ROWS).collect();
     let mut head = head.map_err(wrong)?;
     let file_name = path.file_name().unwrap_or_default().to_string_lossy();

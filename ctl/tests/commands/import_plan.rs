@@ -257,6 +257,14 @@ async fn tables_side_by_side_are_separate_but_interfaces_stay_with_their_host() 
             "Host,IP,MAC,iLO IP,iLO MAC\na,10.2.3.5,,10.2.4.5,02:00:00:00:00:02",
             "3.5 a, 4.5 a-4.5 :02",
         ),
+        (
+            "DNS Name,IP,Name,Address\na.example.org,10.2.3.5,b,10.2.4.5",
+            "3.5 a.example.org, 4.5 a.example.org-4.5",
+        ),
+        (
+            "Hostname,IPv6,Name,IPv4\na,,b,10.2.3.5\nc,::1,d,10.2.3.6",
+            "3.5 a, 3.6 c-3.6",
+        ),
         ("Subnet,VLAN,,IP,Host\n10.2.3.0/24,3,,10.2.3.5,a", "3.5 a"),
     ] {
         let (outcome, claims) = dry_run(TWO_POOLS, text, "").await;
@@ -294,6 +302,17 @@ async fn host_that_would_get_the_name_or_mac_of_its_neighbor_stops_the_import() 
     ] {
         assert_stops(TWO_POOLS, text, "", message).await;
     }
+}
+
+#[tokio::test]
+async fn numbered_columns_of_a_table_with_tabs_keep_their_positions() {
+    let (outcome, claims) = dry_run(
+        TWO_POOLS,
+        "10.2.3.5\tspare\t\n10.2.3.6\t\tweb\n",
+        "--column column2=description --column column3=name",
+    )
+    .await;
+    assert_eq!(summarize(&claims), "3.5, 3.6 web", "{}", outcome.stderr);
 }
 
 #[tokio::test]

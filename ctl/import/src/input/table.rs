@@ -164,7 +164,7 @@ fn invalid_line_error(line: u64, what: &str) -> io::Error {
 pub(crate) struct CsvReader<R> {
     rows: CsvRowParser<Chain<Cursor<Vec<u8>>, BufReader<R>>>,
     /// The number of cells in each row, if runs of tabs only align the columns.
-    aligned_cell_count: Option<usize>,
+    pub(crate) aligned_cell_count: Option<usize>,
 }
 
 impl<R: Read> CsvReader<R> {

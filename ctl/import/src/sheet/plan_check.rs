@@ -198,24 +198,36 @@ impl ImportTables {
                 "{span} would get the {what} {planned}, not {own}. Put an empty column between two tables, or add --column '{heading}=label:KEY' if the row has one host"
             )
         };
+        // An address of the other family is of the same host.
+        let others = self.entries[self.entry_indexes_of_row(entry.row)]
+            .iter()
+            .filter(|it| {
+                it.role.is_host()
+                    && it.column != entry.column
+                    && it.span.first.is_ipv4() == span.first.is_ipv4()
+            });
+        others.clone().next()?;
         if let Some(at) = table.columns.name_column_of(column) {
-            let (own, planned) = (table.cells(row).at(at), table.row_name(row));
+            let cells = table.cells(row);
+            let (own, (first, planned)) = (
+                cells.at(at),
+                cells
+                    .with_meaning(&ColumnMeaning::Name)
+                    .next()
+                    .unwrap_or((at, "")),
+            );
+            // A host may have a name and another DNS name.
+            let is_dns = |at| heading_has_any_word(&table.grid.heading(at), DNS_NAME_WORDS);
             if !own.is_empty()
                 && !is_same_host(own, planned)
                 && !is_same_host(planned, own)
-                && !heading_has_any_word(&table.grid.heading(at), DNS_NAME_WORDS)
+                && is_dns(at) == is_dns(first)
             {
                 return Some((Deviation::Name, describe("name", planned, own, at)));
             }
         }
         // The second host of a row has its second MAC address.
-        let before = self.entries[self.entry_indexes_of_row(entry.row)]
-            .iter()
-            .filter(|it| {
-                it.role.is_host()
-                    && it.column < entry.column
-                    && it.span.first.is_ipv4() == span.first.is_ipv4()
-            });
+        let before = others.filter(|it| it.column < entry.column);
         let rank = Some(before.count())
             .filter(|it| *it > 0 && table.columns.companion(column, &mac_meaning()).is_none())?;
         let (at, own) = table.cells(row).with_meaning(&mac_meaning()).nth(rank)?;

@@ -7,7 +7,7 @@
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `VersionedRule::NodeRoleFieldAllowlist`, `VersionedRule::RecoveryTokenOnce`. `VersionedRule::WallTimeIsCorrected`. The memory alarm, and `VersionedRule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `VersionedRule::RetryAcceptsResolvedFields`. `Gateway::Off`. |
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
-//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. |
+//! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. Roles that are limited to pools, and bindings that name their JWT claim. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -151,6 +151,7 @@ impl Command {
                 });
                 versions.max().unwrap_or(FIRST)
             }
+            Self::CredentialCreate(spec) if spec.has_pool_grant() => 6,
             Self::CredentialCreate(_)
             | Self::CredentialDelete { .. }
             | Self::AccessBegin { .. }

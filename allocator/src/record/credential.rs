@@ -2,10 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::CredentialSpec;
+
+use super::PoolId;
 
 /// A credential's specification and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,4 +23,14 @@ pub(crate) struct Credential {
     pub(crate) created_at_ms: u64,
     pub(crate) created_by: Box<str>,
     pub(crate) used_at_ms: Option<u64>,
+    /// The pools of each grant; empty if no grant is limited to pools. The names in `spec` may be outdated.
+    #[serde(with = "crate::versioned::v6")]
+    pub(crate) pools: Vec<Vec<GrantedPool>>,
+}
+
+/// A pool to which a role is limited. A later pool may get its id, but not its revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GrantedPool {
+    pub(crate) id: PoolId,
+    pub(crate) created_revision: u64,
 }

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use crate::types::{
     AllocationView, Bearer, ChangeView, ClaimFrom, ClaimView, ClassChoice, ClassView,
     CredentialView, FeedEvent, Grant, HoldingView, LabelRequirement, Labels, Name, NetworkConfig,
-    ObjectChange, PoolSelector, PoolView, Sharing, TenantView, ViewBytes, WatchedEvent,
+    ObjectChange, PoolGrant, PoolSelector, PoolView, Sharing, TenantView, ViewBytes, WatchedEvent,
     WatchedObject, len_to_u64,
 };
 
@@ -214,12 +214,14 @@ impl MemoryFootprint for Credential {
             Bearer::Subject(actor) | Bearer::Group(actor) => saturating_sum([
                 boxed_string_footprint(&actor.issuer),
                 boxed_string_footprint(&actor.name),
+                actor.jwt_claim.as_deref().map_or(0, boxed_string_footprint),
             ]),
             Bearer::Certificate(name) => boxed_string_footprint(name),
         };
         let grants = self.spec.grants.iter().map(|grant| {
             let node = match grant {
                 Grant::Role { .. } => 0,
+                Grant::Pools(limited) => granted_names_footprint(limited),
                 Grant::Node(node) => {
                     let names = node.pools.iter().chain(&node.node);
                     saturating_sum([
@@ -239,8 +241,20 @@ impl MemoryFootprint for Credential {
             boxed_string_footprint(&self.created_by),
             bearer.saturating_mul(2),
             saturating_sum(grants),
+            saturating_sum(
+                self.pools
+                    .iter()
+                    .map(|pools| saturating_sum([32, len_to_u64(pools.len()).saturating_mul(32)])),
+            ),
         ])
     }
+}
+
+/// A set takes memory for eleven names at a time.
+fn granted_names_footprint(grant: &PoolGrant) -> u64 {
+    let names = grant.pools.iter();
+    let names = names.map(|name| list_string_footprint(name.as_str()).saturating_add(32));
+    saturating_sum([400, saturating_sum(names)])
 }
 
 impl ViewBytes for ClaimView {
@@ -316,6 +330,7 @@ impl ViewBytes for CredentialView {
     fn view_bytes(&self) -> u64 {
         saturating_sum(self.spec.grants.iter().map(|grant| match grant {
             Grant::Role { .. } => 128,
+            Grant::Pools(limited) => granted_names_footprint(limited),
             Grant::Node(node) => saturating_sum([128, names_footprint(&node.pools)]),
         }))
     }

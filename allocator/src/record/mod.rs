@@ -20,7 +20,7 @@ mod tenant;
 
 pub(crate) use allocation::{Allocation, Claim, ClaimMarks, Extras, Holder, RequestedClaimFields};
 pub(crate) use class::Class;
-pub(crate) use credential::Credential;
+pub(crate) use credential::{Credential, GrantedPool};
 pub(crate) use ended::{EndedAllocation, EndedHolder};
 pub(crate) use event::{EVENT_SIZE_BYTES, Event, InternedStringId, low_32_bits};
 pub(crate) use footprint::{MemoryFootprint, network_config_footprint};

@@ -1,6 +1,8 @@
 //! Access control in the state machine: manages credentials, and checks that a command's credential authorizes it.
 
 mod node_role;
+mod pool_grants;
+pub(super) mod pool_limit;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -20,6 +22,7 @@ use crate::types::{
 };
 
 use self::node_role::{node_may_set_claim_fields, node_may_set_pool_fields};
+use self::pool_limit::PoolLimit;
 use super::State;
 use super::store::{NewEvent, RequestActor};
 use super::validation::count_limit_check;
@@ -120,22 +123,40 @@ impl State {
         &'s self,
         credential: &'s Credential,
     ) -> impl Iterator<Item = &'s Grant> {
-        let is_there = |(grant, serial): &(&Grant, &u64)| {
+        self.indexed_effective_grants(credential)
+            .map(|(_, grant)| grant)
+    }
+
+    fn indexed_effective_grants<'s>(
+        &'s self,
+        credential: &'s Credential,
+    ) -> impl Iterator<Item = (usize, &'s Grant)> {
+        let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
             grant.tenant().is_none_or(|name| {
                 let id = self.tenant_find_or_reject(name);
                 id.is_ok_and(|id| self.tables.tenant(id).serial == **serial)
             })
         };
         let grants = credential.spec.grants.iter().zip(&credential.tenants);
-        grants.filter(is_there).map(|(grant, _)| grant)
+        let grants = grants.enumerate().filter(is_there);
+        grants.map(|(index, (grant, _))| (index, grant))
     }
 
     fn effective_credential_spec(&self, credential: &Credential) -> Arc<CredentialSpec> {
-        if self.effective_grants(credential).count() == credential.spec.grants.len() {
+        if self.effective_grants(credential).count() == credential.spec.grants.len()
+            && credential.pools.is_empty()
+        {
             return Arc::clone(&credential.spec);
         }
+        let current = |(index, grant): (usize, &Grant)| match grant.limited() {
+            Some(grant) => self.current_pool_grant(grant, self.granted_pools(credential, index)),
+            None => grant.clone(),
+        };
         Arc::new(CredentialSpec {
-            grants: self.effective_grants(credential).cloned().collect(),
+            grants: self
+                .indexed_effective_grants(credential)
+                .map(current)
+                .collect(),
             ..CredentialSpec::clone(&credential.spec)
         })
     }
@@ -162,6 +183,7 @@ impl State {
         for tenant in spec.grants.iter().filter_map(Grant::tenant) {
             self.tenant_find_or_reject(tenant)?;
         }
+        let spec = &self.with_current_pool_names(spec)?;
         let index = &self.index.credentials;
         let named = index.names.get(&(kind, spec.name.clone())).copied();
         let known = index.bearers.get(&spec.bearer).copied();
@@ -227,6 +249,7 @@ impl State {
             created_at_ms: self.meta.clock.wall_ms(),
             created_by: Box::from(actor.actor),
             used_at_ms: None,
+            pools: self.resolve_granted_pools(spec),
         });
         let kind = match spec.bearer.kind() {
             CredentialKind::Token => EventKind::TokenCreated,
@@ -359,30 +382,31 @@ impl State {
                     ..credential.clone()
                 };
                 self.ensure_command_revision();
-                self.credential_replace_last_use(id, credential);
+                self.credential_replace(id, credential);
             }
         }
         Outcome::Done
     }
 
-    /// Checks that the command's credential is still valid and authorizes the command.
+    /// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the command is
+    /// confined, if the caller's role is limited.
     pub(super) fn authorize_command(
         &self,
         command: &Command,
         shown: Option<&PresentedCredential>,
-    ) -> Result<(), Rejection> {
+    ) -> Result<Option<PoolLimit>, Rejection> {
         let (Some(permission), Some(_)) = (command.permission(), self.meta.access_since) else {
-            return Ok(());
+            return Ok(None);
         };
         let shown = shown.ok_or(Rejection::CredentialInvalid)?;
         let id = self.index.credentials.serials.get(&shown.id);
         if id.is_none() && planted(Bug::RevokedTokenAccepted) {
-            return Ok(());
+            return Ok(None);
         }
         let credential = self.credential_by_id(*id.ok_or(Rejection::CredentialInvalid)?);
         let tenant = command.tenant();
         let is_covered = self.effective_grants(credential).any(|grant| match grant {
-            Grant::Role { .. } => grant.covers(permission, tenant),
+            Grant::Role { .. } | Grant::Pools(_) => grant.covers(permission, tenant),
             Grant::Node(grant) => {
                 let node = grant.node.as_ref().or(shown.node.as_ref());
                 tenant == Some(&grant.tenant)
@@ -390,13 +414,18 @@ impl State {
             }
         });
         if is_covered {
-            Ok(())
-        } else {
-            Err(Rejection::NotPermitted {
-                role: permission.role(),
-                tenant: tenant.cloned(),
-            })
+            return Ok(None);
         }
+        let serials = &self.index.credentials.serials;
+        let others = shown.others.iter().filter_map(|id| serials.get(id));
+        let all = others
+            .map(|id| self.credential_by_id(*id))
+            .chain([credential]);
+        let limit = tenant.and_then(|tenant| self.pool_limit_of(all, permission, tenant));
+        limit.map(Some).ok_or_else(|| Rejection::NotPermitted {
+            role: permission.role(),
+            tenant: tenant.cloned(),
+        })
     }
 
     /// Whether the `node` role allows the command: a host may act only for itself.
@@ -532,7 +561,7 @@ impl State {
             .into_iter()
             .flat_map(|id| self.effective_grants(self.credential_by_id(*id)));
         grants.any(|grant| match grant {
-            Grant::Role { .. } => grant.covers(Permission::Read, Some(tenant)),
+            Grant::Role { .. } | Grant::Pools(_) => grant.covers(Permission::Read, Some(tenant)),
             Grant::Node(grant) => grant.node.as_ref().or(caller.node.as_ref()) == Some(host),
         })
     }

@@ -76,6 +76,7 @@ use crate::types::{
     Stamp, Swept,
 };
 
+use access::pool_limit::PoolLimit;
 use memory::MemoryAlarm;
 use store::index::StateIndexes;
 use store::interner::StringInterner;
@@ -109,6 +110,8 @@ pub struct State {
     memory: MemoryCounts,
     /// The memory alarm for the current command.
     alarm: Option<MemoryAlarm>,
+    /// The pools to which the current command is confined; `None` between commands.
+    pool_limit: Option<PoolLimit>,
     /// The epoch that is stamped on changed pages.
     epoch: u64,
     /// Whether a savepoint is open, so that writes are journaled.
@@ -147,6 +150,7 @@ impl State {
             hasher: RecordHasher::default(),
             memory: MemoryCounts::default(),
             alarm: None,
+            pool_limit: None,
             epoch: LOADED.saturating_add(1),
             is_journaling: false,
             is_rolling_back: false,
@@ -189,15 +193,15 @@ impl State {
         self.swept = Swept::default();
         self.swept_rolled_back = 0;
         self.alarm = alarm;
-        if let Err(refused) =
-            self.authorize_command(&envelope.command, envelope.credential.as_ref())
-        {
-            return self.answer_at_current_revision(Err(refused));
+        match self.authorize_command(&envelope.command, envelope.credential.as_ref()) {
+            Ok(limit) => self.pool_limit = limit,
+            Err(refused) => return self.answer_at_current_revision(Err(refused)),
         }
         let growth = self.command_growth_class(&envelope.command);
         let result = self.with_memory_alarm_check(growth, |state| {
-            state.dispatch_command(actor, &envelope.command)
+            state.dispatch_within_pool_limit(actor, &envelope.command)
         });
+        self.pool_limit = None;
         debug_assert!(
             self.index.gateways.dirty_addresses.is_empty(),
             "a command that writes pools settles their gateways"

@@ -3,6 +3,7 @@
 //! [`Permission`] is the only table of the role that each action requires. Both commands and API routes refer to it.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -12,6 +13,8 @@ use super::name::{Name, Owner};
 
 /// Maximum number of grants per credential.
 pub const GRANTS_MAX: usize = 64;
+/// Maximum number of pools that a request lists for one role.
+pub const GRANT_POOLS_MAX: usize = 256;
 /// Maximum number of tokens and bindings together.
 pub const PASSES_MAX: u64 = 500_000;
 /// How long an expired token is still listed, in wall time.
@@ -93,6 +96,47 @@ pub enum Grant {
     },
     /// The `node` role: only the access that a host needs for its own workloads.
     Node(Box<NodeGrant>),
+    /// A role that reads its whole tenant, and writes only in some pools. Added in version 6.
+    Pools(Box<PoolGrant>),
+}
+
+/// A role that is limited to some pools and their descendants.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolGrant {
+    /// `User` or `Operator`.
+    pub role: Role,
+    /// The tenant.
+    pub tenant: Name,
+    /// The pools; at least one.
+    pub pools: BTreeSet<Name>,
+}
+
+/// Why a role that is limited to pools does not allow a command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolLimitRefusal {
+    /// The role that the command needs.
+    pub role: Role,
+    /// The tenant.
+    pub tenant: Name,
+    /// The first of the pools in which the caller has that role.
+    pub pools: Vec<Name>,
+    /// Whether there are further ones.
+    pub has_more_pools: bool,
+    /// What the command would do.
+    pub cause: PoolLimitCause,
+}
+
+/// What a role that is limited to pools may not do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PoolLimitCause {
+    /// Use or change another pool; `None` if that belongs to another tenant.
+    Outside(Option<Name>),
+    /// Resize, move, split or delete this listed pool.
+    ListedPool(Name),
+    /// Change with whom a pool is shared.
+    Sharing,
+    /// Act on the tenant as a whole: on root pools, classes or owners.
+    TenantWide,
 }
 
 /// The `node` role, with which a host claims and releases only for itself.
@@ -114,7 +158,22 @@ impl Grant {
         match self {
             Self::Role { tenant, .. } => tenant.as_ref(),
             Self::Node(node) => Some(&node.tenant),
+            Self::Pools(limited) => Some(&limited.tenant),
         }
+    }
+
+    /// The grant, if it is limited to pools.
+    pub fn limited(&self) -> Option<&PoolGrant> {
+        match self {
+            Self::Pools(limited) => Some(limited),
+            Self::Role { .. } | Self::Node(_) => None,
+        }
+    }
+
+    /// Whether this grant has the permission in some pools of the tenant `asked`. The state machine decides on each command.
+    pub fn covers_in_pools(&self, permission: Permission, asked: Option<&Name>) -> bool {
+        self.limited()
+            .is_some_and(|it| it.role >= permission.role() && asked == Some(&it.tenant))
     }
 
     /// Whether this grant has the permission in the tenant `asked` or, if that is `None`, in all tenants.
@@ -124,6 +183,9 @@ impl Grant {
                 *role >= permission.role() && (tenant.is_none() || tenant.as_ref() == asked)
             }
             Self::Node(_) => false,
+            Self::Pools(limited) => {
+                permission == Permission::Read && asked == Some(&limited.tenant)
+            }
         }
     }
 }
@@ -151,6 +213,9 @@ pub struct Identity {
     pub issuer: Box<str>,
     /// The subject, or the group.
     pub name: Box<str>,
+    /// The claim of the JWT that must have that name; `None` for the one that the node's configuration names.
+    #[serde(with = "crate::versioned::v6")]
+    pub jwt_claim: Option<Box<str>>,
 }
 
 /// How the bearer of a credential authenticates.
@@ -198,6 +263,13 @@ pub struct CredentialSpec {
     pub ends_at_ms: Option<u64>,
 }
 
+impl CredentialSpec {
+    /// Whether one of its roles is limited to pools.
+    pub fn has_pool_grant(&self) -> bool {
+        self.grants.iter().any(|grant| grant.limited().is_some())
+    }
+}
+
 /// A credential, as queries return it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialView {
@@ -222,6 +294,20 @@ pub struct PresentedCredential {
     pub id: u64,
     /// The host that the bearer's identity proves.
     pub node: Option<Name>,
+    /// The ids of the bearer's other bindings, whose roles in pools add up.
+    #[serde(with = "crate::versioned::v6")]
+    pub others: Vec<u64>,
+}
+
+impl PresentedCredential {
+    /// A credential by itself, for no particular host.
+    pub fn new(id: u64) -> Self {
+        Self {
+            id,
+            node: None,
+            others: Vec::new(),
+        }
+    }
 }
 
 // Names of 0.2.0, which programs that use `ipam-client` may still have.

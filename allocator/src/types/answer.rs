@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::access::{CredentialKind, CredentialView, Role};
+use super::access::{CredentialKind, CredentialView, PoolLimitRefusal, Role};
 use super::cascade::PoolCascaded;
 use super::class::{ClassRefusal, ClassView};
 use super::count::Count;
@@ -416,6 +416,8 @@ pub enum Rejection {
         /// One of its current or former ranges.
         range: Range,
     },
+    /// The caller's role is limited to pools, and does not allow the command.
+    PoolLimit(Box<PoolLimitRefusal>),
 }
 
 impl From<ClassRefusal> for Rejection {

@@ -25,7 +25,7 @@ fn role_grant(role: Role, tenant: Option<&str>) -> Grant {
 }
 
 fn presented_credential(id: u64) -> PresentedCredential {
-    PresentedCredential { id, node: None }
+    PresentedCredential::new(id)
 }
 
 /// A state with access control, and the id of the first token.
@@ -198,13 +198,14 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
         bearer: Bearer::Subject(Identity {
             issuer: "https://cluster".into(),
             name: "system:serviceaccount:kube-system:cni".into(),
+            jwt_claim: None,
         }),
         ..token_credential_spec("cni", 0, vec![grant(None)])
     };
     let any = harness.create_credential(admin, subject).id;
     let on = |node: &str| PresentedCredential {
-        id: any,
         node: Some(name(node)),
+        ..PresentedCredential::new(any)
     };
     let owned = |text: &str, pool: &str, by: &str| {
         let spec = claim_request(text, pool, "");

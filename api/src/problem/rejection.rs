@@ -12,6 +12,7 @@ use allocator::prefix::Prefix;
 use allocator::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde_json::{Value, json};
 
+use super::pool_limit::pool_limit_problem;
 use super::{Code, Problem, Viewer};
 use crate::plural::counted;
 use crate::scalar::{Hex128, Time, clamp_to_json_safe_integer};
@@ -335,6 +336,7 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             is_new_name,
         } => pool_is_alias_problem(alias, pools, *is_new_name),
         Rejection::CredentialInvalid => Problem::unauthenticated("Your token was revoked."),
+        Rejection::PoolLimit(refusal) => pool_limit_problem(refusal),
         Rejection::NotPermitted { role, tenant } => Problem::forbidden(*role, tenant.as_ref()),
     }
 }

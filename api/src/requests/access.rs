@@ -1,7 +1,8 @@
 //! Request bodies that create tokens and role bindings.
 
 use allocator::access::{
-    Bearer, CredentialSpec, GRANTS_MAX, Grant, Identity, NodeGrant, Role, TokenHash,
+    Bearer, CredentialSpec, GRANT_POOLS_MAX, GRANTS_MAX, Grant, Identity, NodeGrant, PoolGrant,
+    Role, TokenHash,
 };
 use allocator::command::Command;
 use allocator::name::Name;
@@ -54,6 +55,10 @@ pub struct BindingCreate {
     /// A group of subjects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The claim of the JWT that must have the subject or group, such as `sub` or `email`. Set it if the issuer is configured twice
+    /// with different claims: a subject is then matched only with `sub` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt_claim: Option<String>,
     /// The common name of a client's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
@@ -119,7 +124,15 @@ impl BindingCreate {
         let subject = text("subject", &self.subject)?;
         let group = text("group", &self.group)?;
         let certificate = text("certificate", &self.certificate)?;
-        let of = |issuer, name| Identity { issuer, name };
+        let jwt_claim = text("jwtClaim", &self.jwt_claim)?;
+        if jwt_claim.is_some() && certificate.is_some() {
+            return check.reject_field("jwtClaim", "is set", "only with `subject` or `group`");
+        }
+        let of = |issuer, name| Identity {
+            issuer,
+            name,
+            jwt_claim,
+        };
         match (issuer, subject, group, certificate) {
             (Some(issuer), Some(name), None, None) => Ok(Bearer::Subject(of(issuer, name))),
             (Some(issuer), None, Some(name), None) => Ok(Bearer::Group(of(issuer, name))),
@@ -188,15 +201,45 @@ fn parse_grant(
         let given = parse::quote_truncated(&asked.role);
         return check.reject_field(&format!("{field}.role"), format!("is {given}"), allowed);
     };
-    if node.is_some() || !pools.is_empty() || asked.make_pools {
-        let allowed = "only `tenant` with this role";
+    if node.is_some() || asked.make_pools {
+        let allowed = "only `tenant` and `pools` with this role";
         return check.reject_field(field, "has fields that only the role node accepts", allowed);
+    }
+    if !pools.is_empty() {
+        return parse_pool_grant(check, field, role, tenant, pools);
     }
     if role == Role::Admin && tenant.is_some() {
         let allowed = "no tenant: the role admin applies to all tenants";
         return check.reject_field(&format!("{field}.tenant"), "is set", allowed);
     }
     Ok(Grant::Role { role, tenant })
+}
+
+fn parse_pool_grant(
+    check: &mut RequestValidator,
+    field: &str,
+    role: Role,
+    tenant: Option<Name>,
+    pools: Vec<Name>,
+) -> ValidationResult<Grant> {
+    if !matches!(role, Role::User | Role::Operator) {
+        let allowed = "pools only with the roles user, operator and node: reads are not limited";
+        return check.reject_field(&format!("{field}.pools"), "is set", allowed);
+    }
+    if pools.len() > GRANT_POOLS_MAX {
+        let allowed = format!("at most {GRANT_POOLS_MAX} pools; list their parent instead");
+        let problem = format!("has {}", pools.len());
+        return check.reject_field(&format!("{field}.pools"), problem, allowed);
+    }
+    let Some(tenant) = tenant else {
+        let allowed = "the tenant of the pools";
+        return check.reject_field(&format!("{field}.tenant"), "is missing", allowed);
+    };
+    Ok(Grant::Pools(Box::new(PoolGrant {
+        role,
+        tenant,
+        pools: pools.into_iter().collect(),
+    })))
 }
 
 #[cfg(test)]
@@ -222,8 +265,16 @@ mod tests {
                 "roles[0].tenant is missing",
             ),
             (
-                r#"{"role": "user", "tenant": "a", "pools": ["p"]}"#,
+                r#"{"role": "user", "tenant": "a", "node": "n"}"#,
                 "only the role node accepts",
+            ),
+            (
+                r#"{"role": "viewer", "tenant": "a", "pools": ["p"]}"#,
+                "roles[0].pools is set",
+            ),
+            (
+                r#"{"role": "user", "pools": ["p"]}"#,
+                "roles[0].tenant is missing",
             ),
             (
                 r#"{"role": "user", "tenant": "a b"}"#,
@@ -256,6 +307,7 @@ mod tests {
             r#", "issuer": "https://i""#,
             r#", "issuer": "https://i", "subject": "s", "group": "g""#,
             r#", "issuer": "https://i", "certificate": "c""#,
+            r#", "certificate": "c", "jwtClaim": "sub""#,
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }

@@ -24,7 +24,8 @@ macro_rules! roles {
             /// token.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub node: Option<String>,
-            /// For the role `node`: the pools that it may use. Defaults to all pools of the tenant.
+            /// Limits the writes of `user` or `operator` to these pools and their descendants, and `node` to these pools. Defaults to all
+            /// pools of the tenant.
             #[serde(default, skip_serializing_if = "Vec::is_empty")]
             pub pools: Vec<String>,
             /// For the role `node`: whether it may create root pools.
@@ -79,6 +80,9 @@ pub struct Binding {
     /// A group of subjects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The claim of the JWT that must have the subject or group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt_claim: Option<String>,
     /// The common name of a client's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
@@ -134,6 +138,12 @@ impl From<&Grant> for Role {
                 tenant: tenant.as_ref().map(Name::to_string),
                 ..Self::default()
             },
+            Grant::Pools(limited) => Self {
+                role: limited.role.to_string(),
+                tenant: Some(limited.tenant.to_string()),
+                pools: limited.pools.iter().map(Name::to_string).collect(),
+                ..Self::default()
+            },
             Grant::Node(node) => Self {
                 role: "node".to_owned(),
                 tenant: Some(node.tenant.to_string()),
@@ -177,6 +187,7 @@ impl From<&CredentialView> for Binding {
             issuer: None,
             subject: None,
             group: None,
+            jwt_claim: None,
             certificate: None,
             roles: view.spec.grants.iter().map(Role::from).collect(),
             status: PassStatus::from(view),
@@ -186,10 +197,12 @@ impl From<&CredentialView> for Binding {
             Bearer::Subject(identity) => {
                 binding.issuer = Some(identity.issuer.to_string());
                 binding.subject = Some(identity.name.to_string());
+                binding.jwt_claim = identity.jwt_claim.as_deref().map(str::to_owned);
             }
             Bearer::Group(identity) => {
                 binding.issuer = Some(identity.issuer.to_string());
                 binding.group = Some(identity.name.to_string());
+                binding.jwt_claim = identity.jwt_claim.as_deref().map(str::to_owned);
             }
             Bearer::Certificate(name) => binding.certificate = Some(name.to_string()),
             Bearer::Token(_) => {}

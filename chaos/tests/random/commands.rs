@@ -92,3 +92,15 @@ fn users_annotations_and_reasons_change_no_block_and_no_refusal() {
         failed[..failed.len().min(5)].join("\n")
     );
 }
+
+#[test]
+fn a_role_that_is_limited_to_pools_changes_nothing_outside_them() {
+    let mut counts = commands::LimitedRoleCounts::default();
+    for seed in seed_range(cluster_tests::quick_or_full(8, 100)) {
+        if let Err(violation) = commands::check_limited_role(seed, &mut counts) {
+            panic!("IPAM_SEED={seed}: {violation}");
+        }
+    }
+    print_uncaptured(&format!("limited roles: {counts:?}"));
+    assert!(counts.applied > 0 && counts.refused > 0, "{counts:?}");
+}

@@ -1,6 +1,7 @@
 //! End-to-end tests of access control: the permission for each route, tenant isolation, token revocation and bootstrap.
 
 mod fail_closed;
+mod limited_roles;
 
 use std::collections::BTreeMap;
 use std::fs;

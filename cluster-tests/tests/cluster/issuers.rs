@@ -344,7 +344,13 @@ async fn jwt_audience_selects_which_claim_is_used_as_subject() -> Result<()> {
     let console = format!("idp,audience=console,subject=email,keys={}", file.display());
     let flags = ["--jwt-issuer", &scripts, "--jwt-issuer", &console];
     let (cluster, _folder) = start_secured_cluster(1, &flags).await?;
-    create_issuer_binding(&cluster, "jo", "idp", ["subject", "jo@example.com"]).await?;
+    let binding = json!({ "name": "jo", "issuer": "idp", "subject": "jo@example.com", "jwtClaim": "email", "roles": [{ "role": "viewer" }] });
+    let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
+    let made = admin.post("/v1/bindings", &binding).await?.expect(201)?;
+    ensure!(
+        made["jwtClaim"] == "email" && made["warnings"].is_null(),
+        "{made}"
+    );
     for (audience, email, is_verified, status, expected) in [
         ("console", json!("jo@example.com"), true, 200, "subject:jo@"),
         (
@@ -362,6 +368,57 @@ async fn jwt_audience_selects_which_claim_is_used_as_subject() -> Result<()> {
         let reply = whoami(&cluster, &token).await?.expect(status)?;
         ensure!(reply.to_string().contains(expected), "{reply}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
+async fn a_username_gets_no_binding_of_a_script_with_that_sub() -> Result<()> {
+    let (key, set, directory) = create_key_and_token_file()?;
+    let file = directory.path().join("keys.json");
+    fs::write(&file, set.to_string())?;
+    let entry = |rest: &str| format!("{rest},keys={}", file.display());
+    let entries = [
+        entry("idp,audience=scripts"),
+        entry("idp,audience=console,subject=preferred_username"),
+        entry("single,audience=console,subject=preferred_username"),
+    ];
+    let flags: Vec<&str> = entries.iter().flat_map(|it| ["--jwt-issuer", it]).collect();
+    let (cluster, _folder) = start_secured_cluster(1, &flags).await?;
+    let made = create_issuer_binding(&cluster, "deploy", "idp", ["subject", "deploy"]).await?;
+    ensure!(made.to_string().contains("matches only sub"), "{made}");
+    create_issuer_binding(&cluster, "single", "single", ["subject", "deploy"]).await?;
+    let named = json!({ "name": "jo", "issuer": "idp", "subject": "jo", "jwtClaim": "preferred_username", "roles": [{ "role": "viewer" }] });
+    let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
+    admin.post("/v1/bindings", &named).await?.expect(201)?;
+    for (issuer, audience, sub, username, status) in [
+        ("idp", "scripts", "deploy", "other", 200),
+        ("idp", "console", "4711", "deploy", 401),
+        ("idp", "console", "4711", "jo", 200),
+        ("idp", "scripts", "jo", "other", 401),
+        ("idp", "console", "jo", "other", 401),
+        ("single", "console", "4711", "deploy", 200),
+        ("single", "console", "deploy", "other", 401),
+    ] {
+        let claims = json!({ "aud": audience, "sub": sub, "preferred_username": username });
+        let token = key.service_account_token(issuer, &claims)?;
+        let reply = whoami(&cluster, &token).await?;
+        reply.expect(status).context(claims.to_string())?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_binding_that_cannot_match_as_meant_gets_a_warning() -> Result<()> {
+    let flags = ["--jwt-issuer", "idp,audience=a,keys=none"];
+    let (cluster, _folder) = start_secured_cluster(1, &flags).await?;
+    let subject = ["subject", "repo:acme/*"];
+    let made = create_issuer_binding(&cluster, "ci", "idp", subject).await?;
+    ensure!(made.to_string().contains("not a wildcard"), "{made}");
+    let binding = json!({ "name": "jo", "issuer": "idp", "subject": "jo", "jwtClaim": "mail", "roles": [{ "role": "viewer" }] });
+    let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
+    let made = admin.post("/v1/bindings", &binding).await?.expect(201)?;
+    ensure!(made.to_string().contains("matches nobody"), "{made}");
     Ok(())
 }
 

@@ -5,7 +5,11 @@ use api::views::RoleRequest;
 use clap::{Args, Subcommand};
 use ctl_core::args::{ConfirmFlags, DryRun, Paging, name};
 use ctl_core::failure::CliError;
+use ctl_core::output;
 use ctl_core::values::{TimeFlag, duration, time};
+
+/// The roles that `--pool` limits, unless the role `node` is granted too.
+const WRITING_ROLES: [&str; 2] = ["user", "operator"];
 
 /// `token …`
 #[derive(Debug, Subcommand)]
@@ -54,6 +58,9 @@ pub(crate) enum BindingCommand {
         /// Group of subjects
         #[arg(long, value_name = "GROUP")]
         group: Option<String>,
+        /// Claim of the JWT that has the subject or group, if the issuer is configured with several
+        #[arg(long, value_name = "CLAIM")]
+        jwt_claim: Option<String>,
         /// Common name of a client certificate
         #[arg(long, value_name = "NAME")]
         certificate: Option<String>,
@@ -88,7 +95,7 @@ pub(crate) struct RoleFlags {
     /// For the role node: the host name [default: the host in the token]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// For the role node: a pool that it may use; may be repeated [default: all pools of the tenant]
+    /// Limit the role user or operator to this pool and its descendants, or the role node to this pool; may be repeated [default: all pools of the tenant]
     #[arg(long = "pool", value_name = "POOL")]
     pools: Vec<String>,
     /// For the role node: allow it to create root pools
@@ -98,13 +105,29 @@ pub(crate) struct RoleFlags {
 
 impl RoleFlags {
     /// # Errors
-    /// A restriction for the role `node` was given without that role.
+    /// A restriction was given without a role that accepts it.
     pub(crate) fn requests(&self) -> Result<Vec<RoleRequest>, CliError> {
-        let is_of_node = |text: &String| text == "node" || text.starts_with("node@");
-        let is_limited = self.node.is_some() || !self.pools.is_empty() || self.make_pools;
-        if is_limited && !self.stated.iter().any(is_of_node) {
-            let reason = "--node, --pool and --make-pools apply only to the role node";
+        let has = |roles: &[&str]| {
+            let mut stated = self.stated.iter().filter_map(|text| text.split('@').next());
+            stated.any(|role| roles.contains(&role))
+        };
+        if (self.node.is_some() || self.make_pools) && !has(&["node"]) {
+            let reason = "--node and --make-pools apply only to the role node";
             return Err(CliError::Usage(reason.to_owned()));
+        }
+        let limited: &[&str] = if has(&["node"]) {
+            &["node"]
+        } else {
+            &WRITING_ROLES
+        };
+        if !self.pools.is_empty() && !has(limited) {
+            let reason = "--pool applies only to the roles user, operator and node: a viewer reads the whole tenant";
+            return Err(CliError::Usage(reason.to_owned()));
+        }
+        if !self.pools.is_empty() && has(&["node"]) && has(&WRITING_ROLES) {
+            output::note(
+                "warning: --pool limits only the role node, since that is among the roles",
+            );
         }
         let request = |text: &String| {
             let (role, tenant) = text.split_once('@').unwrap_or((text, ""));
@@ -113,7 +136,12 @@ impl RoleFlags {
                 role: role.to_owned(),
                 tenant: Some(tenant.to_owned()).filter(|tenant| !tenant.is_empty()),
                 node: self.node.clone().filter(|_| is_node),
-                pools: self.pools.iter().filter(|_| is_node).cloned().collect(),
+                pools: self
+                    .pools
+                    .iter()
+                    .filter(|_| limited.contains(&role))
+                    .cloned()
+                    .collect(),
                 make_pools: self.make_pools && is_node,
             }
         };

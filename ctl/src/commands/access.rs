@@ -72,6 +72,7 @@ pub(super) async fn run_binding_command(
             issuer,
             subject,
             group,
+            jwt_claim,
             certificate,
             roles,
             dry_run,
@@ -83,6 +84,7 @@ pub(super) async fn run_binding_command(
                 issuer,
                 subject,
                 group,
+                jwt_claim,
                 certificate,
                 roles,
                 ..BindingCreate::default()
@@ -113,7 +115,10 @@ fn warn_of_all_tenant_roles(context: &Context, roles: &[RoleRequest]) {
     let Some(tenant) = context.settings.tenant_flag() else {
         return;
     };
-    for RoleRequest { role, .. } in roles.iter().filter(|role| role.tenant.is_none()) {
+    for RoleRequest { role, .. } in roles
+        .iter()
+        .filter(|role| role.tenant.is_none() && role.pools.is_empty())
+    {
         let limited = if role == "admin" { "operator" } else { role };
         output::note(&format!(
             "warning: the role {role} holds in all tenants, because --tenant does not limit it; for one tenant, use --role {limited}@{tenant}"

@@ -221,9 +221,10 @@ async fn authorize_kube_request(
         .as_ref()
         .filter(|_| call.authorization.credential.is_some());
     if identity.is_some_and(|identity| {
-        !identity
-            .grants()
-            .any(|grant| grant.covers(permission, Some(tenant)))
+        !identity.grants().any(|grant| {
+            grant.covers(permission, Some(tenant))
+                || grant.covers_in_pools(permission, Some(tenant))
+        })
     }) {
         return Err(Status::new(
             403,

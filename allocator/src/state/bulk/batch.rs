@@ -122,13 +122,13 @@ impl State {
         actor: RequestActor<'_>,
         operation: &Operation,
     ) -> Result<Outcome, Rejection> {
-        match operation {
-            Operation::CreateClaim(spec) => self
+        self.operation_within_pool_limit(operation, |state| match operation {
+            Operation::CreateClaim(spec) => state
                 .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |state| {
                     state.claim_create(actor, spec)
                 }),
-            Operation::ReleaseClaim(release) => self.claim_release(actor, release),
-        }
+            Operation::ReleaseClaim(release) => state.claim_release(actor, release),
+        })
     }
 
     /// The checks that can reject a batch as a whole.

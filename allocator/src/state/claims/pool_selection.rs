@@ -26,12 +26,18 @@ impl State {
             (ClaimFrom::Class(choice), _) => self.class_candidate_pools(spec, choice),
             (ClaimFrom::Pool(pool), None) => {
                 let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-                self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)
+                let mut pools =
+                    self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?;
+                // An exact block decides among the pools of an alias.
+                pools.retain(|id| spec.cidr.is_some() || self.is_within_pool_limit(*id));
+                Ok(pools)
             }
             (ClaimFrom::Pool(parent), Some(node)) => {
                 let tenant = self.tenant_find_or_reject(&spec.tenant)?;
                 self.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
-                Ok(self.node_block_pools(tenant, parent, &node.node))
+                let mut pools = self.node_block_pools(tenant, parent, &node.node);
+                pools.retain(|id| self.is_within_pool_limit(*id));
+                Ok(pools)
             }
         }
     }
@@ -96,6 +102,7 @@ impl State {
                 && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
         };
         kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
+            && self.is_within_pool_limit(kept.pool)
             && pool.spec.aliases.iter().any(allows)
     }
 
@@ -192,7 +199,9 @@ impl State {
             .map(|(.., id)| *id)
             .filter(|id| {
                 let pool = self.tables.pool(*id);
-                visible(pool) && selector.matches(pool.family, &pool.spec.labels)
+                visible(pool)
+                    && selector.matches(pool.family, &pool.spec.labels)
+                    && self.is_within_pool_limit(*id)
             })
             .take(CANDIDATE_POOLS_MAX)
             .collect()

@@ -1,15 +1,16 @@
 //! Checks that no tenant or token gains access through a change of the plan, and says what changes for them.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::Pool;
+use crate::record::{Pool, PoolId};
 use crate::state::State;
+use crate::state::access::pool_limit::lineage;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{Grant, Name, Rejection, Sharing, len_to_u64};
+use crate::types::{EventKind, Grant, Name, Rejection, Sharing, len_to_u64};
 
 use super::draft::format_truncated_list;
 use super::placement::ValidatedPlan;
@@ -85,6 +86,7 @@ impl State {
                 ));
             }
         }
+        notes.extend(self.plan_pool_grants_check(plan)?);
         let (tenant, added) = (plan.draft.tenant, self.added_pool_count(plan));
         if let (Some(limit), 1..) = (self.tables.tenant(tenant).spec.quota.pools, added) {
             let used = self
@@ -104,7 +106,56 @@ impl State {
         Ok(notes)
     }
 
-    /// Checks the grants that list pools. Returns how many list each of the pools in `before`.
+    /// Refuses a merge that widens a role limited to pools, and says which of those roles gain or lose a pool.
+    fn plan_pool_grants_check(&self, plan: &ValidatedPlan) -> Result<Vec<String>, Rejection> {
+        let mut kinds = plan.draft.events.iter().map(|(kind, _)| *kind);
+        if !kinds.any(|kind| matches!(kind, EventKind::PoolMerged | EventKind::PoolMoved)) {
+            return Ok(Vec::new());
+        }
+        let before = |id| self.tables.pools.get(id);
+        let after = |id| Some(self.pool_after_plan(plan, id));
+        let wall_ms = self.meta.clock.wall_ms();
+        let mut notes = Vec::new();
+        for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+            for source in &draft.sources {
+                let was: Vec<PoolId> = lineage(*source, before).collect();
+                let is: Vec<PoolId> = lineage(*id, after).collect();
+                let (mut gain, mut lose) = (BTreeSet::new(), BTreeSet::new());
+                for (_, credential) in self.tables.credentials.iter() {
+                    let is_valid = credential.spec.ends_at_ms.is_none_or(|end| end > wall_ms);
+                    for grant in (0..credential.pools.len()).filter(|_| is_valid) {
+                        let has = |pools: &[PoolId]| {
+                            let mut granted = self.granted_pools(credential, grant);
+                            granted.any(|id| pools.contains(&id))
+                        };
+                        match (has(&was), has(&is)) {
+                            (false, true) => gain.extend([&credential.spec.name]),
+                            (true, false) => lose.extend([&credential.spec.name]),
+                            _ => {}
+                        }
+                    }
+                }
+                let name = &self.tables.pool(*source).spec.name;
+                if let Some(credential) = gain.first().filter(|_| source != id) {
+                    return Err(plan_blocked_rejection(format!(
+                        "The token or binding {credential} is limited to the pool {}, and would gain the addresses of the pool {name}. Replace it first.",
+                        draft.spec.name
+                    )));
+                }
+                for (names, verb) in [(gain, "gain"), (lose, "lose")] {
+                    if !names.is_empty() {
+                        notes.push(format!(
+                            "Tokens and bindings that are limited to pools ({}) {verb} the pool {name}.",
+                            names.len()
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(notes)
+    }
+
+    /// Checks the `node` grants that list pools. Returns how many list each of the pools in `before`.
     fn plan_token_grants_check<'a>(
         &self,
         plan: &ValidatedPlan,
@@ -123,7 +174,7 @@ impl State {
                 .filter(|grant| lists(grant));
             let names = grants.flat_map(|grant| match grant {
                 Grant::Node(node) => &*node.pools,
-                Grant::Role { .. } => &[],
+                Grant::Role { .. } | Grant::Pools(_) => &[],
             });
             let names: Vec<&Name> = names.collect();
             for name in &names {

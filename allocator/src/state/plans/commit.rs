@@ -56,6 +56,8 @@ impl State {
         for reservation in reservations {
             self.allocation_remove(reservation);
         }
+        let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
+        let split = split.map(|(id, parts)| (self.granted_pool(*id), parts));
         let mut swap = RecordSwap::default();
         for (id, new_pool) in claims {
             let has_taken_in = pools
@@ -95,6 +97,11 @@ impl State {
         for allocation in added {
             self.record_child_block_added(actor, allocation);
         }
+        if let Some((whole, parts)) = split {
+            self.grant_split_parts(whole, parts);
+        }
+        // Outside a pool limit nothing has changed, or the command is refused anyway.
+        touched.retain(|id| self.is_within_pool_limit(*id));
         for id in touched {
             self.sync_pool_reservations(id)?;
             self.mark_allocations_changed(id);

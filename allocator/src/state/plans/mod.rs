@@ -7,7 +7,8 @@
 //! 1. A claim keeps its block, generation, revision, lease and grace period. Only its pool may change.
 //! 2. Every address that a pool reserved stays reserved for as long as the pool or one of its successors has it.
 //! 3. A name that a pool loses becomes an alias of the pools that get its addresses.
-//! 4. No tenant or token gains access to the addresses of another pool.
+//! 4. No tenant or token gains access to the addresses of another pool. Only a move below a pool gives them to the roles that
+//!    are limited to it.
 //! 5. A preview runs the same checks as the change, and writes nothing.
 //! 6. Every address of a current or former DHCP range stays in one, in the pool that gets it.
 

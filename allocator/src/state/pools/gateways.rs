@@ -259,7 +259,17 @@ impl State {
     /// Drops the former gateways outside a pool whose last host has gone. The hosts of a closed pool have yet to be recovered.
     pub(crate) fn former_gateways_expire(&mut self, actor: RequestActor<'_>, id: PoolId) {
         let pool = self.tables.pool(id);
-        let is_outside = |one: &Exclusion| excludes_outside_former_gateway(one, &pool.blocks);
+        // A role that is limited to pools leaves the reservations of other pools, so that its release succeeds.
+        let may_free = |one: &Exclusion| {
+            let around = self.pools_containing_address(pool.tenant, &pool.space, one.first);
+            around
+                .last()
+                .is_some_and(|id| self.is_within_pool_limit(*id))
+        };
+        let is_outside = |one: &Exclusion| {
+            excludes_outside_former_gateway(one, &pool.blocks)
+                && (self.pool_limit.is_none() || may_free(one))
+        };
         if self.has_hosts(id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {
             return;
         }

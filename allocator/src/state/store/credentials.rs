@@ -36,8 +36,8 @@ impl State {
         self.record_undo(UndoEntry::CredentialRemoved(id, credential));
     }
 
-    /// Replaces a credential with one that differs only in its time of last use.
-    pub(crate) fn credential_replace_last_use(&mut self, id: CredentialId, credential: Credential) {
+    /// Replaces a credential with one that has the same specification.
+    pub(crate) fn credential_replace(&mut self, id: CredentialId, credential: Credential) {
         self.add_to_digest_and_memory(table::CREDENTIALS_TABLE_ID, u64::from(id), &credential);
         let before = self.tables.credentials.replace(id, credential, self.epoch);
         self.subtract_from_digest_and_memory(table::CREDENTIALS_TABLE_ID, u64::from(id), &before);

@@ -194,7 +194,7 @@ impl State {
                 self.credential_insert_at(id, credential);
             }
             UndoEntry::CredentialReplaced(id, credential) => {
-                self.credential_replace_last_use(id, credential);
+                self.credential_replace(id, credential);
             }
             UndoEntry::RecordsSwapped(swap) => self.swap_records(swap),
             UndoEntry::ClassInserted(id) => self.class_remove(id),

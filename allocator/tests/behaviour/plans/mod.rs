@@ -3,6 +3,7 @@
 mod access;
 mod claims;
 mod hosts;
+mod limited_roles;
 mod nesting;
 mod refusals;
 mod situations;

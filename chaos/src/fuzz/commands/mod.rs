@@ -7,9 +7,11 @@
 
 mod choices;
 mod gateway_checker;
+mod limited_role;
 mod network_checker;
 mod network_requests;
 mod node_commands;
+mod replicas;
 mod request;
 mod requests;
 mod single;
@@ -18,19 +20,17 @@ mod user_text;
 use std::collections::BTreeSet;
 
 use allocator::State;
-use allocator::access::{Bearer, PresentedCredential};
-use allocator::answer::Answer;
-use allocator::command::{Command, Entry, Envelope, Position, Stamp};
-
+use allocator::command::Command;
 use allocator::rules;
-use allocator::state::RestoreOptions;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 
 use choices::FuzzChoices;
 use gateway_checker::GatewayChecker;
+pub use limited_role::{LimitedRoleCounts, check_limited_role};
 use network_checker::Listing;
-use node_commands::{ADMIN_TOKEN, random_node_or_admin_command};
+use node_commands::random_node_or_admin_command;
+use replicas::StateMachinePair;
 pub use request::TenantRequest;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
 use single::{COMMANDS_PER_HISTORY, is_known_to};
@@ -149,59 +149,4 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
     }
     State::verify_snapshot(&replicas.states[1].snapshot()).expect("a reloaded state is consistent");
     history
-}
-
-#[derive(Default)]
-struct StateMachinePair {
-    states: [State; 2],
-    index: u64,
-    mono_ms: u64,
-}
-
-impl StateMachinePair {
-    fn apply(&mut self, command: Command) -> Answer {
-        let [one, other] = &mut self.states;
-        let admin = one.credential_of(&Bearer::Token(ADMIN_TOKEN));
-        let envelope = Envelope {
-            credential: admin.map(|it| PresentedCredential {
-                id: it.id,
-                node: None,
-            }),
-            ..Envelope::of_node(command)
-        };
-        self.index += 1;
-        let at = Position {
-            term: 1,
-            node: 1,
-            index: self.index,
-        };
-        let stamp = Stamp {
-            clock_term: 1,
-            clock_node: 1,
-            mono_ms: self.mono_ms,
-            wall_ms: Some(self.mono_ms),
-        };
-        one.entry_begin(at, &stamp);
-        let dry = one.dry_run(&envelope);
-        let answer = one.command_apply(&envelope);
-        one.entry_end();
-        assert_eq!(dry, answer, "the dry run of {:?}", envelope.command);
-        let entry = Entry {
-            stamp,
-            commands: vec![envelope],
-        };
-        assert_eq!(other.apply(at, &entry), [dry], "{:?}", entry.commands);
-        assert_eq!(one.digest(), other.digest(), "{:?}", entry.commands);
-        answer
-    }
-
-    fn restore_as_from_backup(&mut self) {
-        for state in &mut self.states {
-            state.restore(RestoreOptions {
-                keep_tokens: true,
-                random: 0,
-                wall_ms: self.mono_ms,
-            });
-        }
-    }
 }

@@ -264,5 +264,5 @@ impl SimClient {
 
 /// The credential of a token.
 pub(super) fn token_credential(id: u64) -> PresentedCredential {
-    PresentedCredential { id, node: None }
+    PresentedCredential::new(id)
 }

@@ -258,10 +258,7 @@ fn tenants() -> impl Iterator<Item = Name> {
 pub(super) fn envelope(state: &State, command: Command) -> Envelope {
     let admin = state.credential_of(&Bearer::Token(TokenHash([1; 32])));
     Envelope {
-        credential: admin.map(|it| PresentedCredential {
-            id: it.id,
-            node: None,
-        }),
+        credential: admin.map(|it| PresentedCredential::new(it.id)),
         ..Envelope::of_node(command)
     }
 }

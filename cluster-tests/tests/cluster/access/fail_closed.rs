@@ -15,7 +15,11 @@ const NEW_ADMIN_TOKEN: &str = "another-token-of-an-administrator-0123456789";
 const NEW_ADMIN_TOKEN_FILE: &str = "new-admin-token";
 
 /// Runs `ipamctl` with the file `token` of a directory.
-fn run_ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Result<Output> {
+pub(super) fn run_ipamctl(
+    cluster: &TestCluster,
+    directory: &TempDir,
+    arguments: &[&str],
+) -> Result<Output> {
     let output = Command::new(binary::ipamctl_path()?)
         .env(
             "IPAMCTL_ENDPOINTS",

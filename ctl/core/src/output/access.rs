@@ -4,13 +4,18 @@ use api::views::{Binding, Change, PassStatus, Role, Token};
 
 use super::{Column, Row, columns, shown};
 
-/// `user@acme, viewer`
+/// `user@acme (pools lab web), viewer`
 pub fn roles(roles: &[Role]) -> String {
     let text = |role: &Role| {
         let tenant = role.tenant.as_ref().map(|tenant| format!("@{tenant}"));
         let node = role.node.as_ref().map(|node| format!(" as {node}"));
+        let pools = match role.pools.len() {
+            0 => String::new(),
+            1 => format!(" (pool {})", role.pools.concat()),
+            _ => format!(" (pools {})", role.pools.join(" ")),
+        };
         format!(
-            "{}{}{}",
+            "{}{}{}{pools}",
             role.role,
             tenant.unwrap_or_default(),
             node.unwrap_or_default()
@@ -55,8 +60,11 @@ impl Row for Binding {
 
     fn cells(&self, _: u64) -> Vec<String> {
         let bearers = [
-            ("subject", &self.subject),
-            ("group", &self.group),
+            (
+                self.jwt_claim.as_deref().unwrap_or("subject"),
+                &self.subject,
+            ),
+            (self.jwt_claim.as_deref().unwrap_or("group"), &self.group),
             ("certificate", &self.certificate),
         ];
         let mut bearer = bearers

@@ -105,37 +105,28 @@ impl AccessControl {
         access_request: &AccessRequest<'_>,
     ) -> Result<PresentedCredential, Problem> {
         let tenant = access_request.tenant.as_ref();
-        let permitting = identity.credentials.iter().find(|credential| {
-            credential
-                .spec
-                .grants
-                .iter()
-                .any(|grant| grant.covers(permission, tenant))
-        });
+        let covering = |permission| identity.credential_with(|it| it.covers(permission, tenant));
+        let is_for_node = |grant: &Grant| {
+            let Grant::Node(grant) = grant else {
+                return false;
+            };
+            let node = grant.node.as_ref().or(identity.node.as_ref());
+            tenant == Some(&grant.tenant)
+                && node.is_some_and(|node| {
+                    // For a write, the state machine decides. A restore reads the history first.
+                    (permission != Permission::Read && access_request.operation != "claim_restore")
+                        || access_request.is_within_node_scope(grant, node, self.replica.applied())
+                })
+        };
+        // Some claims need an operator, which only their body shows.
+        let operator = (permission == Permission::Claim).then(|| covering(Permission::Manage));
+        let permitting = operator
+            .flatten()
+            .or_else(|| covering(permission))
+            .or_else(|| identity.credential_with(is_for_node))
+            .or_else(|| identity.credential_with(|it| it.covers_in_pools(permission, tenant)));
         if let Some(credential) = permitting {
-            return Ok(identity.presented_credential(credential));
-        }
-        let node_credential = identity.credentials.iter().find(|credential| {
-            credential.spec.grants.iter().any(|grant| match grant {
-                Grant::Node(grant) => {
-                    let node = grant.node.as_ref().or(identity.node.as_ref());
-                    tenant == Some(&grant.tenant)
-                        && node.is_some_and(|node| {
-                            // For a write, the state machine decides. A restore reads the history first.
-                            (permission != Permission::Read
-                                && access_request.operation != "claim_restore")
-                                || access_request.is_within_node_scope(
-                                    grant,
-                                    node,
-                                    self.replica.applied(),
-                                )
-                        })
-                }
-                Grant::Role { .. } => false,
-            })
-        });
-        if let Some(credential) = node_credential {
-            return Ok(identity.presented_credential(credential));
+            return Ok(identity.presented_credential(credential, tenant));
         }
         if let Some(tenant) = tenant.filter(|tenant| !identity.has_role_in_tenant(tenant)) {
             return Err(hidden_tenant_problem(

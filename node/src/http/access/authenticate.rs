@@ -123,7 +123,7 @@ impl AccessControl {
 
     async fn identify_by_jwt(&self, token: &str) -> Result<CallerIdentity, Problem> {
         let claims = self.issuers.verify_token(token).await?;
-        let bearers: Vec<Bearer> = claims.subject_and_groups().collect();
+        let bearers = self.issuers.bearers_of(&claims);
         let credentials = self.credentials_of(&bearers).await?;
         if credentials.is_empty() {
             return Err(claims.no_binding_problem());

@@ -15,6 +15,7 @@ impl AccessControl {
         let named = |name: &str| access::Identity {
             issuer: FRONT_PROXY_ISSUER.into(),
             name: name.into(),
+            jwt_claim: None,
         };
         let mut bearers = vec![Bearer::Subject(named(&user.name))];
         bearers.extend(user.groups.iter().map(|group| Bearer::Group(named(group))));

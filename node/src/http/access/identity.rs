@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allocator::access::{Grant, PresentedCredential};
+use allocator::access::{Grant, Permission, PresentedCredential};
 use allocator::name::Name;
 use allocator::state::Held;
 
@@ -28,6 +28,12 @@ impl CallerIdentity {
             .flat_map(|credential| &credential.spec.grants)
     }
 
+    /// The first credential with such a grant.
+    pub(super) fn credential_with(&self, is_wanted: impl Fn(&Grant) -> bool) -> Option<&Held> {
+        let mut credentials = self.credentials.iter();
+        credentials.find(|credential| credential.spec.grants.iter().any(&is_wanted))
+    }
+
     /// The tenants that the caller may see; `None` for all.
     pub(in crate::http) fn tenants(&self) -> Option<BTreeSet<&Name>> {
         self.grants().map(Grant::tenant).collect()
@@ -44,10 +50,26 @@ impl CallerIdentity {
         Requester::of((&self.actor, self.node.as_ref().map(Name::as_str)))
     }
 
-    pub(super) fn presented_credential(&self, credential: &Held) -> PresentedCredential {
+    /// A credential, with the caller's others that have roles in pools of the tenant.
+    pub(super) fn presented_credential(
+        &self,
+        credential: &Held,
+        tenant: Option<&Name>,
+    ) -> PresentedCredential {
+        let has_pools = |other: &&Held| {
+            let mut grants = other.spec.grants.iter();
+            other.id != credential.id
+                && grants.any(|it| it.covers_in_pools(Permission::Claim, tenant))
+        };
         PresentedCredential {
             id: credential.id,
             node: self.node.clone(),
+            others: self
+                .credentials
+                .iter()
+                .filter(has_pools)
+                .map(|it| it.id)
+                .collect(),
         }
     }
 }

@@ -8,6 +8,9 @@ use serde::Deserialize;
 
 use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
 
+/// The standard claim of the subject, which is unique within an issuer.
+pub(super) const SUBJECT_CLAIM: &str = "sub";
+
 /// An issuer whose tokens are accepted, parsed from `ISSUER,KEY=VALUE,…`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -112,7 +115,7 @@ impl FromStr for Issuer {
             token: None,
             proxy: None,
             groups: "groups".to_owned(),
-            subject: "sub".to_owned(),
+            subject: SUBJECT_CLAIM.to_owned(),
             client: None,
             secret: None,
             auth: None,
@@ -132,7 +135,7 @@ impl FromStr for Issuer {
                 ("ca", false) => issuer.authority = Some(value.into()),
                 ("token", false) => issuer.token = Some(value.into()),
                 ("groups", false) => value.clone_into(&mut issuer.groups),
-                ("subject", false) if issuer.subject == "sub" => {
+                ("subject", false) if issuer.subject == SUBJECT_CLAIM => {
                     value.clone_into(&mut issuer.subject);
                 }
                 ("client", false) if issuer.client.is_none() => issuer.client = Some(value.into()),

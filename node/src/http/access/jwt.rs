@@ -14,7 +14,7 @@ use jsonwebtoken::{DecodingKey, Validation, decode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::issuer::Issuer;
+use super::issuer::{Issuer, SUBJECT_CLAIM};
 use super::keys::{IssuerSigningKeys, SigningKeysUnavailable};
 use super::signature;
 
@@ -28,6 +28,10 @@ const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 pub(super) struct VerifiedJwtClaims {
     issuer: Box<str>,
     pub(super) subject: Box<str>,
+    /// The claim that has the subject.
+    subject_claim: Box<str>,
+    /// The claim `sub`, whichever claim has the subject.
+    sub: Option<Box<str>>,
     groups: Vec<Box<str>>,
     /// The claim in which the groups were looked for.
     groups_claim: Box<str>,
@@ -54,25 +58,8 @@ impl VerifiedJwtClaims {
         ))
         .with("issuer", &*self.issuer)
         .with("subject", &*self.subject)
+        .with("subjectClaim", &*self.subject_claim)
         .with("groups", json!(self.groups))
-    }
-
-    /// The subject and groups that a binding may match.
-    pub(super) fn subject_and_groups(&self) -> impl Iterator<Item = Bearer> {
-        let identity = |name: &str| Identity {
-            issuer: self.issuer.clone(),
-            name: name.into(),
-        };
-        let groups = self
-            .groups
-            .iter()
-            .map(move |group| Bearer::Group(identity(group)));
-        [Bearer::Subject(Identity {
-            issuer: self.issuer.clone(),
-            name: self.subject.clone(),
-        })]
-        .into_iter()
-        .chain(groups)
     }
 }
 
@@ -128,7 +115,15 @@ impl JwtIssuers {
                 IssuerSigningKeys::for_issuer(issuer, data_dir),
             )
         };
-        Self(issuers.into_iter().map(with_keys).collect())
+        let issuers = Self(issuers.into_iter().map(with_keys).collect());
+        for (Issuer { name, subject, .. }, _) in &issuers.0 {
+            if subject != SUBJECT_CLAIM && !issuers.has_one_subject_claim(name) {
+                tracing::warn!(
+                    "the issuer {name} is configured with different subject claims, so a binding matches {subject} only if it was created with --jwt-claim {subject}"
+                );
+            }
+        }
+        issuers
     }
 
     /// Refreshes their keys for as long as it is polled.
@@ -141,9 +136,46 @@ impl JwtIssuers {
         self.0.iter().for_each(|(_, keys)| keys.request_reload());
     }
 
-    /// Whether an issuer of that name is configured.
-    pub(super) fn is_configured(&self, name: &str) -> bool {
-        self.0.iter().any(|(issuer, _)| issuer.name == name)
+    /// The entries of the issuer with that name.
+    pub(super) fn entries_of(&self, name: &str) -> impl Iterator<Item = &Issuer> {
+        let entries = self.0.iter().map(|(issuer, _)| issuer);
+        entries.filter(move |issuer| issuer.name == name)
+    }
+
+    fn has_one_subject_claim(&self, name: &str) -> bool {
+        let mut claims = self.entries_of(name).map(|issuer| &issuer.subject);
+        let first = claims.next();
+        claims.all(|claim| Some(claim) == first)
+    }
+
+    /// The bearers whose bindings match a token.
+    ///
+    /// Equal text in two claims may stand for two callers: a user could choose a script's `sub` as their username. So a binding that
+    /// names no claim matches only `sub`, unless all entries of its issuer agree on the claim.
+    pub(super) fn bearers_of(&self, token: &VerifiedJwtClaims) -> Vec<Bearer> {
+        let identity = |name: &str, claim: Option<&str>| Identity {
+            issuer: token.issuer.clone(),
+            name: name.into(),
+            jwt_claim: claim.map(Box::from),
+        };
+        let sub = token.sub.as_deref();
+        let default = if self.has_one_subject_claim(&token.issuer) {
+            Some(&*token.subject)
+        } else {
+            sub
+        };
+        let subjects = [
+            default.map(|name| identity(name, None)),
+            Some(identity(&token.subject, Some(&token.subject_claim))),
+            sub.map(|name| identity(name, Some(SUBJECT_CLAIM))),
+        ];
+        let groups = token.groups.iter().flat_map(|group| {
+            [None, Some(&*token.groups_claim)].map(|claim| Bearer::Group(identity(group, claim)))
+        });
+        let subjects = subjects.into_iter().flatten().map(Bearer::Subject);
+        let mut bearers: Vec<Bearer> = subjects.chain(groups).collect();
+        bearers.dedup();
+        bearers
     }
 
     /// One warning for each issuer whose keys cannot be loaded.
@@ -225,6 +257,12 @@ impl Issuer {
             issuer: self.name.as_str().into(),
             subject: subject.into(),
             has_group_overage: is_elsewhere && groups.is_empty(),
+            subject_claim: self.subject.as_str().into(),
+            sub: claims
+                .others
+                .get(SUBJECT_CLAIM)
+                .and_then(Value::as_str)
+                .map(Box::from),
             groups: groups.into_iter().map(Box::from).collect(),
             groups_claim: self.groups.as_str().into(),
             node: node.and_then(|node| Name::new(node).ok()),

@@ -9,6 +9,7 @@
 mod admit;
 mod authenticate;
 mod authorization;
+mod binding_warnings;
 mod first_token;
 mod front_proxy;
 mod identity;
@@ -29,8 +30,7 @@ mod watch_auth;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::access::{Bearer, TokenHash};
-use api::kube::FRONT_PROXY_ISSUER;
+use allocator::access::TokenHash;
 use raft_store::env::Env;
 use tokio::sync::{Notify, Semaphore};
 
@@ -153,27 +153,6 @@ impl AccessControl {
             .chain(certificates)
             .chain(self.issuers.warnings())
             .chain(self.sign_in.warnings())
-    }
-
-    /// A warning if this node cannot authenticate any caller for a binding.
-    pub(super) fn unusable_binding_warning(&self, bearer: &Bearer) -> Option<String> {
-        let node = self.replica.status().node_id;
-        let issuer = match bearer {
-            Bearer::Subject(identity) | Bearer::Group(identity) => &identity.issuer,
-            Bearer::Certificate(_)
-                if !self.certificates.iter().any(|keys| keys.verifies_clients()) =>
-            {
-                return Some(format!(
-                    "node {node} accepts no client certificates; start every node with --client-ca"
-                ));
-            }
-            Bearer::Certificate(_) | Bearer::Token(_) => return None,
-        };
-        (!self.issuers.is_configured(issuer) && &**issuer != FRONT_PROXY_ISSUER).then(|| {
-            format!(
-                "node {node} does not know the issuer {issuer} and refuses its tokens; check the spelling, or start every node with --jwt-issuer {issuer},audience=AUDIENCE"
-            )
-        })
     }
 
     /// Whether anonymous requests are accepted.

@@ -1,0 +1,114 @@
+//! The pools of a role that is limited to pools, through their lifetime.
+//!
+//! A credential refers to a pool's record, not to its name. So the role follows a rename or a move, and ends when the pool is
+//! deleted or merged into another one, even if a new pool gets the name. Only a split rewrites the credential.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use crate::record::{Credential, GrantedPool, PoolId};
+use crate::state::State;
+use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
+
+impl State {
+    /// The existing pools of a credential's grant at that index.
+    pub(in crate::state) fn granted_pools(
+        &self,
+        credential: &Credential,
+        grant: usize,
+    ) -> impl Iterator<Item = PoolId> {
+        let listed = credential.pools.get(grant).into_iter().flatten();
+        listed.filter(|it| self.exists(**it)).map(|it| it.id)
+    }
+
+    /// A grant with the current names of its pools. Without pools, it only reads.
+    pub(super) fn current_pool_grant(
+        &self,
+        grant: &PoolGrant,
+        pools: impl Iterator<Item = PoolId>,
+    ) -> Grant {
+        let names = pools.map(|id| self.tables.pool(id).spec.name.clone());
+        let (tenant, pools): (_, BTreeSet<_>) = (grant.tenant.clone(), names.collect());
+        if pools.is_empty() {
+            return Grant::Role {
+                role: Role::Viewer,
+                tenant: Some(tenant),
+            };
+        }
+        Grant::Pools(Box::new(PoolGrant {
+            role: grant.role,
+            tenant,
+            pools,
+        }))
+    }
+
+    /// The request with the current names of its pools, so that it can be repeated after a rename or a split.
+    pub(super) fn with_current_pool_names(
+        &self,
+        spec: &CredentialSpec,
+    ) -> Result<CredentialSpec, Rejection> {
+        let mut spec = spec.clone();
+        for grant in &mut spec.grants {
+            if let Grant::Pools(asked) = grant {
+                *grant = self.current_pool_grant(asked, self.named_pools(asked)?.into_iter());
+            }
+        }
+        Ok(spec)
+    }
+
+    /// The value of [`Credential::pools`] for a request whose pools exist.
+    pub(super) fn resolve_granted_pools(&self, spec: &CredentialSpec) -> Vec<Vec<GrantedPool>> {
+        if !spec.has_pool_grant() {
+            return Vec::new();
+        }
+        let resolve = |grant: &Grant| {
+            let ids = grant.limited().and_then(|it| self.named_pools(it).ok());
+            let ids = ids.into_iter().flatten();
+            ids.map(|id| self.granted_pool(id)).collect()
+        };
+        spec.grants.iter().map(resolve).collect()
+    }
+
+    /// Gives the parts of a pool that was just split to the roles that listed it.
+    pub(in crate::state) fn grant_split_parts(&mut self, whole: GrantedPool, parts: &[PoolId]) {
+        let parts: Vec<GrantedPool> = parts.iter().map(|id| self.granted_pool(*id)).collect();
+        let affected = self.tables.credentials.iter();
+        let affected = affected.filter(|(_, it)| it.pools.iter().any(|it| it.contains(&whole)));
+        let affected: Vec<_> = affected.map(|(id, it)| (id, it.clone())).collect();
+        for (id, mut credential) in affected {
+            for pools in credential.pools.iter_mut().filter(|it| it.contains(&whole)) {
+                pools.retain(|it| self.exists(*it));
+                pools.extend(&parts);
+            }
+            self.credential_replace(id, credential);
+        }
+    }
+
+    pub(in crate::state) fn granted_pool(&self, id: PoolId) -> GrantedPool {
+        let created_revision = self.tables.pool(id).created_revision;
+        GrantedPool {
+            id,
+            created_revision,
+        }
+    }
+
+    fn exists(&self, granted: GrantedPool) -> bool {
+        let pool = self.tables.pools.get(granted.id);
+        pool.is_some_and(|it| it.created_revision == granted.created_revision)
+    }
+
+    /// The pools that a request names. An alias must stand for whole pools, or the role would get further addresses.
+    fn named_pools(&self, grant: &PoolGrant) -> Result<BTreeSet<PoolId>, Rejection> {
+        let mut pools = BTreeSet::new();
+        for name in &grant.pools {
+            for id in self.pools_by_name_or_alias(&grant.tenant, name)? {
+                if !self.tables.pool(id).has_name_or_full_alias(name) {
+                    self.pool_find_or_reject(&grant.tenant, name)?;
+                }
+                pools.insert(id);
+            }
+        }
+        Ok(pools)
+    }
+}

@@ -1,0 +1,386 @@
+//! Confines the commands of a role that is limited to pools.
+//!
+//! 1. Whatever such a command changes lies in a listed pool or its descendants, both before and after. The command runs, its undo
+//!    journal is checked, and it is rolled back if it wrote elsewhere. So the rule covers every side effect, such as a gateway that
+//!    another pool would have to reserve.
+//! 2. A listed pool keeps its place and its CIDRs, and no pool's sharing changes.
+//! 3. What a command names is checked first, so that a retry or an edit without effect is refused like a change.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::iter;
+
+use crate::record::{Credential, Pool, PoolId};
+use crate::state::State;
+use crate::state::store::{RequestActor, UndoEntry};
+use crate::types::{
+    ClaimFrom, ClaimSpec, Command, Conditional, Name, Operation, Outcome, Permission, PlanAction,
+    PlanChange, PoolLimitCause, PoolLimitRefusal, PoolPlace, PoolRef, PoolSource, PoolSpec,
+    Rejection, Sharing,
+};
+
+/// Maximum number of a role's pools that a refusal names.
+const REFUSAL_POOLS_MAX: usize = 8;
+
+/// The pools in which the current command may write.
+#[derive(Debug)]
+pub(in crate::state) struct PoolLimit {
+    permission: Permission,
+    tenant: Name,
+    /// The listed pools, except those below another one, with their names.
+    listed: BTreeMap<PoolId, Name>,
+}
+
+impl PoolLimit {
+    /// Whether a pool is listed or below a listed one, in the tree that `pool` describes.
+    fn contains<'p>(&self, id: PoolId, pool: impl Fn(PoolId) -> Option<&'p Pool>) -> bool {
+        lineage(id, pool).any(|id| self.listed.contains_key(&id))
+    }
+
+    fn refuse(&self, cause: PoolLimitCause) -> Rejection {
+        let names: BTreeSet<&Name> = self.listed.values().collect();
+        Rejection::PoolLimit(Box::new(PoolLimitRefusal {
+            role: self.permission.role(),
+            tenant: self.tenant.clone(),
+            has_more_pools: names.len() > REFUSAL_POOLS_MAX,
+            pools: names.into_iter().take(REFUSAL_POOLS_MAX).cloned().collect(),
+            cause,
+        }))
+    }
+
+    /// The refusal does not name a pool of another tenant.
+    fn refuse_outside(&self, pool: Option<&Pool>) -> Rejection {
+        let own = pool.filter(|it| it.spec.tenant == self.tenant);
+        self.refuse(PoolLimitCause::Outside(own.map(|it| it.spec.name.clone())))
+    }
+}
+
+/// A pool and its ancestors.
+pub(in crate::state) fn lineage<'p>(
+    id: PoolId,
+    pool: impl Fn(PoolId) -> Option<&'p Pool>,
+) -> impl Iterator<Item = PoolId> {
+    iter::successors(Some(id), move |id| pool(*id)?.parent_id()).take(u8::MAX.into())
+}
+
+impl State {
+    /// The pools in which these credentials have a permission; `None` if there are none.
+    pub(super) fn pool_limit_of<'s>(
+        &'s self,
+        credentials: impl Iterator<Item = &'s Credential>,
+        permission: Permission,
+        tenant: &Name,
+    ) -> Option<PoolLimit> {
+        let mut all = BTreeSet::new();
+        for credential in credentials {
+            for (index, grant) in credential.spec.grants.iter().enumerate() {
+                if grant.covers_in_pools(permission, Some(tenant)) {
+                    all.extend(self.granted_pools(credential, index));
+                }
+            }
+        }
+        let is_outermost = |id: &&PoolId| {
+            let mut above = lineage(**id, |id| self.tables.pools.get(id)).skip(1);
+            !above.any(|id| all.contains(&id))
+        };
+        let named = |id: &PoolId| (*id, self.tables.pool(*id).spec.name.clone());
+        (!all.is_empty()).then(|| PoolLimit {
+            permission,
+            tenant: tenant.clone(),
+            listed: all.iter().filter(is_outermost).map(named).collect(),
+        })
+    }
+
+    /// Whether the current command may write in a pool.
+    pub(crate) fn is_within_pool_limit(&self, id: PoolId) -> bool {
+        let limit = self.pool_limit.as_ref();
+        limit.is_none_or(|limit| limit.contains(id, |id| self.tables.pools.get(id)))
+    }
+
+    /// Runs a command within the current pool limit, if there is one.
+    pub(in crate::state) fn dispatch_within_pool_limit(
+        &mut self,
+        actor: RequestActor<'_>,
+        command: &Command,
+    ) -> Result<Outcome, Rejection> {
+        let Some(limit) = &self.pool_limit else {
+            return self.dispatch_command(actor, command);
+        };
+        self.check_command_targets(limit, command)?;
+        match command {
+            // Each operation is checked by itself.
+            Command::Batch { .. } => self.dispatch_command(actor, command),
+            // A preview writes nothing, so only the change itself shows whether it is allowed.
+            Command::PlanChange(change) if change.preview => {
+                let change = PlanChange {
+                    preview: false,
+                    ..PlanChange::clone(change)
+                };
+                let savepoint = self.savepoint();
+                let tried = self.with_writes_checked(|it| it.address_plan_change(actor, &change));
+                self.savepoint_rollback(&savepoint);
+                tried.and_then(|_| self.dispatch_command(actor, command))
+            }
+            _ => self.with_writes_checked(|it| it.dispatch_command(actor, command)),
+        }
+    }
+
+    /// Runs an operation of a batch within the current pool limit, if there is one.
+    pub(in crate::state) fn operation_within_pool_limit(
+        &mut self,
+        operation: &Operation,
+        apply: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let Some(limit) = &self.pool_limit else {
+            return apply(self);
+        };
+        match operation {
+            Operation::CreateClaim(spec) => self.check_claim_source(limit, spec)?,
+            Operation::ReleaseClaim(release) => self.check_named_claim(limit, &release.name)?,
+        }
+        self.with_writes_checked(apply)
+    }
+
+    fn with_writes_checked(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let first = self.journal.len();
+        self.with_rollback_on_rejection(|state| {
+            let outcome = change(state)?;
+            let limit = state.pool_limit.as_ref().expect("a limit is in force");
+            state.check_writes(limit, state.journal.get(first..).unwrap_or_default())?;
+            Ok(outcome)
+        })
+    }
+
+    /// Invariants 1 and 2.
+    fn check_writes(&self, limit: &PoolLimit, writes: &[UndoEntry]) -> Result<(), Rejection> {
+        let Some(WrittenPools { replaced, touched }) = self.written_pools(writes) else {
+            return Err(limit.refuse(PoolLimitCause::TenantWide));
+        };
+        let after = |id| self.tables.pools.get(id);
+        let before = |id| replaced.get(&id).copied().unwrap_or_else(|| after(id));
+        let removed = replaced.iter().filter(|(id, _)| after(**id).is_none());
+        let removed: Vec<&Pool> = removed.filter_map(|(_, it)| *it).collect();
+        for (id, was) in &replaced {
+            if let Some(name) = limit.listed.get(id)
+                && !was.zip(after(*id)).is_some_and(has_same_extent)
+            {
+                return Err(limit.refuse(PoolLimitCause::ListedPool(name.clone())));
+            }
+            let Some(pool) = after(*id) else { continue };
+            let shared = &pool.spec.shared_with;
+            let is_shared_as_before = match was {
+                Some(was) => was.spec.shared_with == *shared,
+                // The parts of a split pool are shared as it was.
+                None => {
+                    *shared == Sharing::Private
+                        || removed.iter().any(|it| it.spec.shared_with == *shared)
+                }
+            };
+            if !is_shared_as_before {
+                return Err(limit.refuse(PoolLimitCause::Sharing));
+            }
+        }
+        for id in touched {
+            let is_inside = (before(id).is_none() || limit.contains(id, before))
+                && (after(id).is_none() || limit.contains(id, after));
+            let pool = before(id).or(after(id));
+            if !is_inside || pool.is_none() {
+                return Err(limit.refuse_outside(pool));
+            }
+        }
+        Ok(())
+    }
+
+    /// The pools that these writes concern; `None` if one of them concerns no pool.
+    fn written_pools<'s>(&'s self, writes: &'s [UndoEntry]) -> Option<WrittenPools<'s>> {
+        let (mut replaced, mut touched) = (BTreeMap::new(), BTreeSet::new());
+        let current = |id| self.tables.allocations.get(id).map(|it| it.pool);
+        // The earliest write of a pool has the record from before the command.
+        for write in writes.iter().rev() {
+            match write {
+                UndoEntry::PoolInserted(id) => replaced.extend([(*id, None)]),
+                UndoEntry::PoolRemoved(id, was) | UndoEntry::PoolReplaced(id, was) => {
+                    replaced.extend([(*id, Some(was))]);
+                }
+                UndoEntry::PoolContentSet(id, _) => touched.extend([*id]),
+                UndoEntry::AllocationInserted(id) => touched.extend(current(*id)),
+                UndoEntry::AllocationRemoved(_, was) | UndoEntry::AllocationReplaced(_, was) => {
+                    touched.insert(was.pool);
+                }
+                UndoEntry::RecordsSwapped(swap) => {
+                    replaced.extend(swap.pools.iter().map(|(id, was)| (*id, was.as_ref())));
+                    for (id, was) in &swap.allocations {
+                        touched.extend(was.iter().map(|it| it.pool).chain(current(*id)));
+                    }
+                }
+                // These follow from the other writes: the history, a released claim's suspect, and the roles of a split pool.
+                UndoEntry::TextRemoved(..)
+                | UndoEntry::EventPushed
+                | UndoEntry::EndedPushed
+                | UndoEntry::ReplacedPushed
+                | UndoEntry::Suspects(_)
+                | UndoEntry::CredentialReplaced(..) => {}
+                UndoEntry::TenantInserted(_)
+                | UndoEntry::TenantRemoved(..)
+                | UndoEntry::TenantReplaced(..)
+                | UndoEntry::CredentialInserted(_)
+                | UndoEntry::CredentialRemoved(..)
+                | UndoEntry::ClassInserted(_)
+                | UndoEntry::ClassRemoved(..) => return None,
+            }
+        }
+        touched.extend(replaced.keys());
+        Some(WrittenPools { replaced, touched })
+    }
+
+    /// Invariant 3. An object that does not exist passes, so that the command reports it.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn check_command_targets(&self, limit: &PoolLimit, command: &Command) -> Result<(), Rejection> {
+        let claim = |name| self.check_named_claim(limit, name);
+        let pool = |name: &Name| self.check_named_pool(limit, &own_pool(name));
+        let descendant = |name| match limit.listed.values().find(|it| *it == name) {
+            Some(name) => Err(limit.refuse(PoolLimitCause::ListedPool(name.clone()))),
+            None => pool(name),
+        };
+        let tenant_wide = || Err(limit.refuse(PoolLimitCause::TenantWide));
+        match command {
+            Command::ClaimCreate(spec) => self.check_claim_source(limit, spec),
+            Command::ClaimEdit(edit)
+            | Command::IfRevision {
+                change: Conditional::ClaimEdit(edit),
+                ..
+            } => claim(&edit.name),
+            Command::ClaimRelease(release)
+            | Command::IfRevision {
+                change: Conditional::ClaimRelease(release),
+                ..
+            } => claim(&release.name),
+            Command::ClaimConfirm(confirm) => claim(&confirm.name),
+            Command::ClaimRenew(renew) => claim(&renew.name),
+            Command::ClaimGrow(grow) => claim(&grow.name),
+            Command::ClaimHandover(handover) => claim(&handover.name),
+            Command::ClaimRename(rename) => claim(&rename.name),
+            Command::ClaimMove(request) => claim(&request.name).and_then(|()| {
+                let mut target = request.pool.iter();
+                target.try_for_each(|it| self.check_named_pool(limit, it))
+            }),
+            Command::PoolCreate(spec) | Command::PoolRecover(spec) => {
+                self.check_pool_source(limit, spec)
+            }
+            Command::PoolEdit(edit) => pool(&edit.pool),
+            Command::PoolOpen { pool: name, .. } | Command::AliasDelete { alias: name, .. } => {
+                pool(name)
+            }
+            Command::PoolDelete { pool, .. } => descendant(pool),
+            Command::PoolCascade(cascade) => descendant(&cascade.pool),
+            Command::PlanChange(change) => match &change.action {
+                PlanAction::Insert { at, .. } => match at {
+                    PoolPlace::Below(parent) => pool(parent),
+                    PoolPlace::Top(_) => tenant_wide(),
+                },
+                PlanAction::Merge(_) | PlanAction::Rename(_) => pool(&change.pool),
+                PlanAction::Resize(_)
+                | PlanAction::ResizeTo(_)
+                | PlanAction::Split { .. }
+                | PlanAction::Move { .. } => descendant(&change.pool),
+            },
+            // A batch's operations are checked as they run, and a reclaim always writes.
+            Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
+            Command::OwnerRelease(_)
+            | Command::OwnersReconcile(_)
+            | Command::RecoveryReport(_)
+            | Command::ClassCreate(_)
+            | Command::ClassEdit(_)
+            | Command::ClassDelete { .. }
+            | Command::IfRevision { .. }
+            | Command::Tick
+            | Command::Form { .. }
+            | Command::ActivateVersion { .. }
+            | Command::TenantCreate(_)
+            | Command::TenantDelete { .. }
+            | Command::TenantEdit(_)
+            | Command::Expire { .. }
+            | Command::ClockAdvance { .. }
+            | Command::SettingsEdit(_)
+            | Command::CredentialCreate(_)
+            | Command::CredentialDelete { .. }
+            | Command::AccessBegin { .. }
+            | Command::AccessRecover { .. }
+            | Command::CredentialsUsed { .. }
+            | Command::RecoveryEnd
+            | Command::TimeCorrect
+            | Command::MemoryBudget { .. } => tenant_wide(),
+        }
+    }
+
+    /// A repeated claim is judged by the pool that it is in.
+    fn check_claim_source(&self, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
+        match (&spec.from, self.pool_of_claim(limit, &spec.name)) {
+            (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
+            (_, Some(id)) => self.check_any_inside(limit, &[id]),
+            (ClaimFrom::Pool(pool), None) => self.check_named_pool(limit, pool),
+            // A selector skips the other pools.
+            (ClaimFrom::Selector(_), None) => Ok(()),
+        }
+    }
+
+    /// A repeated request is judged by the pool that it has created.
+    fn check_pool_source(&self, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
+        let existing = self.pools_by_name_or_alias(&spec.tenant, &spec.name);
+        match (existing, &spec.source) {
+            (Ok(existing), _) => self.check_any_inside(limit, &existing),
+            (Err(_), PoolSource::Child { parent, .. }) => self.check_named_pool(limit, parent),
+            (Err(_), PoolSource::Root { .. }) => Err(limit.refuse(PoolLimitCause::TenantWide)),
+        }
+    }
+
+    fn check_named_claim(&self, limit: &PoolLimit, name: &Name) -> Result<(), Rejection> {
+        self.check_any_inside(limit, self.pool_of_claim(limit, name).as_slice())
+    }
+
+    fn check_named_pool(&self, limit: &PoolLimit, pool: &PoolRef) -> Result<(), Rejection> {
+        let tenant = self.tenant_find_or_reject(&limit.tenant)?;
+        let pools = self.resolve_pool_or_alias((tenant, &limit.tenant), pool);
+        self.check_any_inside(limit, &pools.unwrap_or_default())
+    }
+
+    fn check_any_inside(&self, limit: &PoolLimit, pools: &[PoolId]) -> Result<(), Rejection> {
+        match pools.first() {
+            Some(first) if !pools.iter().any(|id| self.is_within_pool_limit(*id)) => {
+                Err(limit.refuse_outside(Some(self.tables.pool(*first))))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn pool_of_claim(&self, limit: &PoolLimit, name: &Name) -> Option<PoolId> {
+        let id = self.claim_find(self.tenant_find_or_reject(&limit.tenant).ok()?, name)?;
+        Some(self.tables.allocation(id).pool)
+    }
+}
+
+/// The pools that a command has written.
+struct WrittenPools<'s> {
+    /// The records from before the command; `None` for a new pool.
+    replaced: BTreeMap<PoolId, Option<&'s Pool>>,
+    /// Those pools, and the ones whose allocations changed.
+    touched: BTreeSet<PoolId>,
+}
+
+/// Invariant 2. `keepEmptySeconds` would delete the pool.
+fn has_same_extent((was, is): (&Pool, &Pool)) -> bool {
+    (was.parent_id(), &was.space, was.cidrs()) == (is.parent_id(), &is.space, is.cidrs())
+        && was.created_revision == is.created_revision
+        && was.spec.keep_empty_seconds == is.spec.keep_empty_seconds
+}
+
+fn own_pool(name: &Name) -> PoolRef {
+    PoolRef {
+        tenant: None,
+        name: name.clone(),
+    }
+}

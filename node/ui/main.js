@@ -157,7 +157,7 @@ async function update(reloadPools) {
 
 await authenticate();
 const refresh = throttle(() => update(true), REFRESH_PAUSE_MS);
-const refreshSession = throttle(() => loadSession().catch(problemOf), 10_000);
+const refreshSession = throttle(() => loadSession().then((isChanged) => (isChanged ? refresh() : undefined), problemOf), 10_000);
 let knownRevision = 0;
 mountHeader();
 mountInspector();

@@ -246,6 +246,7 @@
  * @property {number} [oldestRevision]
  */
 
-/** @typedef {{accessControl: boolean, actor?: string, roles: {role: string, tenant?: string}[]}} WhoAmI */
+/** @typedef {{role: string, tenant?: string, node?: string, pools?: string[]}} Role */
+/** @typedef {{accessControl: boolean, actor?: string, roles: Role[]}} WhoAmI */
 
 export {};

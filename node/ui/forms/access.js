@@ -1,16 +1,17 @@
 // The forms that create and remove tokens and role bindings.
 
+/** @import {Pool, Role} from "../types.js" */
 /** @import {Field, Values} from "./form.js" */
 
 import { h } from "../lib/dom.js";
+import { list, tenantPath } from "../state/api.js";
 import { loadProviders } from "../state/oidc.js";
+import { POOLS_MAX } from "../state/pools.js";
 import { session } from "../state/session.js";
 import { button, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { NAME } from "./fields.js";
 import { copy, openDialog, refusal } from "./form.js";
-
-/** @typedef {{role: string, tenant?: string, node?: string}} Role */
 
 const DAY_SECONDS = 86_400;
 
@@ -19,13 +20,17 @@ const warn = async ({ warnings = [] }) => warnings.map((text) => `Warning: ${tex
 
 /**
  * @param {string} tenant The default.
- * @returns {Field[]}
+ * @param {string} [pool] The default.
+ * @returns {Promise<Field[]>}
  */
-function roleFields(tenant) {
+async function roleFields(tenant, pool) {
+  /** @type {{items: Pool[]} | undefined} */
+  const known = tenant ? await list(tenantPath(tenant, "pools"), {}, POOLS_MAX).catch(() => undefined) : undefined;
   return [
     {
       name: "role",
       label: "Role",
+      value: pool && "user",
       options: [
         ["viewer", "Viewer: read only"],
         ["user", "User: also claims and releases"],
@@ -39,6 +44,15 @@ function roleFields(tenant) {
       value: tenant,
       options: [["", "All tenants"], ...session.tenants.map((name) => /** @type {[string, string]} */ ([name, name]))],
     },
+    {
+      name: "pools",
+      label: "Only in pools",
+      value: pool,
+      placeholder: "all pools",
+      hint: "Names of subnets or sites, with commas between them. The role covers the pools below them, and still reads the whole tenant.",
+      suggestions: known?.items.map(({ name }) => name),
+      codes: ["pool_not_found", "pool_is_alias"],
+    },
   ];
 }
 
@@ -46,35 +60,59 @@ function roleFields(tenant) {
  * The chosen role, for the request and for `ipamctl`.
  * @param {Values} values
  */
-function parseRole({ role = "", tenant }) {
+function parseRole({ role = "", tenant, pools: text = "" }) {
   if (role === "admin" && tenant) throw refusal("tenant", "An admin has access to every tenant. Choose All tenants.");
-  return { roles: [{ role, tenant: tenant || undefined }], flag: tenant ? `${role}@${tenant}` : role };
+  const pools = text.split(/[\s,]+/).filter(Boolean);
+  if (pools.length > 0 && !["user", "operator"].includes(role)) throw refusal("role", "Choose User or Operator for these pools.");
+  if (pools.length > 0 && !tenant) throw refusal("tenant", "Choose the tenant of these pools.");
+  if (pools.some((name) => name.includes("/"))) throw refusal("pools", "Enter the name of the pool, not its CIDR.");
+  return {
+    roles: [{ role, tenant: tenant || undefined, pools }],
+    flags: { role: tenant ? `${role}@${tenant}` : role, pool: pools },
+  };
 }
 
 /** @param {Role[]} roles */
 export function describeRoles(roles) {
-  return roles.map(({ role, tenant, node }) => `${role}${node ? ` ${node}` : ""} in ${tenant ?? "all tenants"}`).join(", ");
+  const described = roles.map(({ role, tenant, node, pools }) => {
+    const limit = pools ? ` (only ${pools.join(", ")})` : "";
+    return `${role}${node ? ` ${node}` : ""} in ${tenant ?? "all tenants"}${limit}`;
+  });
+  return described.join(", ");
 }
 
-/** @param {string} tenant */
-export function createToken(tenant) {
+/**
+ * Gives a colleague a role in one pool: by a binding if there is single sign-on, and otherwise by a token.
+ * @param {string} tenant
+ * @param {string} pool
+ */
+export async function giveAccess(tenant, pool) {
+  const providers = await loadProviders().catch(() => []);
+  return (providers.length > 0 ? createBinding : createToken)(tenant, pool);
+}
+
+/**
+ * @param {string} tenant
+ * @param {string} [pool]
+ */
+export async function createToken(tenant, pool) {
   /** @type {[string, string][]} */
   const lifetimes = [1, 7, 30, 90, 365].map((days) => [String(days), days === 1 ? "In 1 day" : `In ${days} days`]);
   openDialog("New token", "A token lets a person or a program sign in. Its name appears in the history.", {
     fields: [
       { ...NAME, placeholder: "such as dana or ci" },
-      ...roleFields(tenant),
+      ...(await roleFields(tenant, pool)),
       { name: "days", label: "Expires", value: "90", options: [...lifetimes, ["", "Never"]] },
     ],
     submit: "Create token",
     request: (values) => {
       const { name = "", days } = values;
-      const { roles, flag } = parseRole(values);
+      const { roles, flags } = parseRole(values);
       return {
         path: "v1/tokens",
         method: "POST",
         body: { name, roles, expiresInSeconds: days ? Number(days) * DAY_SECONDS : undefined },
-        command: ipamctl("", ["token", "create", name], { role: flag, "expires-in": days ? `${days}d` : undefined }),
+        command: ipamctl("", ["token", "create", name], { ...flags, "expires-in": days ? `${days}d` : undefined }),
       };
     },
     preview: ({ name, roles }) => `${name} will be ${describeRoles(roles)}.`,
@@ -104,8 +142,11 @@ function showSecret({ name, token }) {
   dialog.showModal();
 }
 
-/** @param {string} tenant */
-export async function createBinding(tenant) {
+/**
+ * @param {string} tenant
+ * @param {string} [pool]
+ */
+export async function createBinding(tenant, pool) {
   const [provider] = await loadProviders().catch(() => []);
   const introduction = provider
     ? "Gives a role to people who use single sign-on. Someone without a role sees their subject and groups when they sign in."
@@ -123,13 +164,20 @@ export async function createBinding(tenant) {
         ],
       },
       { name: "subject", label: "Who", required: true, hint: "The group, the subject or the common name, exactly as issued." },
-      ...roleFields(tenant),
+      ...(await roleFields(tenant, pool)),
       { name: "issuer", label: "Issuer", placeholder: provider?.issuer ?? "https://…", advanced: Boolean(provider) },
+      {
+        name: "jwtClaim",
+        label: "JWT claim",
+        placeholder: "such as sub or email",
+        hint: "The claim that has this subject or group. Needed only if the issuer is configured with several.",
+        advanced: true,
+      },
     ],
     submit: "Create binding",
     request: (values) => {
-      const { name = "", kind = "", subject } = values;
-      const { roles, flag } = parseRole(values);
+      const { name = "", kind = "", subject, jwtClaim } = values;
+      const { roles, flags } = parseRole(values);
       const issuer = values.issuer || (kind === "certificate" ? undefined : provider?.issuer);
       if (subject && (kind === "certificate") !== !issuer) {
         throw refusal("issuer", issuer ? "A certificate has no issuer here." : "Enter the issuer of the JWTs.");
@@ -138,8 +186,8 @@ export async function createBinding(tenant) {
       return {
         path: "v1/bindings",
         method: "POST",
-        body: { name, ...bearer, roles },
-        command: ipamctl("", ["binding", "create", name], { ...bearer, role: flag }),
+        body: { name, ...bearer, jwtClaim: jwtClaim || undefined, roles },
+        command: ipamctl("", ["binding", "create", name], { ...bearer, "jwt-claim": jwtClaim || undefined, ...flags }),
       };
     },
     preview: (made) => `${made.group ?? made.subject ?? made.certificate} will be ${describeRoles(made.roles)}.`,

@@ -37,7 +37,9 @@ const KIND_FIELDS = {
  * @param {Pool} pool
  */
 export function canAddHost(tenant, pool) {
-  return hasRole("user", tenant) && pool.status.maxPrefixLength === ip.prefix(pool.status.allocatedCIDRs[0] ?? "").bits;
+  return (
+    hasRole("user", tenant, pool.name) && pool.status.maxPrefixLength === ip.prefix(pool.status.allocatedCIDRs[0] ?? "").bits
+  );
 }
 
 /**

@@ -179,7 +179,7 @@ export function claimRequest(tenant, pool, values, block) {
  */
 export function editClaim(tenant, claim, others) {
   // Only an operator can make a claim a router or a fixed host.
-  const settings = SETTINGS.filter(({ kind }) => kind !== "switch" || hasRole("operator", tenant));
+  const settings = SETTINGS.filter(({ kind }) => kind !== "switch" || hasRole("operator", tenant, claim.status.pool));
   const shown = { ...claim, labels: splitLabels(claim.labels).others, manager: claim.status.manager };
   const owner = { ...OWNER, value: claim.owner };
   const both = othersField(others, "Apply changes of DNS name, MAC address, owner and note also to", "true");

@@ -18,6 +18,7 @@ import { button, toast } from "../widgets/parts.js";
  * @property {"lines" | "checkbox"} [type]
  * @property {string} [value]
  * @property {[value: string, label: string][]} [options]
+ * @property {string[]} [suggestions] Values that a text field offers.
  * @property {string} [placeholder]
  * @property {string} [hint]
  * @property {boolean} [required]
@@ -290,8 +291,11 @@ function createField(field) {
   if (type === "checkbox") control.toggleAttribute("checked", Boolean(field.value));
   else if (field.value !== undefined) control.value = field.value;
   const read = () => (type === "checkbox" ? (control.matches(":checked") ? "true" : "") : control.value.trim());
+  const suggestions = field.suggestions?.map((value) => h("option", { value }));
+  if (suggestions) control.setAttribute("list", `${id}-list`);
   const error = h("p", { class: "error", "aria-live": "polite" });
   const help = h("div", { id: `${id}-help` }, error, field.hint && h("small", {}, field.hint));
+  if (suggestions) help.append(h("datalist", { id: `${id}-list` }, suggestions));
   const label = h("label", { for: id }, field.label);
   const row = h("div", { class: `field ${type ?? ""}` }, type === "checkbox" ? [control, label] : [label, control], help);
   return { field, control, error, row, read, initial: read() };

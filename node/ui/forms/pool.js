@@ -9,7 +9,7 @@ import * as ip from "../lib/ip.js";
 import { tenantPath } from "../state/api.js";
 import { parentOf } from "../state/pools.js";
 import { go, href, poolHref } from "../state/route.js";
-import { loadTenants } from "../state/session.js";
+import { hasRole, loadTenants, mayReshape } from "../state/session.js";
 import { button, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { lines, NAME, sizeOptions } from "./fields.js";
@@ -43,7 +43,7 @@ export function createPool(tenant, parent, selected) {
     ? ["A child pool takes a block of its parent and has its own rules. ", button("Add several subnets at once", several)]
     : "A pool is address space to claim blocks from.";
   openDialog(parent ? `New child pool in ${parent.name}` : "New pool", introduction, {
-    fields: [NAME, ...placementFields(parent, selected), ...poolFields(undefined, parent?.status)],
+    fields: [NAME, ...placementFields(parent, selected), ...permitted(tenant, poolFields(undefined, parent?.status))],
     submit: "Create pool",
     request: (values, edited) => {
       const { graceSeconds = "", returnByName = "" } = values;
@@ -122,7 +122,7 @@ export function editPool(tenant, pool) {
   const inherited = parentOf(pool)?.status;
   const cidrsField = pool.parent ? [] : [{ ...CIDRS, value: status.allocatedCIDRs.join("\n") }];
   openDialog(`Edit ${name}`, "Existing claims keep their blocks.", {
-    fields: [...cidrsField, ...poolFields(pool, inherited)],
+    fields: permitted(tenant, [...cidrsField, ...poolFields(pool, inherited)], pool),
     submit: "Save",
     request: (_, edited) => {
       const { body, flags } = poolEdit(edited, pool, inherited);
@@ -217,4 +217,15 @@ export function createTenant() {
       go(href({ tenant: name }));
     },
   });
+}
+
+/**
+ * The fields without those that a role limited to pools cannot set.
+ * @param {string} tenant
+ * @param {Field[]} fields
+ * @param {Pool} [pool] Absent for a new pool.
+ */
+function permitted(tenant, fields, pool) {
+  const fixed = ["sharedWith", ...(pool && !mayReshape(tenant, pool) ? ["cidrs", "keepEmptySeconds"] : [])];
+  return hasRole("operator", tenant) ? fields : fields.filter(({ name }) => !fixed.includes(name));
 }

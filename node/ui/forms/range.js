@@ -39,7 +39,7 @@ const LEASE = {
  * @param {Pool} pool
  */
 export function canEditPool(tenant, pool) {
-  return hasRole("operator", tenant) && !pool.status.aliasOf;
+  return hasRole("operator", tenant, pool.name) && !pool.status.aliasOf;
 }
 
 /**

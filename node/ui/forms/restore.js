@@ -2,7 +2,7 @@
 //
 // Each request names a generation, so it restores the release on screen and never a later one of the same name.
 
-/** @import {Claim, Holding} from "../types.js" */
+/** @import {Claim, Holding, PoolRef} from "../types.js" */
 /** @import {Job, Plan, Target} from "./bulk.js" */
 
 import { byId, h, patch } from "../lib/dom.js";
@@ -30,11 +30,16 @@ export function releasedClaim(holding) {
 /**
  * The button that restores one claim, if the user's role allows it.
  * @param {string} tenant
- * @param {Target | undefined} claim
+ * @param {(Target & {pool?: PoolRef}) | undefined} claim
  * @param {string | undefined} releasedAt
  */
 export function restoreButton(tenant, claim, releasedAt) {
-  return claim && releasedAt && hasRole("user", tenant) && button("Restore…", () => restoreClaim(tenant, claim, releasedAt));
+  return (
+    claim &&
+    releasedAt &&
+    hasRole("user", tenant, claim.pool) &&
+    button("Restore…", () => restoreClaim(tenant, claim, releasedAt))
+  );
 }
 
 /**

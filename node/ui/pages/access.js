@@ -1,6 +1,6 @@
 // The tokens and role bindings of the cluster, for administrators.
 
-/** @import {Role} from "../forms/access.js" */
+/** @import {Role} from "../types.js" */
 /** @import {Route} from "../state/route.js" */
 
 import { createBinding, createToken, describeRoles, removeCredential } from "../forms/access.js";
@@ -16,6 +16,7 @@ import { badge, button, table, time } from "../widgets/parts.js";
  * @property {string} [issuer]
  * @property {string} [subject]
  * @property {string} [group]
+ * @property {string} [jwtClaim]
  * @property {string} [certificate]
  * @property {{createdAt: string, createdBy?: string, expiresAt?: string, lastUsedAt?: string}} status
  */
@@ -76,12 +77,16 @@ function tokenRow({ name, roles, status }) {
 }
 
 /** @param {Credential} binding */
-function bindingRow({ name, roles, issuer, subject, group, certificate, status }) {
+function bindingRow({ name, roles, issuer, subject, group, jwtClaim, certificate, status }) {
   const kind = group ? "Group" : subject ? "Subject" : "Certificate";
   return [
     h("strong", {}, name),
     describeRoles(roles),
-    [`${kind} `, h("code", {}, group ?? subject ?? certificate), issuer && h("small", {}, issuer)],
+    [
+      `${kind} `,
+      h("code", {}, group ?? subject ?? certificate),
+      issuer && h("small", {}, jwtClaim ? `${jwtClaim} of ${issuer}` : issuer),
+    ],
     ...usage(status),
     button("Delete…", () => removeCredential("binding", name), "danger"),
   ];

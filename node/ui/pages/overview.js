@@ -13,7 +13,7 @@ import { fillStyle, lookOf } from "../map/grid.js";
 import { get, tenantPath } from "../state/api.js";
 import { fullest, isNearlyFull, pools, spaces } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
-import { hasRole } from "../state/session.js";
+import { hasRole, limitedRoles, roleIn } from "../state/session.js";
 import { button, cidrSummary, meter, notice, poolLink, remaining, stats, table } from "../widgets/parts.js";
 
 /** Each card costs a request. The tree lists all pools. */
@@ -52,6 +52,15 @@ export function overviewPage({ tenant }) {
     patch(
       element,
       head,
+      limitedRoles(tenant).map(({ role, pools: names = [] }) =>
+        h(
+          "p",
+          { class: "callout neutral" },
+          `You are ${role} in `,
+          names.map((name, index) => [index > 0 && ", ", poolLink(name)]),
+          `. In the other pools you are ${roleIn(tenant)}.`,
+        ),
+      ),
       stats([
         [count(status.usage.pools), "pools"],
         [count(status.usage.claims), "claims"],

@@ -10,7 +10,7 @@ import { h, patch } from "../lib/dom.js";
 import { count, duration, plural } from "../lib/format.js";
 import { poolRanges } from "../lib/range.js";
 import { formerUse } from "../lib/reserved.js";
-import { hasRole } from "../state/session.js";
+import { hasRole, mayReshape } from "../state/session.js";
 import { button, chips, facts, poolLink, time } from "../widgets/parts.js";
 import { rangeButtons } from "../widgets/reserved.js";
 
@@ -19,7 +19,13 @@ export function createSettings(tenant) {
   const element = h("div", { class: "cards settings" });
   /** @type {(params: unknown, pool: Pool) => void} */
   const update = (_, pool) =>
-    patch(element, general(pool), rules(tenant, pool), network(pool), hasRole("operator", tenant) && retire(tenant, pool));
+    patch(
+      element,
+      general(pool),
+      rules(tenant, pool),
+      network(pool),
+      hasRole("operator", tenant, pool.name) && retire(tenant, pool),
+    );
   return { element, update };
 }
 
@@ -126,7 +132,7 @@ function retire(tenant, pool) {
       "div",
       { class: "actions" },
       button(pool.drain ? "Stop draining…" : "Drain…", () => toggleDrain(tenant, pool)),
-      button("Delete…", () => deletePool(tenant, pool), "danger"),
+      mayReshape(tenant, pool) && button("Delete…", () => deletePool(tenant, pool), "danger"),
     ),
   );
 }

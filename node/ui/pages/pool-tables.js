@@ -36,7 +36,7 @@ export function claimsTable(tenant, pool) {
   const rows = claimRows(tenant, pool.name, () => poolRanges(pool));
   const columns = claimColumns(tenant, () => pool);
   const tools = h("div", { class: "actions table-tools" });
-  const selection = hasRole("user", tenant)
+  const selection = hasRole("user", tenant, pool.name)
     ? claimSelection(
         tenant,
         pool.name,
@@ -121,7 +121,7 @@ export function freeTable(tenant, { name: pool, status }) {
     const block = ip.prefix(cidr);
     return ip.address({ ...block, first: block.first + ip.size(block) - 1n });
   };
-  const action = hasRole("user", tenant) ? "Claim…" : "Show on map";
+  const action = hasRole("user", tenant, pool) ? "Claim…" : "Show on map";
   /** @type {TableSpec<string>} */
   const spec = {
     file: `${tenant}-${pool}-free`,
@@ -156,7 +156,7 @@ export function freeTable(tenant, { name: pool, status }) {
 export function historyTable(tenant, { name: pool, status }) {
   /** @type {(at?: string, actor?: string) => (HTMLElement | string | undefined)[]} */
   const stamp = (at, actor) => [time(at), actor && h("small", {}, `by ${actorName(actor)}`)];
-  const selection = hasRole("user", tenant) ? historySelection(tenant, () => paged.redraw()) : undefined;
+  const selection = hasRole("user", tenant, pool) ? historySelection(tenant, () => paged.redraw()) : undefined;
   /** @type {TableSpec<Holding>} */
   const spec = {
     file: `${tenant}-${pool}-history`,

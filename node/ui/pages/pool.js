@@ -4,10 +4,12 @@
 /** @import {Params, Route} from "../state/route.js" */
 /** @import {Pool} from "../types.js" */
 
+import { giveAccess } from "../forms/access.js";
 import { claimNext } from "../forms/claim.js";
 import { pasteHosts } from "../forms/paste.js";
 import { mergePools, resizePool, splitPool } from "../forms/plan.js";
 import { createPool, editPool } from "../forms/pool.js";
+import { canEditPool } from "../forms/range.js";
 import { addSubnets } from "../forms/subnets.js";
 import { h, patch } from "../lib/dom.js";
 import { count, percent } from "../lib/format.js";
@@ -16,7 +18,7 @@ import { createMap } from "../map/map.js";
 import { get, tenantPath } from "../state/api.js";
 import { ancestors, fullness, isOnlyDivided, vlanOf } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
-import { hasRole } from "../state/session.js";
+import { hasRole, mayReshape } from "../state/session.js";
 import { clearInspector } from "../widgets/inspector.js";
 import { createMenu } from "../widgets/menu.js";
 import { badge, button, cidrSummary, freeSubnets, poolLink, stats } from "../widgets/parts.js";
@@ -120,19 +122,23 @@ function createActions(tenant) {
 
   /** @param {Pool} pool */
   function update(pool) {
-    const canManage = hasRole("operator", tenant) && !pool.status.aliasOf;
+    const canClaim = hasRole("user", tenant, pool.name);
+    const canManage = canEditPool(tenant, pool);
     patch(
       buttons,
-      hasRole("user", tenant) && button("Claim", () => claimNext(tenant, pool), "primary"),
-      hasRole("user", tenant) && button("Paste hosts", () => pasteHosts(tenant, pool)),
+      canClaim && button("Claim", () => claimNext(tenant, pool), "primary"),
+      canClaim && button("Paste hosts", () => pasteHosts(tenant, pool)),
       canManage && button("Add subnets", () => addSubnets(tenant, pool)),
     );
     menu.update({
       "Edit pool": () => editPool(tenant, pool),
       "New child pool": () => createPool(tenant, pool),
-      Resize: () => resizePool(tenant, pool),
-      Split: () => splitPool(tenant, pool),
-      Merge: () => mergePools(tenant, pool),
+      ...(mayReshape(tenant, pool) && {
+        Resize: () => resizePool(tenant, pool),
+        Split: () => splitPool(tenant, pool),
+        Merge: () => mergePools(tenant, pool),
+      }),
+      ...(hasRole("admin") && { "Give access": () => giveAccess(tenant, pool.name) }),
     });
     if (!canManage) menu.element.remove();
     else if (!menu.element.parentNode) element.append(menu.element);

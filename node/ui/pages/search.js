@@ -153,7 +153,7 @@ function hitTable(tenant, { items, nextPageToken }, query, hasCards) {
 function hitRow(tenant, { kind, name, cidrs = [], pool, owner, description, labels, until, endedBy = "ended", generation }) {
   const [cidr = ""] = cidrs;
   const link = kind === "Pool" ? poolLink(name) : h("a", { href: blockHref(pool, cidr) }, name);
-  const released = generation && ["released", "expired"].includes(endedBy) ? { name, cidr, generation } : undefined;
+  const released = generation && ["released", "expired"].includes(endedBy) ? { name, cidr, generation, pool } : undefined;
   const ending = endedBy === "edited" ? "Earlier values" : inWords(endedBy);
   return [
     h("strong", {}, until ? logLink(kind === "Pool" ? "pool" : "claim", name) : link),

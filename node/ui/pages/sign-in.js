@@ -11,7 +11,7 @@ import { loadProviders, redirectToProvider, signInWithPopup } from "../state/oid
 import { signOut } from "../state/session.js";
 import { button, facts } from "../widgets/parts.js";
 
-/** @typedef {Problem & {issuer?: string, subject?: string, groups?: string[]}} Refusal With a subject if only a binding is missing. */
+/** @typedef {Problem & {issuer?: string, subject?: string, subjectClaim?: string, groups?: string[]}} Refusal With a subject if only a binding is missing. */
 
 /**
  * Shows the sign-in page, and resolves once the stored token is valid.
@@ -139,7 +139,7 @@ function signInForm(title, initial, signInWith, done) {
  * @param {Refusal} refusal
  * @param {Content} retry
  */
-function noRole({ issuer, subject, groups = [], detail }, retry) {
+function noRole({ issuer, subject, subjectClaim, groups = [], detail }, retry) {
   const listed = groups.map((group) => h("div", {}, h("code", {}, group)));
   return h(
     "div",
@@ -149,6 +149,7 @@ function noRole({ issuer, subject, groups = [], detail }, retry) {
     facts([
       ["Issuer", h("code", {}, issuer)],
       ["Subject", h("code", {}, subject)],
+      ["JWT claim", subjectClaim && subjectClaim !== "sub" && h("code", {}, subjectClaim)],
       ["Groups", listed.length > 0 ? listed : `None. ${detail}`],
     ]),
     retry,

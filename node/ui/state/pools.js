@@ -67,6 +67,18 @@ export function ancestors(pool) {
   return parent ? [...ancestors(parent), parent] : [];
 }
 
+/**
+ * The names of a pool and its ancestors. An alias stands for all of its pools.
+ * @param {string} name
+ */
+export function lineage(name) {
+  const pool = pools.byName.get(name);
+  const named = pool
+    ? [pool]
+    : [...pools.byName.values()].filter((it) => it.status.aliases?.some((alias) => alias.name === name));
+  return [name, ...named.flatMap((it) => [it, ...ancestors(it)]).map((it) => it.name)];
+}
+
 /** The top-level pools by space, the default space first. */
 export function spaces() {
   const groups = [...Map.groupBy(pools.children.get("") ?? [], (pool) => pool.status.space)];

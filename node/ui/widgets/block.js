@@ -136,7 +136,7 @@ function holderFact({ claim, child, phase, ...block }) {
  */
 export function blockActions(tenant, { allocation, claim, cidr: selected }, { history, others }) {
   const pool = poolOf(allocation?.pool);
-  if (claim && hasRole("user", tenant)) {
+  if (claim && hasRole("user", tenant, claim.status.pool)) {
     const editable = others.filter(({ status }) => {
       const source = poolOf(status.pool);
       return source && canAddHost(tenant, source);
@@ -159,8 +159,10 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
   if (allocation?.phase !== "Released") return [];
   const { claim: name, cidr, generation, releasedAt } = allocation;
   return [
-    name && !isMovedAway(allocation, history) && restoreButton(tenant, { name, cidr, generation }, releasedAt),
-    hasRole("operator", tenant) && button("Free now…", () => reclaimBlock(tenant, allocation), "danger"),
+    name &&
+      !isMovedAway(allocation, history) &&
+      restoreButton(tenant, { name, cidr, generation, pool: allocation.pool }, releasedAt),
+    hasRole("operator", tenant, allocation.pool) && button("Free now…", () => reclaimBlock(tenant, allocation), "danger"),
   ];
 }
 

@@ -7,7 +7,7 @@ import { byId, h, patch } from "../lib/dom.js";
 import { health } from "../state/health.js";
 import { personName } from "../state/oidc.js";
 import { currentRoute, go, href } from "../state/route.js";
-import { actorName, hasRole, roleIn, session, signOut } from "../state/session.js";
+import { actorName, hasRole, limitedRoles, roleIn, session, signOut } from "../state/session.js";
 import { button } from "./parts.js";
 
 const SEARCH_HINT = "Search an address, name, MAC, VLAN or note";
@@ -79,7 +79,9 @@ export function renderHeader(route) {
       h(
         "span",
         { class: "muted user", title: actor },
-        [personName() ?? actorName(actor), roleIn(tenant)].filter(Boolean).join(" · "),
+        [personName() ?? actorName(actor), limitedRoles(tenant).length > 0 ? "some pools" : roleIn(tenant)]
+          .filter(Boolean)
+          .join(" · "),
       ),
     actor && button("Sign out", signOut, "quiet"),
   );

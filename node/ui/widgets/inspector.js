@@ -76,7 +76,7 @@ export function clearInspector() {
 export async function inspect(tenant, pool, selected, range) {
   const isLatest = begin();
   if (!selected) {
-    const hint = `Select a cell to see who holds it${hasRole("user", tenant) ? ", or a free cell to claim it" : ""}. Drag across cells to select a range.`;
+    const hint = `Select a cell to see who holds it${hasRole("user", tenant, pool.name) ? ", or a free cell to claim it" : ""}. Drag across cells to select a range.`;
     byId("inspector").classList.remove("open");
     showForm();
     patch(summary, h("p", { class: "hint" }, hint));
@@ -106,14 +106,14 @@ export async function inspect(tenant, pool, selected, range) {
     patch(footer, h("div", { class: "actions" }, source && newRangeButtons(tenant, source, range), whole));
     return;
   }
-  const claimable = isFree(lookup) && hasRole("user", tenant) ? source : undefined;
+  const claimable = isFree(lookup) && hasRole("user", tenant, innermost) ? source : undefined;
   const isDivisible = !lookup.allocation && selected.length < selected.bits;
   const actions = [
     ...blockActions(tenant, lookup, details),
     isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
     isDivisible &&
       claimable &&
-      hasRole("operator", tenant) &&
+      hasRole("operator", tenant, innermost) &&
       button("Make it a pool…", () => createPool(tenant, claimable, lookup.cidr)),
   ];
   const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;

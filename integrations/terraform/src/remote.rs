@@ -258,7 +258,18 @@ impl<'a> RemoteObject<'a> {
 
     /// Deletes the object, unless it has changed since it was read as `seen`.
     pub(crate) async fn delete(&self, seen: &Value) -> Result<(), ProviderError> {
-        let (client, tenant, name) = (self.session.client()?, &self.tenant, &self.name);
+        self.send_delete(&self.session.client()?, seen).await
+    }
+
+    /// Whether the caller's role allows deleting the object.
+    pub(crate) async fn may_delete(&self) -> Result<bool, ProviderError> {
+        let client = self.session.client()?.with_dry_run();
+        let tried = self.send_delete(&client, &self.fetch().await?).await;
+        Ok(!tried.is_err_and(|failure| failure.code() == Some(Code::Forbidden)))
+    }
+
+    async fn send_delete(&self, client: &Client, seen: &Value) -> Result<(), ProviderError> {
+        let (tenant, name) = (&self.tenant, &self.name);
         let revision = numeric_status_field(seen, "revision");
         self.session.record_reachability(match self.kind {
             ResourceKind::Tenant => client.tenant_delete_if(name, revision).await.map(drop),

@@ -85,8 +85,14 @@ pub(crate) async fn dry_run_replacement(
         .as_str()
     });
     let may_free = match failure.code() {
-        // A viewer may plan.
-        Some(Code::Forbidden) => return Ok(None),
+        // A viewer may plan. A role that allows the destroy must allow the create too.
+        Some(Code::Forbidden) => {
+            let old = RemoteObject::from_attributes(session, kind, prior)?;
+            if !old.may_delete().await? {
+                return Ok(None);
+            }
+            false
+        }
         Some(Code::AddressTaken) if holder.is_some() => prior["name"].as_str() == holder,
         _ if may_change || changing.contains(tenant) => return Ok(None),
         Some(Code::PoolExhausted) => {

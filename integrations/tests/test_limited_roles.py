@@ -1,0 +1,24 @@
+"""Terraform with a role that is limited to pools."""
+
+from pathlib import Path
+
+from workspace import block, claim
+
+
+def limit(tenant, role, pool):
+    """Replaces the tenant's token with one for this pool."""
+    roles = [{"role": role, "tenant": tenant.name, "pools": [pool]}]
+    token = tenant.cluster.request("POST", "tokens", {"name": f"{tenant.name}-{role}", "roles": roles})["token"]
+    Path(tenant.environment["IPAMCTL_TOKEN_FILE"]).write_text(token)
+
+
+def test_a_replacement_that_the_role_forbids_fails_before_its_destroy(tenant, tofu):
+    for name, cidr in [("ours", "10.0.1.0/24"), ("theirs", "10.0.2.0/24")]:
+        tenant.request("POST", "pools", {"name": name, "parent": "lan", "cidr": cidr})
+    limit(tenant, "operator", "ours")
+    rack = block("pool", "rack", name="rack", parent="ours", cidr="10.0.1.128/28")
+    tofu.apply(rack, claim("web", pool="ours"))
+    held = tenant.claims()
+    assert "only within the pool ours" in tofu.write(rack, claim("web", pool="theirs")).run("apply", status=1)
+    assert tenant.claims() == held
+    tofu.write(rack, claim("web", pool="ours")).assert_settled()

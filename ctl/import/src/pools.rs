@@ -110,13 +110,17 @@ impl ImportPoolIndex {
     pub(crate) fn replace_space_pools(&mut self, space: &Name, pools: &[Pool]) {
         self.names
             .extend(pools.iter().map(|pool| pool.name.to_string()));
-        self.spaces.insert(
-            space.clone(),
-            pools
-                .iter()
-                .flat_map(PoolBlock::blocks_of_existing_pool)
-                .collect(),
-        );
+        // A child may have a whole CIDR of its parent.
+        let mut carved = BTreeSet::new();
+        for pool in pools {
+            let parent = pool.parent.iter().filter(|it| it.tenant.is_none());
+            let cidrs = &pool.status.allocated_cidrs;
+            carved
+                .extend(parent.flat_map(|it| cidrs.iter().map(|cidr| (it.name.as_str(), cidr.0))));
+        }
+        let blocks = pools.iter().flat_map(PoolBlock::blocks_of_existing_pool);
+        let innermost = blocks.filter(|(block, pool)| !carved.contains(&(&*pool.name, *block)));
+        self.spaces.insert(space.clone(), innermost.collect());
     }
 
     pub(crate) fn set_forced_pool(&mut self, pool: Option<&Pool>) {

@@ -419,3 +419,21 @@ async fn text_with_a_shortened_range_or_an_include_stops_the_import() {
     .await;
     outcome.assert_stderr("line 2 includes a file that is not read");
 }
+
+#[tokio::test]
+async fn a_host_goes_to_the_child_that_has_a_whole_cidr_of_its_parent() {
+    for child in ["lab", "zlab"] {
+        let mut pools = [lan_pool("10.2.3.0/24"), lan_pool("10.2.3.0/24")];
+        pools[0]["name"] = json!("site");
+        (pools[1]["name"], pools[1]["parent"]) = (json!(child), json!("site"));
+        pools.sort_by_key(|pool| pool["name"].to_string());
+        let node = start_mock_node(&pools).await;
+        let file = write_temp_file("IP,Hostname\n10.2.3.9,h\n");
+        run_as_acme(&node, &format!("import {}", file.path().display())).await;
+        let requests = node.requests().concat();
+        assert!(
+            requests.contains(&format!(r#""pool":"{child}""#)),
+            "{requests}"
+        );
+    }
+}

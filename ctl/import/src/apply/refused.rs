@@ -59,7 +59,8 @@ impl ImportRun<'_> {
                     .get("held")
                     .and_then(|held| held["cidr"].as_str()?.parse::<Prefix>().ok());
                 match (problem.known_code(), held) {
-                    (Some(Code::PoolClosed), _) => {}
+                    // Another team's pool is not this caller's to protect.
+                    (Some(Code::PoolClosed | Code::Forbidden), _) => {}
                     (_, Some(held)) if held.contains(block) => {}
                     (_, Some(_)) => {
                         let halves = [block.first(), block.last()]

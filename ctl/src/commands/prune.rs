@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
 use api::fields::ClaimTarget;
+use api::problem::Code;
 use client::Filter;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::{CliError, is_outage};
@@ -136,26 +137,32 @@ impl PruneTargets {
         context: &Context,
         dry_run: bool,
     ) -> Vec<(Key, Result<(), client::Error>)> {
+        let client = if dry_run {
+            context.client.with_dry_run()
+        } else {
+            context.client.clone()
+        };
         let mut outcomes = Vec::new();
         let mut released: BTreeMap<Name, Vec<u64>> = BTreeMap::new();
         let progress = Progress::for_items(self.count());
         for (key, fence) in self.0 {
             progress.done(outcomes.len());
-            let outcome = match (dry_run, key.kind) {
-                // The pool still holds objects that would be deleted before it, so a dry run would be refused.
-                (true, _) => Ok(()),
-                (false, Kind::Claim) => {
-                    let claim = context.client.claim_release(&key.tenant, &key.name, fence);
-                    let revisions = released.entry(key.tenant.clone()).or_default();
-                    claim
-                        .await
-                        .map(|it| revisions.push(it.body.status.revision))
+            let outcome = if key.kind == Kind::Claim {
+                let claim = client.claim_release(&key.tenant, &key.name, fence).await;
+                let revisions = released.entry(key.tenant.clone()).or_default();
+                claim.map(|it| revisions.push(it.body.status.revision))
+            } else {
+                let pool = client.pool_delete(&key.tenant, &key.name, Some(fence));
+                pool.await.map(drop)
+            };
+            // In a dry run, a pool still holds the objects that would be deleted before it. So only the role counts.
+            let outcome = match outcome {
+                Err(client::Error::Refused(problem))
+                    if dry_run && problem.known_code() != Some(Code::Forbidden) =>
+                {
+                    Ok(())
                 }
-                (false, _) => {
-                    let client = &context.client;
-                    let pool = client.pool_delete(&key.tenant, &key.name, Some(fence));
-                    pool.await.map(drop)
-                }
+                other => other,
             };
             let goes_on = !matches!(&outcome, Err(error) if is_outage(error));
             outcomes.push((key, outcome));
@@ -164,7 +171,7 @@ impl PruneTargets {
             }
         }
         progress.end();
-        for (tenant, revisions) in released {
+        for (tenant, revisions) in released.into_iter().filter(|_| !dry_run) {
             print_undo_hint(context, &tenant, revisions);
         }
         outcomes

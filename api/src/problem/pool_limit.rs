@@ -1,6 +1,6 @@
 //! The problem for a request that a role limited to pools does not allow.
 
-use allocator::access::{PoolLimitCause, PoolLimitRefusal};
+use allocator::access::{PoolLimitCause, PoolLimitRefusal, Role};
 use allocator::name::Name;
 
 use super::{Code, Problem};
@@ -21,20 +21,25 @@ pub(super) fn pool_limit_problem(refusal: &PoolLimitRefusal) -> Problem {
         ),
         PoolLimitCause::ListedPool(pool) => (
             format!(
-                "It cannot resize, split, move or delete {pool} itself, or change its keepEmptySeconds."
+                "You cannot resize, split, move or delete {pool} itself, or change its keepEmptySeconds."
             ),
             Some(pool),
         ),
-        PoolLimitCause::Sharing => ("It cannot change sharedWith.".to_owned(), None),
+        PoolLimitCause::Sharing => ("You cannot change sharedWith.".to_owned(), None),
         PoolLimitCause::TenantWide => (
             "Root pools, classes, reports of hosts, and releasing or reconciling owners need the role in the whole tenant."
                 .to_owned(),
             None,
         ),
     };
+    let action = if *role == Role::User {
+        "change claims"
+    } else {
+        "act as an operator"
+    };
     let names = names.join(", ");
     let detail =
-        format!("Your role {role} in tenant {tenant} is limited to the {pools} {names}. {cause}");
+        format!("In tenant {tenant} you may {action} only within the {pools} {names}. {cause}");
     Problem::new(Code::Forbidden, detail)
         .with("role", role.as_str())
         .with("tenant", tenant.as_str())

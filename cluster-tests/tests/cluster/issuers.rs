@@ -283,9 +283,9 @@ async fn oidc_discovery_is_validated_and_sends_token_only_to_configured_hosts() 
             wait_for_warning(&cluster, issuer, cause).await?;
         }
     }
-    let sent = other.state().requests.concat();
+    let requests = other.state().requests.concat();
     ensure!(
-        !sent.contains(IPAMD_BEARER_TOKEN),
+        !requests.contains(IPAMD_BEARER_TOKEN),
         "another host got our token"
     );
     Ok(())

@@ -65,7 +65,7 @@ pub(crate) enum BindingCommand {
         #[arg(long, value_name = "NAME")]
         certificate: Option<String>,
         #[command(flatten)]
-        roles: RoleFlags,
+        roles: Box<RoleFlags>,
         #[command(flatten)]
         dry_run: DryRun,
     },

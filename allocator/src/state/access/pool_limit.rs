@@ -11,7 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::iter;
 
-use crate::record::{Credential, Pool, PoolId};
+use crate::record::{AllocationId, Credential, Pool, PoolId};
 use crate::state::State;
 use crate::state::store::{RequestActor, UndoEntry};
 use crate::types::{
@@ -247,6 +247,10 @@ impl State {
             None => pool(name),
         };
         let tenant_wide = || Err(limit.refuse(PoolLimitCause::TenantWide));
+        let place = |place: &PoolPlace| match place {
+            PoolPlace::Below(parent) => pool(parent),
+            PoolPlace::Top(_) => tenant_wide(),
+        };
         match command {
             Command::ClaimCreate(spec) => self.check_claim_source(limit, spec),
             Command::ClaimEdit(edit)
@@ -278,15 +282,12 @@ impl State {
             Command::PoolDelete { pool, .. } => descendant(pool),
             Command::PoolCascade(cascade) => descendant(&cascade.pool),
             Command::PlanChange(change) => match &change.action {
-                PlanAction::Insert { at, .. } => match at {
-                    PoolPlace::Below(parent) => pool(parent),
-                    PoolPlace::Top(_) => tenant_wide(),
-                },
+                PlanAction::Insert { at, .. } => place(at),
+                PlanAction::Move { to, .. } => descendant(&change.pool).and_then(|()| place(to)),
                 PlanAction::Merge(_) | PlanAction::Rename(_) => pool(&change.pool),
-                PlanAction::Resize(_)
-                | PlanAction::ResizeTo(_)
-                | PlanAction::Split { .. }
-                | PlanAction::Move { .. } => descendant(&change.pool),
+                PlanAction::Resize(_) | PlanAction::ResizeTo(_) | PlanAction::Split { .. } => {
+                    descendant(&change.pool)
+                }
             },
             // A batch's operations are checked as they run, and a reclaim always writes.
             Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
@@ -317,11 +318,19 @@ impl State {
         }
     }
 
-    /// A repeated claim is judged by the pool that it is in.
+    /// A repeated claim is judged by the pool that it is in. Another request under its name gets the usual conflict.
     fn check_claim_source(&self, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
-        match (&spec.from, self.pool_of_claim(limit, &spec.name)) {
+        let may_repeat = |id: &AllocationId| {
+            spec.recovery
+                || spec.exported.is_some()
+                || self.first_differing_claim_field(*id, spec).is_none()
+        };
+        match (
+            &spec.from,
+            self.find_claim(limit, &spec.name).filter(may_repeat),
+        ) {
             (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
-            (_, Some(id)) => self.check_any_inside(limit, &[id]),
+            (_, Some(id)) => self.check_any_inside(limit, &[self.tables.allocation(id).pool]),
             (ClaimFrom::Pool(pool), None) => self.check_named_pool(limit, pool),
             // A selector skips the other pools.
             (ClaimFrom::Selector(_), None) => Ok(()),
@@ -339,7 +348,10 @@ impl State {
     }
 
     fn check_named_claim(&self, limit: &PoolLimit, name: &Name) -> Result<(), Rejection> {
-        self.check_any_inside(limit, self.pool_of_claim(limit, name).as_slice())
+        let pool = self
+            .find_claim(limit, name)
+            .map(|id| self.tables.allocation(id).pool);
+        self.check_any_inside(limit, pool.as_slice())
     }
 
     fn check_named_pool(&self, limit: &PoolLimit, pool: &PoolRef) -> Result<(), Rejection> {
@@ -357,9 +369,8 @@ impl State {
         }
     }
 
-    fn pool_of_claim(&self, limit: &PoolLimit, name: &Name) -> Option<PoolId> {
-        let id = self.claim_find(self.tenant_find_or_reject(&limit.tenant).ok()?, name)?;
-        Some(self.tables.allocation(id).pool)
+    fn find_claim(&self, limit: &PoolLimit, name: &Name) -> Option<AllocationId> {
+        self.claim_find(self.tenant_find_or_reject(&limit.tenant).ok()?, name)
     }
 }
 

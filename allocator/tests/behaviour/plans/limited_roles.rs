@@ -106,12 +106,15 @@ fn a_limited_user_changes_only_the_claims_of_its_pools() {
             release_operation("theirs", None),
         ]
     };
-    let cases: [(TestCommand, &str); 12] = [
+    let cases: [(TestCommand, &str); 13] = [
         (claim_request("a", "lab", "32").into(), "ok"),
         (claim_request("b", "web", "32").into(), "Outside web"),
         (claim_request("b", "site", "32").into(), "Outside site"),
-        // A retry would return the other team's address.
-        (claim_request("theirs", "lab", "").into(), "Outside web"),
+        (claim_request("theirs", "web", "").into(), "Outside web"),
+        (
+            claim_request("theirs", "lab", "").into(),
+            "claim_mismatch theirs pool",
+        ),
         (release_request("theirs", None).into(), "Outside web"),
         (claim_edit_command("theirs", vec![]).into(), "Outside web"),
         (
@@ -148,7 +151,7 @@ fn a_limited_operator_manages_only_what_lies_below_its_pool() {
         ..change
     };
     let to_web = || move_change("k", place_under_parent("web"), true);
-    let cases: [(TestCommand, &str); 17] = [
+    let cases: [(TestCommand, &str); 18] = [
         (child_pool_spec("k", "lab", "10.0.1.0/28").into(), "ok"),
         (child_pool_spec("j", "site", "28").into(), "Outside site"),
         (root_pool_spec("j", "10.1.0.0/24").into(), "TenantWide"),
@@ -170,8 +173,12 @@ fn a_limited_operator_manages_only_what_lies_below_its_pool() {
         (resize_change("lab", "10.0.1.0/25").into(), "ListedPool lab"),
         (pool_delete_command("lab").into(), "ListedPool lab"),
         (merge_change("lab", "web").into(), "plan_blocked"),
-        (to_web().into(), "ListedPool lab"),
-        (preview(to_web()).into(), "ListedPool lab"),
+        (
+            move_change("k", place_at_space_root("red"), true).into(),
+            "TenantWide",
+        ),
+        (to_web().into(), "Outside web"),
+        (preview(resize_change("k", "10.0.1.0/27")).into(), "ok"),
         (
             insert_change("i", place_under_parent("lab"), "10.0.1.0/26").into(),
             "ok",

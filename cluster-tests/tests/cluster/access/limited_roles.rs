@@ -53,7 +53,7 @@ async fn a_token_for_one_pool_reads_the_tenant_and_writes_only_there() -> Result
         .expect(403)?;
     ensure!(
         refused["detail"]
-            == "Your role user in tenant acme is limited to the pool lab. This request would use or change the pool web.",
+            == "In tenant acme you may change claims only within the pool lab. This request would use or change the pool web.",
         "{refused}"
     );
     let release = json!({ "owner": "anyone", "asOfRevision": 1 });

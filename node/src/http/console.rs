@@ -88,6 +88,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "pages/search.js"
     "pages/sign-in.js"
     "pages/site-scope.js"
+    "pages/subnets-csv.js"
     "pages/subnets-table.js"
     "pages/subnets.js"
     "state/actors.js"

@@ -29,6 +29,19 @@ def download(page, directory):
         return path, list(csv.DictReader(file))
 
 
+def plan_of(cluster, tenant):
+    """What must be equal in a copy, by pool."""
+    fields = ["parent", "description", "dhcpRanges", "exclude", "labels", "parameters"]
+    return {
+        pool["name"]: (
+            [pool.get(field) for field in fields],
+            [(one["cidr"], one.get("gateway")) for one in pool["status"]["cidrs"]],
+            pool["status"]["capacity"],
+        )
+        for pool in cluster.request("GET", f"tenants/{tenant}/pools")["items"]
+    }
+
+
 @pytest.fixture
 def site(cluster, tenant):
     """The site `berlin` with three subnets, one of them in a building, and a host in each. `lan` has a claim, too."""
@@ -85,10 +98,14 @@ def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
 
 @pytest.mark.usefixtures("site")
 def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path):
+    exclusions = ["10.1.200.240-10.1.200.250", {"addresses": "10.1.200.7", "reason": "a; b"}]
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lab", {"exclude": exclusions, "gateway": "10.1.200.254"})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lab", {"gateway": "10.1.200.253"})
     page = visit(f"{tenant}/pools/berlin?tab=subnets", "viewer")
     expect(column(page, "Name")).to_have_text(["office", "voice", "lab"])
     subnets_file, subnets = download(page, tmp_path)
-    assert (subnets[0]["Note"], subnets[0]["Free"]) == ('\'=1+1, "Büro"', "152")
+    office = next(row for row in subnets if row["name"] == "office")
+    assert (office["description"], office["free"]) == ('\'=1+1, "Büro"', "152")
     follow(page, "All hosts")
     expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
     follow(page, "Name")
@@ -104,17 +121,25 @@ def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path)
     cluster.request("POST", "tenants", {"name": copy})
     for file in [subnets_file, hosts_file]:
         cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")
-    pools = {pool["name"]: pool for pool in cluster.request("GET", f"tenants/{copy}/pools")["items"]}
-    resolved = {name: [(one["cidr"], one.get("gateway")) for one in pool["status"]["cidrs"]] for name, pool in pools.items()}
-    assert resolved == {
-        "office": [("10.1.9.0/24", "10.1.9.1")],
-        "voice": [("10.1.10.0/29", None)],
-        "lab": [("10.1.200.0/24", None)],
-    }
-    assert (pools["office"]["description"], pools["office"]["status"]["blocks"]["available"]) == ('=1+1, "Büro"', "152")
+    original = plan_of(cluster, tenant)
+    assert plan_of(cluster, copy) == {name: original[name] for name in ["berlin", "annex", "office", "voice", "lab"]}
     old, new = (cluster.request("GET", f"tenants/{one}/claims/pc") for one in [tenant, copy])
     assert (new["labels"], new["owner"], new["description"]) == (old["labels"], "it", "@desk")
     assert new["status"]["allocatedCIDR"] == old["status"]["allocatedCIDR"]
+
+
+@pytest.mark.usefixtures("site")
+def test_a_subnet_is_exported_without_its_site(visit, cluster, tenant, tmp_path):
+    routes = [{"dst": "192.0.2.0/24", "gw": "10.1.9.5"}]
+    cluster.request("PATCH", f"tenants/{tenant}/pools/berlin", {"routes": routes})
+    page = visit(f"{tenant}/subnets?text=office", "viewer")
+    expect(column(page, "Name")).to_have_text(["office"])
+    file, _ = download(page, tmp_path)
+    copy = f"{tenant}-copy"
+    cluster.request("POST", "tenants", {"name": copy})
+    cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")
+    old, new = (cluster.request("GET", f"tenants/{one}/pools/office") for one in [tenant, copy])
+    assert (new["routes"], new["status"]["capacity"]["reserved"]) == (routes, old["status"]["capacity"]["reserved"])
 
 
 def test_a_long_list_of_hosts_is_read_again_on_demand(visit, cluster, tenant):

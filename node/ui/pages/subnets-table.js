@@ -8,10 +8,11 @@ import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { matcher } from "../lib/match.js";
-import { fullness, isNearlyFull, isOnlyDivided, parentOf, vlanOf } from "../state/pools.js";
+import { fullness, isNearlyFull, isOnlyDivided, vlanOf } from "../state/pools.js";
 import { freeSubnets, meter, poolLink } from "../widgets/parts.js";
 import { sortedTable } from "../widgets/sorted-table.js";
 import { siteScope } from "./site-scope.js";
+import { subnetColumns } from "./subnets-csv.js";
 
 /** @type {Column<Pool>[]} */
 const COLUMNS = [
@@ -56,20 +57,9 @@ export function subnetsTable(tenant, site, sites) {
       const { members, missing } = scope.resolve(params);
       return { rows: members.filter(selector(params)), missing };
     },
-    // `ipamctl import` reads this as an address plan, and finds each subnet's parent by its CIDR.
-    csv: () => ({
-      Name: (pool) => pool.name,
-      Subnet: (pool) => pool.status.allocatedCIDRs.join("; "),
-      VLAN: vlanOf,
-      Gateway: (pool) => gateways(pool).join("; "),
-      "DHCP range": (pool) => pool.dhcpRanges?.join("; "),
-      Used: (pool) => String(used(pool)),
-      Free: (pool) => String(free(pool)),
-      Fullness: (pool) => pool.status.fullness,
-      Note: (pool) => pool.description,
-      "Parent pool": (pool) => parentOf(pool)?.name,
-      Space: (pool) => pool.status.space,
-    }),
+    // An unfiltered file has the sites too, so that an import rebuilds the plan.
+    downloaded: (params) => (params.text || params.show ? params : { ...params, show: "sites" }),
+    csv: (params) => subnetColumns(scope.resolve(params).members.filter(selector(params)), { used, free }),
   });
   return { element, update };
 }

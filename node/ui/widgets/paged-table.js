@@ -32,7 +32,8 @@ import { notice, syncCheckboxes, table, toast } from "./parts.js";
  * @property {HTMLElement} [menu] Shown next to the download button.
  * @property {HTMLElement} [toolbar] Shown above the rows.
  * @property {(rows: Row[]) => HTMLElement} draw
- * @property {() => Record<string, (row: Row) => string | number | undefined>} csv
+ * @property {(filters: Params) => Params} [downloaded] The filters of the CSV file, if they differ from those on screen.
+ * @property {(filters: Params) => Record<string, (row: Row) => string | number | undefined>} csv
  */
 
 export const PAGE_ROWS = 50;
@@ -75,8 +76,8 @@ export function pagedTable(spec) {
   }
 
   async function saveCsv() {
-    const wanted = filters;
-    const columns = spec.csv();
+    const wanted = spec.downloaded?.(filters) ?? filters;
+    const columns = spec.csv(wanted);
     const parts = [new Blob([record(Object.keys(columns))])];
     save.disabled = true;
     try {

@@ -36,6 +36,7 @@ import { table } from "./parts.js";
  * @property {string} order The id of the column that orders the rows by default.
  * @property {(filters: Params) => Promise<{rows: Row[], missing?: string}>} select The rows that match. `missing` says
  *   which others could not be read.
+ * @property {TableSpec<Row>["downloaded"]} [downloaded]
  * @property {TableSpec<Row>["csv"]} csv
  */
 

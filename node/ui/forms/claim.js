@@ -21,7 +21,7 @@ import { offerUndo } from "./restore.js";
 import { ANNOTATIONS, GRACE, LABELS, MANAGER, NOTE, RECLAIM_POLICY, settingFields, settingsEdit } from "./settings.js";
 
 /** @type {Field} */
-const OWNER = { name: "owner", label: "Owner", placeholder: "optional, such as team/host" };
+const OWNER = { name: "owner", label: "Owner", placeholder: "optional, without spaces, such as team/host" };
 /** @type {Setting} */
 const LEASE = { name: "ttlSeconds", label: "Lease", kind: "duration", flag: "ttl", advanced: true };
 /** @type {Setting[]} With the owner, the DNS name and the MAC address, these are the API's editable fields, as a test checks. */

@@ -11,6 +11,7 @@ import { tenantPath } from "../state/api.js";
 import { furtherName, hostName } from "../state/dual-stack.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
+import { hasRole } from "../state/session.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { inSequence, openDialog, refusal } from "./form.js";
@@ -64,6 +65,7 @@ export function moveClaim(tenant, claim) {
   /** @type {[string, string][]} */
   const options = [...pools.byName.values()]
     .filter(({ status }) => ip.prefix(status.allocatedCIDRs[0] ?? "").bits === bits)
+    .filter(({ name }) => hasRole("user", tenant, name))
     .map(({ name, status }) => [name, `${name} · ${status.allocatedCIDRs[0]}`]);
   const label = length === bits ? "New address" : "New block";
   let hasTarget = false;

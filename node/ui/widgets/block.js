@@ -141,6 +141,7 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
       const source = poolOf(status.pool);
       return source && canAddHost(tenant, source);
     });
+    const fixed = others.filter((other) => !editable.includes(other)).map(({ status }) => ip.short(status.allocatedCIDR));
     const isSingleStack = pool && isHost(claim) && others.length === 0 && otherSubnets(tenant, pool).length > 0;
     return [
       button("Edit", () => editClaim(tenant, claim, editable)),
@@ -151,6 +152,7 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
       isSingleStack &&
         !claim.status.manager &&
         button(`Add an ${otherName(pool)} address…`, () => addSecondAddress(tenant, pool, claim)),
+      fixed.length > 0 && h("small", {}, `These do not change ${fixed.join(", ")}, which is in a pool where you have no role.`),
     ];
   }
   if (pool && allocation?.reservedAs) {

@@ -137,7 +137,7 @@ async fn plan_and_dry_run_send_only_dry_run_requests() {
             "1 to create, 1 to change, 1 unchanged, 3 to delete, 0 failed\n"
         );
     }
-    let harmless = |line: &String| line.starts_with("GET ") || line.contains("?dryRun=true");
+    let harmless = |line: &String| line.starts_with("GET ") || line.contains("dryRun=true");
     assert!(
         node.requests().iter().all(harmless),
         "{:?}",

@@ -124,6 +124,13 @@ impl ImportTable {
         next: Option<&[String]>,
         is_after_gap: bool,
     ) -> bool {
+        // Fewer cells right below headings are the titles of sections.
+        if self.len() == 0
+            && headings::count_non_empty_cells(headings)
+                < headings::count_non_empty_cells(&self.headings)
+        {
+            return false;
+        }
         // A table without addresses may follow directly, if it repeats a heading.
         let Some(next) = next else {
             return headings
@@ -153,12 +160,40 @@ impl ImportTable {
                 }))
     }
 
-    /// The name of a column in messages and `--column`.
+    /// The heading of a column, or else its position.
     pub(crate) fn heading(&self, column: usize) -> String {
         match self.headings.get(column) {
             Some(heading) if !heading.is_empty() => heading.clone(),
-            _ => format!("column {}", self.first_column + column + 1),
+            _ => self.position(column),
         }
+    }
+
+    pub(crate) fn position(&self, column: usize) -> String {
+        format!("column {}", self.first_column + column + 1)
+    }
+
+    /// The name by which `--column` refers to this column and to no other one of the table.
+    pub(crate) fn flag_name(&self, column: usize) -> String {
+        let heading = self.heading(column);
+        let same = self
+            .headings
+            .iter()
+            .filter(|it| headings::is_same_heading(it, &heading));
+        if self.origin == TableSource::Sheet && same.count() > 1 {
+            return format!("{heading} ({})", self.position(column));
+        }
+        heading
+    }
+
+    /// The positions of the columns that have cells but no heading.
+    pub(crate) fn positions_without_heading(&self) -> impl Iterator<Item = String> {
+        let is_filled = |at: usize| {
+            let mut rows = 0..self.len().min(HEADING_SEARCH_ROWS);
+            rows.any(|row| self.cells(row).get(at).is_some_and(|it| !it.is_empty()))
+        };
+        (0..self.headings.len())
+            .filter(move |at| self.headings[*at].is_empty() && is_filled(*at))
+            .map(|at| self.position(at))
     }
 }
 

@@ -122,7 +122,7 @@ const KNOWN_HEADINGS: &[(&str, ColumnMeaning)] = &[
 const HEADING_HINT_WORDS: &[(&str, ColumnMeaning)] = &[
     ("gateway", ColumnMeaning::Gateway),
     (
-        "dns nameserver nameservers domainnameservers resolver ntp wins syslog tftp nextserver dhcpserver dhcpmembers relay helper nexthop broadcast diffusion wildcard usable useable assignable available free",
+        "dns nameserver nameservers domainnameservers resolver ntp wins syslog tftp nextserver dhcpserver dhcpmembers relay helper nexthop broadcast diffusion wildcard usable useable utilisable utilizable assignable available free",
         ColumnMeaning::Reference,
     ),
     (
@@ -239,16 +239,17 @@ pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
         || (words.split(' ')).any(|word| word.len() > 4 && whole.contains(word))
 }
 
+pub(crate) fn is_same_heading(one: &str, other: &str) -> bool {
+    let plain = normalize_heading(one);
+    one == other || (!plain.is_empty() && plain == normalize_heading(other))
+}
+
 /// The field that `--column` gives a heading.
 pub(crate) fn column_flag_override<'a>(
     heading: &str,
     stated: &'a [(String, String)],
 ) -> Option<&'a str> {
-    let is_it = |existing: &str| match normalize_heading(existing).as_str() {
-        "" => existing == heading,
-        existing => existing == normalize_heading(heading),
-    };
-    let found = stated.iter().find(|(existing, _)| is_it(existing));
+    let found = stated.iter().find(|(it, _)| is_same_heading(it, heading));
     found.map(|(_, field)| field.as_str())
 }
 
@@ -363,16 +364,11 @@ pub(crate) fn is_header_row(cells: &[String], stated: &[(String, String)]) -> bo
     known.is_some_and(|known| known > 1 && known * 2 > count_non_empty_cells(cells))
 }
 
-/// Whether a row without addresses could be unknown headings: it has three or more cells, none empty or a number.
+/// Whether a row without addresses could be unknown headings: it has only words, three or more unless one is for addresses.
 pub(crate) fn may_be_unknown_header_row(cells: &[String]) -> bool {
-    let count = count_non_empty_cells(cells);
-    let is_word = |cell: &String| cell.starts_with(char::is_alphabetic) || cell == "#";
-    count > 2
-        && cells
-            .iter()
-            .skip_while(|cell| cell.is_empty())
-            .take(count)
-            .all(is_word)
+    let is_word = |it: &String| it.is_empty() || it.starts_with(char::is_alphabetic) || it == "#";
+    cells.iter().all(is_word)
+        && count_non_empty_cells(cells) + count_known_headings(cells, &[]).min(1) > 2
 }
 
 /// Whether any cell consists of addresses.
@@ -383,7 +379,7 @@ pub(crate) fn has_address_cell(cells: &[impl AsRef<str>]) -> bool {
     })
 }
 
-fn count_non_empty_cells(cells: &[String]) -> usize {
+pub(crate) fn count_non_empty_cells(cells: &[String]) -> usize {
     cells.iter().filter(|cell| !cell.is_empty()).count()
 }
 

@@ -76,6 +76,13 @@ impl LastOctetColumns {
         let title = title.map(|network| (network, false));
         let Some((network, has_length)) = title.or_else(|| find_network_in_name(name)) else {
             let (line, heading) = (head[at].line, &head[at].cells[columns[0]]);
+            // Under `Host`, numbers that are not in order count the hosts.
+            let numbers = head[at..]
+                .iter()
+                .filter_map(|row| parse_octet(row.cells.get(columns[0])?));
+            if normalize_heading(heading) == "host" && !numbers.is_sorted() {
+                return Ok(None);
+            }
             let reason = format!(
                 "line {line}: column {heading:?} has only last octets, and their network is unknown. Write a /24 or smaller network above the headings, or add --column '{heading}=ignore' if they are not addresses"
             );

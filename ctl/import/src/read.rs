@@ -225,7 +225,12 @@ fn read_csv_table(
     let first = first.unwrap_or_else(|| "nothing".to_owned());
     match start {
         Some(TableStart::Headings(at)) if native_format::can_stream_rows(&head[at].cells) => {
-            let columns = native_format::NativeColumns::from_headings(&head[at].cells, stated);
+            let by_position = head[at].cells.iter().zip(1..).filter_map(|(heading, nth)| {
+                let field = headings::column_flag_override(&format!("column {nth}"), stated)?;
+                Some((heading.clone(), field.to_owned()))
+            });
+            let stated: Vec<_> = by_position.chain(stated.iter().cloned()).collect();
+            let columns = native_format::NativeColumns::from_headings(&head[at].cells, &stated);
             let columns = columns.map_err(|reason| CliError::File(format!("{name}: {reason}")))?;
             for row in head[..at]
                 .iter()

@@ -11,6 +11,7 @@ mod edits;
 mod exit_codes;
 mod host_labels;
 mod import_cases;
+mod import_columns;
 mod import_export;
 mod import_plan;
 mod import_random;

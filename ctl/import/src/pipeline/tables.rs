@@ -31,9 +31,7 @@ impl ImportPipeline<'_> {
         for (location, parsed) in self.sheets.parse_native_pool_rows(self.context.tenant()?) {
             self.process_parsed_row(location, parsed).await?;
         }
-        let queued = self
-            .sheets
-            .resolve_rows(&mut self.spaces.pools, &self.import.columns);
+        let queued = self.sheets.resolve_rows(&mut self.spaces.pools);
         let mut stops = self.sheets.unreadable_row_messages();
         // `compare` only reads.
         if !self.import.accepts_text {
@@ -86,7 +84,7 @@ impl ImportPipeline<'_> {
             return Err(CliError::File(reason.to_owned()));
         }
         if self.import.accepts_text {
-            self.sheets.notes = self.sheets.column_remarks(&self.import.columns);
+            self.sheets.notes = self.sheets.column_remarks();
         } else {
             self.ready_steps
                 .extend(account.summary.into_iter().map(ImportStep::Note));

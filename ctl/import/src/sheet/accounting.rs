@@ -351,7 +351,7 @@ impl ImportTables {
                     }
                 }
                 AddressOutcome::Dropped(table, column) => {
-                    let heading = self.tables[table].grid.heading(column);
+                    let heading = self.tables[table].grid.flag_name(column);
                     account.fatal_errors.push(format!(
                         "{at}: column {heading:?} has {names}, which would not become a pool. Give each network a row of its own, or add --column '{heading}=ignore'"
                     ));

@@ -1,5 +1,7 @@
 //! Recognizes columns and ranges that only show where a network begins and ends. They are not addresses in use.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
 
 use super::classify::{ClassificationBasis, ClassifiedColumns};
@@ -71,6 +73,7 @@ impl ClassifiedColumns {
             let is_usable = column.meaning == Reference
                 && heading_has_any_word(&column.heading, "usable useable assignable");
             *at != networks
+                && !column.content.has_only_networks()
                 && column.basis != ClassificationBasis::Flag
                 && (is_usable || matches!(column.meaning, Other | First | Last))
         };
@@ -85,6 +88,28 @@ impl ClassifiedColumns {
             self.columns[first].set_guessed_meaning(First);
             self.columns[last].set_guessed_meaning(Last);
             self.pairs.push((first, last));
+        }
+        // One column may have both ends, in one cell or in two rows.
+        for (at, column) in self.columns.iter_mut().enumerate() {
+            if column.meaning != Other {
+                continue;
+            }
+            let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
+            for row in &rows {
+                block = network(row, networks).or(block);
+                for item in address::scan_for_addresses(row.get(at).unwrap_or(&"")).items {
+                    ends.entry(block).or_default().insert(item.span().first);
+                }
+            }
+            let are_bounds = ends.iter().all(|(block, ends)| {
+                matches!((block, &Vec::from_iter(ends)[..]), (Some(block), &[&first, &last])
+                    if block.contains_address(first)
+                        && block.contains_address(last)
+                        && covers_whole_network(AddressSpan { first, last }, *block, |_| false))
+            });
+            if are_bounds && !ends.is_empty() {
+                column.set_guessed_meaning(Reference);
+            }
         }
     }
 }

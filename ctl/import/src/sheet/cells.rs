@@ -10,7 +10,8 @@ use crate::address::{self, AddressItem, AddressSpan};
 use crate::columns::parse_integer_cell;
 use crate::grid::TableSource;
 use crate::headings::{
-    ColumnMeaning, NETWORK_LOCATION_LABELS, normalize_heading, word_list_contains,
+    ColumnMeaning, NETWORK_LOCATION_LABELS, known_heading_meaning, normalize_heading,
+    word_list_contains,
 };
 use crate::skip_reason::SkipReason;
 
@@ -109,7 +110,8 @@ impl ClassifiedTable {
                 .or_else(|| self.group_bound_named_in_text(&cells)),
             ..RowAddresses::default()
         };
-        if let Err(reason) = self.read_row_addresses(row, &cells, &mut record) {
+        let read = self.read_row_addresses(row, &cells, &mut record);
+        if let Err(reason) = read.and_then(|()| self.require_well_formed_addresses(&cells)) {
             // A row that says it is free needs no valid address.
             let free = self
                 .reason_row_is_unused(&cells, false)
@@ -309,7 +311,11 @@ impl ClassifiedTable {
     fn read_secondary_addresses(&self, cells: &RowCells<'_>, parts: &mut Vec<RowAddressSpan>) {
         let further = cells.with_meaning(&ColumnMeaning::Network).skip(1);
         for (column, cell) in further.chain(cells.with_meaning(&ColumnMeaning::Other)) {
+            // The row's network may be in any column of networks.
             let is_sure = self.columns.has_unknown_headings
+                || (parts.is_empty()
+                    && self.columns.columns[column].content.has_only_networks()
+                    && self.columns.has_column_meaning(&ColumnMeaning::Network))
                 || self.columns.columns[column].basis != ClassificationBasis::Content;
             let has_mask = self
                 .columns
@@ -468,6 +474,12 @@ impl ClassifiedTable {
                     cell.chars().all(char::is_alphabetic) && !is_no(cell) && !is_free_status(cell)
                 }
                 ColumnMeaning::Unknown | ColumnMeaning::Other if !columns.has_holder_column => true,
+                // A number in place of a name.
+                ColumnMeaning::Unknown
+                    if known_heading_meaning(&column.heading) == Some(ColumnMeaning::Name) =>
+                {
+                    true
+                }
                 // "Available: no", "In use: 1".
                 ColumnMeaning::Unknown if is_no(cell) => {
                     is_free_status(&column.heading)

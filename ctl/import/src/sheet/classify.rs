@@ -27,6 +27,8 @@ pub(super) struct ClassifiedColumn {
     pub(super) meaning: ColumnMeaning,
     pub(super) basis: ClassificationBasis,
     pub(super) heading: String,
+    /// The field that `--column` gives it.
+    pub(super) flag: Option<String>,
     /// The heading as the key of a label.
     pub(super) key: String,
     pub(super) content: ColumnStatistics,
@@ -69,8 +71,10 @@ impl ClassifiedColumns {
         let is_table = !matches!(grid.origin, TableSource::Title | TableSource::FreeText);
         if is_table {
             let has_addresses = columns.columns.iter().any(|one| one.content.addresses > 0);
-            let has_networks = columns.has_column_meaning(&ColumnMeaning::Network)
-                && !columns.has_column_meaning(&ColumnMeaning::Address);
+            // If each of several rows has another network, a number under `Host` is a count.
+            let has_networks = columns.columns.iter().any(|one| {
+                one.meaning == ColumnMeaning::Network && one.content.distinct < grid.len().max(3)
+            }) && !columns.has_column_meaning(&ColumnMeaning::Address);
             for column in columns.columns.iter_mut().filter(|_| has_addresses) {
                 column.reclassify_by_content(has_networks);
             }
@@ -286,44 +290,6 @@ impl ClassifiedColumns {
             self.columns[count].set_guessed_meaning(ColumnMeaning::Ignored);
         }
     }
-
-    /// Without a column of names, the name is a device, a domain name, the text in a column `Subnet`, or the only text under a title.
-    fn choose_name_column(&mut self, grid: &ImportTable) {
-        if self.has_column_meaning(&ColumnMeaning::Name) {
-            return;
-        }
-        let device = ColumnMeaning::Label("device".to_owned());
-        let is_foreign = self.has_unknown_headings;
-        let is_under_title = grid.headings.iter().filter(|it| !it.is_empty()).count() == 1
-            && self
-                .columns
-                .iter()
-                .filter(|it| it.content.cells > 0)
-                .count()
-                == 2;
-        let is_name = |one: &&mut ClassifiedColumn| match &one.meaning {
-            ColumnMeaning::Unknown => {
-                let content = &one.content;
-                is_foreign
-                    && (content.is_majority(content.domain_names)
-                        || (is_under_title
-                            && content.numbers == 0
-                            && content.distinct == content.cells
-                            && content.cells > 0))
-            }
-            ColumnMeaning::Ignored => {
-                grid.origin == TableSource::Sheet
-                    && one.basis == ClassificationBasis::Content
-                    && one.content.cells > 0
-                    && one.content.distinct == one.content.cells
-                    && headings::known_heading_meaning(&one.heading) == Some(ColumnMeaning::Network)
-            }
-            meaning => *meaning == device && one.basis == ClassificationBasis::Heading,
-        };
-        if let Some(column) = self.columns.iter_mut().find(is_name) {
-            column.meaning = ColumnMeaning::Name;
-        }
-    }
 }
 
 impl ClassifiedColumn {
@@ -334,8 +300,8 @@ impl ClassifiedColumn {
         stated: &[(String, String)],
     ) -> Self {
         let heading = grid.heading(index);
-        let flagged =
-            headings::column_flag_override(&heading, stated).and_then(parse_column_meaning);
+        let flag = headings::column_flag_override(&grid.flag_name(index), stated)
+            .or(headings::column_flag_override(&heading, stated));
         let known = match (&grid.origin, headings::known_heading_meaning(&heading)) {
             (TableSource::Infoblox(_), _) if normalize_heading(&heading).starts_with("header") => {
                 Some(ColumnMeaning::Ignored)
@@ -354,7 +320,7 @@ impl ClassifiedColumn {
             }
             (_, known) => known,
         };
-        let (meaning, basis) = match (flagged, known) {
+        let (meaning, basis) = match (flag.and_then(parse_column_meaning), known) {
             (Some(meaning), _) => (meaning, ClassificationBasis::Flag),
             (None, Some(meaning)) => (meaning, ClassificationBasis::Heading),
             (None, None) => (ColumnMeaning::Unknown, ClassificationBasis::Content),
@@ -365,6 +331,7 @@ impl ClassifiedColumn {
             meaning,
             basis,
             heading,
+            flag: flag.map(str::to_owned),
             key: key.to_lowercase(),
             content,
         }

@@ -35,6 +35,10 @@ pub(super) struct ColumnStatistics {
     pub(super) masks: usize,
     pub(super) lengths: usize,
     pub(super) numbers: usize,
+    /// Numbers that may count hosts.
+    pub(super) small_numbers: usize,
+    /// Cells with letters.
+    words: usize,
     pub(super) macs: usize,
     pub(super) domain_names: usize,
     pub(super) states: usize,
@@ -83,6 +87,8 @@ impl ColumnStatistics {
             length.is_some() && scan.items.is_empty() && !cell.contains(' '),
         );
         add(&mut self.numbers, cell.parse::<f64>().is_ok());
+        add(&mut self.small_numbers, cell.parse::<u16>().is_ok());
+        add(&mut self.words, cell.contains(char::is_alphabetic));
         add(&mut self.macs, is_mac);
         add(
             &mut self.octet_ranges,
@@ -126,6 +132,15 @@ impl ColumnStatistics {
 
     pub(super) fn has_only_networks(&self) -> bool {
         self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
+    }
+
+    /// Whether it has words, and is not mainly one of addresses or states.
+    pub(super) fn is_text(&self) -> bool {
+        self.words > 0 && self.addresses * 2 < self.cells && self.states < self.cells
+    }
+
+    pub(super) fn is_varied(&self) -> bool {
+        self.is_majority(self.distinct)
     }
 
     /// Every row has a number or the same text here, so a cell says nothing about its own row.

@@ -75,7 +75,8 @@ impl ImportTables {
                 )
             });
             found.add(column.map(|it| &it.heading), self.location(*row), || {
-                let flag = other.map(|it| format!(", or add --column '{}=ignore'", it.heading));
+                let name = other.and(fault.column).map(|at| table.grid.flag_name(at));
+                let flag = name.map(|it| format!(", or add --column '{it}=ignore'"));
                 format!(
                     "{}. Correct or delete the row{}",
                     fault.text,
@@ -111,7 +112,7 @@ impl ImportTables {
                         self.find_left_free_in_cell(table, row, column, cell, pools)
                     {
                         let finding = findings
-                            .entry((number, table.grid.heading(column), stops))
+                            .entry((number, table.grid.flag_name(column), stops))
                             .or_insert_with(|| new_left_free_finding(table, column, stops));
                         if finding.examples.len() < EXAMPLE_ADDRESSES_MAX {
                             let space =
@@ -291,7 +292,7 @@ fn new_left_free_finding(
     column: usize,
     is_fatal: bool,
 ) -> AddressesLeftFree {
-    let heading = table.grid.heading(column);
+    let heading = table.grid.flag_name(column);
     let meaning = table.columns.columns.get(column).map(|it| &it.meaning);
     let advice = if meaning == Some(&ColumnMeaning::Address) {
         "Write it in full, or give it a row of its own".to_owned()

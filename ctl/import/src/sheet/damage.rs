@@ -1,5 +1,5 @@
-//! Detects rows that cannot be trusted: a spreadsheet has turned an address into a number, a date or an error, or the broadcast
-//! address contradicts the network.
+//! Detects rows that cannot be trusted: a spreadsheet has turned an address into a number, a date or an error, an address is
+//! mistyped, or the broadcast address contradicts the network.
 
 use allocator::prefix::Address;
 
@@ -40,6 +40,32 @@ impl ClassifiedTable {
                 "column {heading:?} has {cell}, {what} in place of an address; format the cell as text"
             );
             return Err(RowFault::new(at, text));
+        }
+        Ok(())
+    }
+
+    /// Fails if any column of addresses has a mistyped one.
+    pub(super) fn require_well_formed_addresses(
+        &self,
+        cells: &RowCells<'_>,
+    ) -> Result<(), RowFault> {
+        let is_checked = self.native.is_none() && self.is_hand_written();
+        for (at, cell) in cells.non_empty().filter(|_| is_checked) {
+            let column = &self.columns.columns[at];
+            // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
+            let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
+                && cell.matches(['.', ':']).count() > 1
+                && !cell.ends_with(['x', 'X', '*'])
+                && !cell.contains(' ')
+                && !cell.contains("/.")
+                && !address::is_mac(cell);
+            if resembles_address
+                && is_address_column(column)
+                && (column.basis != ClassificationBasis::Content
+                    || column.content.is_majority(column.content.mentions))
+            {
+                address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
+            }
         }
         Ok(())
     }

@@ -51,7 +51,7 @@ impl ImportTables {
             "delete this row if it stands for DHCP clients".to_owned()
         } else {
             let (heading, field) = (
-                table.grid.heading(column),
+                table.grid.flag_name(column),
                 column_flag_field_name(table, column),
             );
             format!("add --column '{heading}={field}' if that column has no fixed hosts")

@@ -24,6 +24,7 @@ mod free_rows;
 mod host_labels;
 mod leasable;
 mod mentions;
+mod name_column;
 mod names;
 mod networks;
 mod pairs;
@@ -37,7 +38,7 @@ mod text_rows;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use allocator::name::Name;
-use allocator::prefix::Prefix;
+use allocator::prefix::{Prefix, address_number};
 use ctl_core::failure::CliError;
 
 use assignment::AddressIntervalMap;
@@ -51,7 +52,9 @@ use super::address::{self, AddressSpan};
 use super::evidence::RowKind;
 use super::formats::kea;
 use super::grid::{ImportTable, TableSource};
-use super::headings::{ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, heading_has_any_word};
+use super::headings::{
+    ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, column_flag_override, heading_has_any_word,
+};
 use super::parsed_row::ParsedRow;
 use super::pools::ImportPoolIndex;
 use super::step::RowRef;
@@ -131,12 +134,24 @@ impl ImportTables {
             notes: Vec::new(),
         };
         let mut titles = None;
+        // A position means the columns without a heading, if any table has one there.
+        let unnamed: Vec<String> = grids
+            .iter()
+            .flat_map(ImportTable::positions_without_heading)
+            .collect();
         for grid in grids {
             if grid.origin == TableSource::Ignored {
                 sheets.ignored.push(grid);
                 continue;
             }
-            let mut table = ClassifiedTable::new(grid, sheets.row_count(), stated)?;
+            let by_position = (0..grid.headings.len()).filter_map(|at| {
+                let position = grid.position(at);
+                let field = column_flag_override(&position, stated)?;
+                (grid.origin == TableSource::Sheet && !unnamed.contains(&position))
+                    .then(|| (grid.flag_name(at), field.to_owned()))
+            });
+            let stated: Vec<_> = by_position.chain(stated.iter().cloned()).collect();
+            let mut table = ClassifiedTable::new(grid, sheets.row_count(), &stated)?;
             let file = table.grid.file.clone();
             if table.grid.origin == TableSource::Title {
                 titles = Some((file, table.networks_in_cells()));
@@ -195,18 +210,14 @@ impl ImportTables {
     }
 
     /// Reads the rows and decides which gets which addresses. The new pools are added to `pools` and returned, parents first.
-    pub(super) fn resolve_rows(
-        &mut self,
-        pools: &mut ImportPoolIndex,
-        stated: &[(String, String)],
-    ) -> Vec<UnvalidatedRequest> {
+    pub(super) fn resolve_rows(&mut self, pools: &mut ImportPoolIndex) -> Vec<UnvalidatedRequest> {
         for table in 0..self.tables.len() {
             self.read_table_entries(table);
         }
         self.drop_replaced_leases();
         self.classify_ambiguous_native_tables(pools);
         self.add_ha_partner_addresses(pools);
-        self.notes.extend(self.column_remarks(stated));
+        self.notes.extend(self.column_remarks());
         self.notes.extend(
             self.tables
                 .iter()
@@ -221,11 +232,11 @@ impl ImportTables {
     }
 
     /// Says which columns were guessed, and which are not read.
-    pub(super) fn column_remarks(&self, stated: &[(String, String)]) -> Vec<String> {
+    pub(super) fn column_remarks(&self) -> Vec<String> {
         let of = |table: &ClassifiedTable| {
             let file = table.grid.file.clone();
             table
-                .remarks(stated)
+                .remarks()
                 .into_iter()
                 .map(move |remark| format!("{file}: {remark}"))
         };
@@ -420,7 +431,7 @@ impl ImportTables {
             {
                 EntryDisposition::Dropped
             }
-            // Two addresses of one pool in a row may be the ends of a range.
+            // Two addresses of one pool in a row may be the ends of a range, unless nothing lies between them.
             AddressRole::Extra
                 if !heading_has_any_word(
                     &self
@@ -436,6 +447,7 @@ impl ImportTables {
                     .map(|other| &self.entries[other]);
                 let mut others = others.filter(|other| {
                     other.column != entry.column
+                        && address_number(other.span.first).abs_diff(address_number(first)) != 1
                         && !matches!(other.role, AddressRole::Gateway | AddressRole::Mentioned)
                 });
                 if others.any(|other| pool_of(other) == pool_of(entry)) {

@@ -332,7 +332,7 @@ impl ClassifiedTable {
     }
 
     /// Messages about its columns.
-    pub(super) fn remarks(&self, stated: &[(String, String)]) -> Vec<String> {
+    pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if matches!(self.grid.origin, TableSource::Title | TableSource::FreeText) {
             return remarks;
@@ -340,7 +340,7 @@ impl ClassifiedTable {
         let (mut ignored, mut guessed) = (Vec::new(), Vec::new());
         for (index, column) in self.columns.columns.iter().enumerate() {
             let heading = column.heading.as_str();
-            let field = headings::column_flag_override(heading, stated);
+            let field = column.flag.as_deref();
             let read_as = match (&self.native, &column.meaning) {
                 (Some(native), _) if native.fields[index].is_some() => continue,
                 _ if self.native_host_label(index).is_some() => continue,
@@ -351,6 +351,7 @@ impl ClassifiedTable {
                 (None, ColumnMeaning::Address) => "addresses",
                 (None, ColumnMeaning::Network) => "networks",
                 (None, ColumnMeaning::Mask) => "masks",
+                (None, ColumnMeaning::Name) => "names",
                 (Some(_), _) | (None, ColumnMeaning::Unknown | ColumnMeaning::Reference) => {
                     let is_blank =
                         self.grid.headings[index].is_empty() && column.content.distinct == 0;
@@ -378,8 +379,13 @@ impl ClassifiedTable {
         }
         if !ignored.is_empty() {
             let ignored = ignored.join(", ");
+            let name = if self.columns.has_column_meaning(&ColumnMeaning::Name) {
+                ""
+            } else {
+                "'HEADING=name' or "
+            };
             remarks.push(format!(
-                "ignored columns: {ignored}; --column 'HEADING=label:KEY' imports one"
+                "ignored columns: {ignored}; --column {name}'HEADING=label:KEY' imports one"
             ));
         }
         let native = self

@@ -28,7 +28,7 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
         read_text_file(Path::new("f"), text.as_bytes(), &options, &mut |_, _| true).unwrap();
     let mut sheets = ImportTables::new(grids, &stated, &space).unwrap();
     let mut pools = ImportPoolIndex::default();
-    let mut queued = sheets.resolve_rows(&mut pools, &stated);
+    let mut queued = sheets.resolve_rows(&mut pools);
     queued.extend(
         (0..sheets.row_count()).flat_map(|row| sheets.row_requests(row, &pools, &[], &tenant)),
     );
@@ -256,7 +256,7 @@ fn tables_with_german_or_unknown_headings_are_imported() {
     check_table_import(
         "VLAN,Address,Kamera\n7,10.6.0.3,hall\n,10.6.0.4,door\n,10.6.0.5,\n",
         &expect![[r#"
-            f: ignored columns: Kamera; --column 'HEADING=label:KEY' imports one
+            f: ignored columns: Kamera; --column 'HEADING=name' or 'HEADING=label:KEY' imports one
             2 claim {"cidr":"10.6.0.3/32","labels":{"vlan":"7"},"name":"import-10.6.0.3-32"}
             3 claim {"cidr":"10.6.0.4/32","name":"import-10.6.0.4-32"}
             4 skipped: it names no holder"#]],

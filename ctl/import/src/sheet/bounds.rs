@@ -89,25 +89,14 @@ impl ClassifiedColumns {
             self.columns[last].set_guessed_meaning(Last);
             self.pairs.push((first, last));
         }
-        // One column may have both ends, in one cell or in two rows.
         for (at, column) in self.columns.iter_mut().enumerate() {
-            if column.meaning != Other {
-                continue;
-            }
-            let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
-            for row in &rows {
-                block = network(row, networks).or(block);
-                for item in address::scan_for_addresses(row.get(at).unwrap_or(&"")).items {
-                    ends.entry(block).or_default().insert(item.span().first);
-                }
-            }
-            let are_bounds = ends.iter().all(|(block, ends)| {
-                matches!((block, &Vec::from_iter(ends)[..]), (Some(block), &[&first, &last])
-                    if block.contains_address(first)
-                        && block.contains_address(last)
-                        && covers_whole_network(AddressSpan { first, last }, *block, |_| false))
+            let cells = rows.iter().map(|row| {
+                (
+                    network(row, networks),
+                    row.get(at).copied().unwrap_or_default(),
+                )
             });
-            if are_bounds && !ends.is_empty() {
+            if column.meaning == Other && has_both_bounds(cells) {
                 column.set_guessed_meaning(Reference);
             }
         }
@@ -154,6 +143,24 @@ impl ClassifiedTable {
                 .any(|one| heading_has_any_word(&one.heading, "scope"))
             || texts.any(|(_, cell)| heading_has_any_word(cell, "dhcp reserv"))
     }
+}
+
+/// Whether the cells of a column have just the two ends of each network, in one row or in two. Each comes with its row's network.
+fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -> bool {
+    let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
+    for (network, cell) in cells {
+        block = network.or(block);
+        for item in address::scan_for_addresses(cell).items {
+            ends.entry(block).or_default().insert(item.span().first);
+        }
+    }
+    !ends.is_empty()
+        && ends.iter().all(|(block, ends)| {
+            matches!((*block, ends.len(), ends.first(), ends.last()), (Some(block), 2, Some(&first), Some(&last))
+                if block.contains_address(first)
+                    && block.contains_address(last)
+                    && covers_whole_network(AddressSpan { first, last }, block, |_| false))
+        })
 }
 
 /// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.

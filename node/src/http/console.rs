@@ -42,6 +42,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "forms/paste-addresses.js"
     "forms/paste-columns.js"
     "forms/paste-hosts.js"
+    "forms/paste-names.js"
     "forms/paste-sheet.js"
     "forms/paste-subnets.js"
     "forms/paste-words.js"

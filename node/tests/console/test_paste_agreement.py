@@ -162,9 +162,9 @@ def test_other_tables_are_refused_with_a_pointer_to_the_import(comparison):
 
 def test_the_console_has_the_word_lists_of_the_import():
     def lists(text):
-        return set(re.findall(r'"([a-z\d]+(?: [a-z\d]+){3,})"', text))
+        return set(re.findall(r'"([^\W_A-Z]+(?: [^\W_A-Z]+){3,})"', text))
 
-    console = lists((ROOT / "node/ui/forms/paste-words.js").read_text())
+    console = lists("".join((ROOT / f"node/ui/forms/paste-{part}.js").read_text() for part in ("words", "names")))
     importer = "".join(file.read_text() for file in (ROOT / "ctl/import/src").rglob("*.rs"))
     assert len(console) > 15 and console <= lists(importer)
     for table in "KNOWN_HEADINGS", "LABEL_SYNONYMS":

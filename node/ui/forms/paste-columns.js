@@ -9,6 +9,7 @@
 
 import { parseDnsName, parseMac } from "../lib/host.js";
 import { findMention, networkOf, readMask, readSpans } from "./paste-addresses.js";
+import { areCounts, findNameColumn, mostly } from "./paste-names.js";
 import { FREE_WORDS, isAmong, meaningOf, nameFrom, plain, USED_WORDS } from "./paste-words.js";
 
 /**
@@ -117,15 +118,8 @@ export function guessColumns(rows, headings, subject) {
     if (partner) for (const column of [best, partner]) Object.assign(column ?? {}, { meaning: "cidr" });
     else recognize(best, "cidr");
   }
-  const isDomain = (/** @type {string} */ cell) => /^[\w.-]*\.[a-z]{2,}$/i.test(cell);
-  recognize(
-    columns.find((column) => column.meaning === "label:device" || (!isNamed && unknown(isDomain).includes(column))),
-    "name",
-  );
-  // A column "Subnet" of words.
-  const isWords = (/** @type {Column} */ { meaning, heading, values }) =>
-    meaning === "ignore" && meaningOf(heading) === "network" && values.length > 0 && new Set(values).size === values.length;
-  recognize(columns.find(isWords), "name");
+  const hasHosts = subject === "cidr" && has("cidr");
+  recognize(findNameColumn(columns, { hasHeadings: Boolean(headings), hasHosts, isForeign: !isNamed }), "name");
   if (headings) return columns;
 
   // Without headings, `ipamctl import` needs a flag for each of these.
@@ -157,16 +151,12 @@ function correctMeaning(heading, values) {
   if (isLengths && (meaning === "network" || /mask|length|cidr/i.test(heading))) return "mask";
   if (isForAddresses && !values.some((cell) => /\d[.:]|::|^\d+$|^\/\d/.test(cell)))
     return meaning === "cidr" && values.length > 0 ? `label:${nameFrom(heading).toLowerCase()}` : "ignore";
+  if (meaning === "name" && areCounts(values)) return "";
   if (meaning) return meaning === "name" && isAddresses && REFERENCES.test(heading) ? "" : meaning;
   if (isAddresses && /gateway|\bgw\b/i.test(heading)) return "gateway";
   if (plain(heading) === "tag" && mostly(values, (cell) => isAmong(`${FREE_WORDS} ${USED_WORDS}`, cell))) return "state";
   if (/^(parent)?namespace(name)?$/.test(plain(heading))) return "space";
   return mostly(values, (cell) => /^\w+([:.-]\w+){2,}$/.test(cell) && parseMac(cell).value) ? "label:mac" : "";
-}
-
-/** @type {(values: string[], test: (cell: string) => unknown) => boolean} */
-function mostly(values, test) {
-  return values.filter((cell) => test(cell)).length > values.length / 2;
 }
 
 /**

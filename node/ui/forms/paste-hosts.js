@@ -200,7 +200,7 @@ function hasHolder(cells, { columns }) {
       return !needsFlag(column) && meaningOf(heading) === meaning && /^\p{L}+$/u.test(text) && !isNo && !isFree;
     if (meaning) return ["name", "description", "owner", "state"].includes(meaning);
     if (/dns|ntp/i.test(heading) && readSpans(text).length > 0) return false;
-    if (!hasHolders) return true;
+    if (!hasHolders || meaningOf(heading) === "name") return true;
     if (isNo) return isAmong(`${FREE_WORDS} inactive`, heading);
     if (isFree || (isAmong(YES_WORDS, text) && isAmong(FREE_WORDS, heading))) return false;
     // A column with a number or the same text in every row says nothing about one of them.

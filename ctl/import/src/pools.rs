@@ -7,11 +7,57 @@ use allocator::name::Name;
 use allocator::prefix::{Address, Family, Prefix};
 use api::requests::PoolCreate;
 use api::views::Pool;
+use serde_json::{Value, json};
 
 use crate::address::AddressSpan;
 use crate::dhcp_ranges::PoolDhcpRanges;
 use crate::evidence::Evidence;
 use crate::skip_reason::SkipReason;
+
+/// A field of a pool that a sheet can state.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PoolFact {
+    Gateway,
+    Name,
+    Description,
+    Owner,
+    Label(String),
+}
+
+impl PoolFact {
+    pub(crate) fn vlan() -> Self {
+        Self::Label("vlan".to_owned())
+    }
+
+    /// The facts in the fields of a pool or a row, except the gateway.
+    pub(crate) fn all_in(fields: &Value) -> BTreeMap<Self, String> {
+        let labels = fields["labels"].as_object().into_iter().flatten();
+        let labels = labels.map(|(key, value)| (Self::Label(key.clone()), value));
+        let others = [
+            (Self::Name, &fields["name"]),
+            (Self::Description, &fields["description"]),
+            (Self::Owner, &fields["owner"]),
+            (Self::Owner, &fields["annotations"]["owner"]),
+            (Self::vlan(), &fields["parameters"]["vlan"]),
+        ];
+        let texts = labels
+            .chain(others)
+            .filter_map(|(fact, it)| Some((fact, it.as_str()?.to_owned())));
+        texts.filter(|(_, text)| !text.is_empty()).collect()
+    }
+}
+
+impl std::fmt::Display for PoolFact {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Gateway => "gateway",
+            Self::Name => "name",
+            Self::Description => "description",
+            Self::Owner => "owner",
+            Self::Label(key) => key,
+        })
+    }
+}
 
 /// One block of a pool.
 #[derive(Debug, Clone)]
@@ -24,6 +70,7 @@ pub(crate) struct PoolBlock {
     /// The subnet whose network and broadcast addresses the pool reserves.
     usable_only_subnet: Option<Prefix>,
     dhcp_ranges: PoolDhcpRanges,
+    facts: BTreeMap<PoolFact, String>,
     /// It does not exist yet.
     pub(crate) is_pending: bool,
     /// The files name its network.
@@ -42,6 +89,7 @@ impl PoolBlock {
             subnet: None,
             usable_only_subnet,
             dhcp_ranges: PoolDhcpRanges::default(),
+            facts: BTreeMap::new(),
             is_pending: true,
             is_declared: false,
         }
@@ -52,6 +100,7 @@ impl PoolBlock {
         let status = &pool.status;
         // A pool of wider blocks reserves no single addresses.
         let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
+        let facts = PoolFact::all_in(&json!(pool));
         status.allocated_cidrs.iter().map(move |block| {
             let resolved = status.cidrs.iter().find(|one| one.cidr == *block);
             let subnet = resolved
@@ -66,11 +115,19 @@ impl PoolBlock {
                     .filter(|_| pool.usable_only)
                     .map(|one| one.subnet.0),
                 dhcp_ranges: PoolDhcpRanges::of(pool),
+                facts: facts.clone(),
                 is_pending: false,
                 is_declared: false,
             };
             (block.0, known)
         })
+    }
+
+    pub(crate) fn fact(&self, fact: &PoolFact) -> Option<String> {
+        match fact {
+            PoolFact::Gateway => self.gateway.map(|it| it.to_string()),
+            _ => self.facts.get(fact).cloned(),
+        }
     }
 
     /// Why the pool reserves an address, if it does.
@@ -148,10 +205,13 @@ impl ImportPoolIndex {
             .or_insert(pool);
     }
 
-    /// Adds the ranges of a row to the existing or pending pool that has the block.
-    pub(crate) fn add_dhcp_ranges(&mut self, space: &Name, block: Prefix, row: &PoolCreate) {
+    /// Adds the ranges of a row to the existing or pending pool that has the block. A pending pool also gets the row's facts.
+    pub(crate) fn add_pool_row(&mut self, space: &Name, block: Prefix, row: &PoolCreate) {
         if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
             pool.dhcp_ranges.add_row(row);
+            if pool.is_pending && pool.name == row.name {
+                pool.facts = PoolFact::all_in(&json!(row));
+            }
         }
     }
 

@@ -13,6 +13,7 @@ mod host_labels;
 mod import_cases;
 mod import_columns;
 mod import_export;
+mod import_networks;
 mod import_plan;
 mod import_random;
 mod import_text;

@@ -10,14 +10,14 @@ use api::Problem;
 use api::diff::keep_legacy_keys;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label};
 use api::problem::Code;
-use api::requests::{Batch, BatchOperation, ClaimCreate};
+use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRename};
 use api::views::Claim;
 use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
 use super::run::{ImportRun, is_row_block_already_held};
 use crate::report::RowOutcome;
-use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix};
+use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix, default_claim_name};
 use crate::servers::is_same_host;
 use crate::split;
 use crate::step::{ImportStep, RowRef, is_name_of_row};
@@ -219,12 +219,15 @@ impl ImportRun<'_> {
             }
             return self.record_refused_row(location, problem);
         };
+        let is_unnamed = name.as_str() == default_claim_name(&location.cidr);
         // The original name is kept as an annotation if it differs.
-        let annotations = &mut claim.annotations.0;
-        let written = annotations.remove(ORIGINAL_NAME_ANNOTATION);
-        let written = written.unwrap_or_else(|| location.name.clone());
-        if written != name.as_str() {
-            annotations.insert(ORIGINAL_NAME_ANNOTATION.to_owned(), written);
+        if !is_unnamed {
+            let annotations = &mut claim.annotations.0;
+            let written = annotations.remove(ORIGINAL_NAME_ANNOTATION);
+            let written = written.unwrap_or_else(|| location.name.clone());
+            if written != name.as_str() {
+                annotations.insert(ORIGINAL_NAME_ANNOTATION.to_owned(), written);
+            }
         }
         let mut renamed = location.clone();
         renamed.name = name.to_string();
@@ -256,6 +259,11 @@ impl ImportRun<'_> {
                 self.pipeline.progress.note(&text);
                 self.record_created_claim(&renamed);
                 Ok(())
+            }
+            Err(client::Error::Refused(problem))
+                if problem.known_code() == Some(Code::AddressTaken) =>
+            {
+                Box::pin(self.retry_under_pre_edit_name(&renamed, claim, &problem)).await
             }
             Err(client::Error::Refused(problem)) => self.record_refused_row(&renamed, &problem),
             Err(error) => Err(error.into()),
@@ -291,19 +299,51 @@ impl ImportRun<'_> {
                 patch.remove("labels");
             }
         }
-        if patch.is_empty() || location.is_implied {
+        let unnamed = default_claim_name(&location.cidr);
+        let name = request
+            .name
+            .as_ref()
+            .filter(|it| existing.name.as_str() == unnamed && !it.starts_with(&unnamed));
+        if (patch.is_empty() && name.is_none()) || location.is_implied {
             self.report.record_outcome(location, RowOutcome::Unchanged);
             return Ok(());
         }
         if !self.import.update {
-            let fields: Vec<&str> = patch.keys().map(String::as_str).collect();
+            let fields = patch.keys().map(String::as_str);
+            let fields: Vec<&str> = name.map(|_| "name").into_iter().chain(fields).collect();
             return self.report.record_different(
                 location,
                 &fields.join(" and "),
                 &self.pipeline.progress,
             );
         }
-        self.edit_claim(location, existing, &patch).await
+        if !patch.is_empty() {
+            self.edit_claim(location, existing, &patch).await?;
+        }
+        let Some(name) = name.cloned() else {
+            return Ok(());
+        };
+        let rename = ClaimRename {
+            name,
+            generation: existing.status.generation,
+            marker: None,
+        };
+        match self
+            .client
+            .claim_rename(self.tenant, &existing.name, &rename)
+            .await
+        {
+            Ok(_) => self.report.record_outcome(location, RowOutcome::Changed),
+            Err(client::Error::Refused(problem)) => {
+                let (at, name, reason) = (location.at(), rename.name, &problem.detail);
+                self.print_note(&format!(
+                    "{at}: {unnamed} is not renamed to {name}: {reason}"
+                ));
+                self.report.record_outcome(location, RowOutcome::Different);
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 
     async fn edit_claim(

@@ -375,7 +375,7 @@ impl<'a> ImportPipeline<'a> {
                 .map(|it| it.subnet.0)
                 .or_else(|| new.pool.subnet.as_ref()?.parse().ok());
             self.spaces.pools.add_pending_pool(&space, block, pending);
-            self.spaces.pools.add_dhcp_ranges(&space, block, &new.pool);
+            self.spaces.pools.add_pool_row(&space, block, &new.pool);
         }
         Ok(())
     }

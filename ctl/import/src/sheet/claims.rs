@@ -19,7 +19,9 @@ use crate::grid::TableSource;
 use crate::headings;
 use crate::parsed_row::ParsedRow;
 use crate::pools::ImportPoolIndex;
-use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, add_annotation, sanitize_fields};
+use crate::sanitize_names::{
+    ORIGINAL_NAME_ANNOTATION, add_annotation, default_claim_name, sanitize_fields,
+};
 use crate::step::{ImportStep, RowRef};
 
 /// A request of a row, before validation.
@@ -148,8 +150,13 @@ impl ImportTables {
         let [(table, one), (other_table, other)] =
             [first.row, second.row].map(|row| self.locate_row(row));
         let [kept, skipped] = [first.row, second.row].map(|row| self.location(row));
-        let span = second.span;
+        let (span, is_network) = (second.span, second.role == AddressRole::Network);
         if table.first_row != other_table.first_row {
+            let result = if is_network {
+                "; the rows are merged"
+            } else {
+                ", which is imported"
+            };
             let labels =
                 [(table, one, first), (other_table, other, second)].map(|(table, row, entry)| {
                     [
@@ -157,7 +164,7 @@ impl ImportTables {
                         self.entry_macs(entry).map(|it| it.join(", ")),
                     ]
                 });
-            let mut text = format!("{span} is also in {}, which is imported", kept.at());
+            let mut text = format!("{span} is also in {}{result}", kept.at());
             for pair in labels[0].iter().zip(&labels[1]) {
                 if let (Some(kept), Some(other)) = pair
                     && kept != other
@@ -178,15 +185,13 @@ impl ImportTables {
         if differing.is_empty() {
             format!("{both}, which are the same")
         } else {
-            let hint = if second.role == AddressRole::Network {
-                ". If a column names routing domains, add --column 'HEADING=space'"
+            let result = if is_network {
+                "they are merged. If a column names routing domains, add --column 'HEADING=space'"
+                    .to_owned()
             } else {
-                ""
+                format!("{unit} {line} is imported")
             };
-            format!(
-                "{both}, which differ in {}; {unit} {line} is imported{hint}",
-                differing.join(", ")
-            )
+            format!("{both}, which differ in {}; {result}", differing.join(", "))
         }
     }
 
@@ -257,12 +262,28 @@ impl ImportTables {
         // A block in its grace period or in a former DHCP range will be free. It is asked for by itself, so that only it is refused.
         let (released, held): (Vec<&Allocation>, Vec<&Allocation>) =
             held.into_iter().partition(|one| one.awaits_reclaim());
+        // A block from before the row had a name. A single address is more likely a host.
+        let was_unnamed = |one: &Allocation| {
+            let block = one.cidr.0;
+            entry.role == AddressRole::Range
+                && !block.is_single()
+                && one
+                    .claim
+                    .as_ref()
+                    .is_some_and(|it| it.as_str() == default_claim_name(&block.to_string()))
+                && wanted
+                    .iter()
+                    .flat_map(|it| it.blocks())
+                    .any(|it| it == block)
+        };
         let is_own = |one: &&Allocation| {
             let names =
                 [true, false].map(|is_first| self.block_claim_name(entry, one.cidr.0, is_first));
-            one.claim
-                .as_ref()
-                .is_some_and(|claim| names.iter().any(|name| name == claim.as_str()))
+            was_unnamed(one)
+                || one
+                    .claim
+                    .as_ref()
+                    .is_some_and(|claim| names.iter().any(|name| name == claim.as_str()))
         };
         let (own, foreign): (Vec<&Allocation>, Vec<&Allocation>) =
             held.into_iter().partition(is_own);
@@ -278,7 +299,12 @@ impl ImportTables {
         let expected = blocks_around(&[&foreign, &released]);
         let again = own.iter().filter(|one| expected.contains(&one.cidr.0));
         let mut blocks: Vec<(Prefix, String)> = again
-            .filter_map(|one| Some((one.cidr.0, one.claim.as_ref()?.to_string())))
+            .filter_map(|one| {
+                let block = one.cidr.0;
+                let name = was_unnamed(one)
+                    .then(|| self.block_claim_name(entry, block, expected.first() == Some(&block)));
+                Some((block, name.or(one.claim.as_ref().map(Name::to_string))?))
+            })
             .collect();
         let new = blocks_around(&[&own, &foreign, &released])
             .into_iter()

@@ -26,6 +26,7 @@ mod leasable;
 mod mentions;
 mod name_column;
 mod names;
+mod network_facts;
 mod networks;
 mod pairs;
 mod plan_check;
@@ -102,6 +103,8 @@ pub(super) struct ImportTables {
     space_indexes: HashMap<String, u32>,
     /// In the order of their rows.
     entries: Vec<AddressEntry>,
+    /// The gateways of all rows. `entries` has each only once for a table.
+    gateway_cells: Vec<AddressEntry>,
     skipped_rows: BTreeMap<u32, RowSkipReason>,
     assigned: AddressIntervalMap,
     /// The addresses that rows list as unused.
@@ -126,6 +129,7 @@ impl ImportTables {
             spaces: vec![space.clone()],
             space_indexes: HashMap::from([(String::new(), 0), (space.to_string(), 0)]),
             entries: Vec::new(),
+            gateway_cells: Vec::new(),
             skipped_rows: BTreeMap::new(),
             assigned: AddressIntervalMap::default(),
             listed_free: AddressIntervalMap::default(),
@@ -289,19 +293,13 @@ impl ImportTables {
             self.skipped_rows
                 .extend(record.skip_reason.map(|unused| (row, unused)));
             for (nth, part) in record.spans.into_iter().enumerate() {
-                let is_mention = matches!(part.role, AddressRole::Gateway | AddressRole::Reserved);
-                if is_mention
-                    && !mentioned.insert((space, part.span, part.role == AddressRole::Gateway))
-                {
-                    continue;
-                }
                 let role = match part.role {
                     AddressRole::Network if table.blocks_are_claims(part.column) => {
                         AddressRole::Range
                     }
                     role => role,
                 };
-                self.entries.push(AddressEntry {
+                let entry = AddressEntry {
                     span: part.span,
                     row,
                     space,
@@ -312,7 +310,13 @@ impl ImportTables {
                     has_plain_name: false,
                     has_space_in_name: false,
                     disposition: EntryDisposition::Import,
-                });
+                };
+                let is_gateway = role == AddressRole::Gateway;
+                self.gateway_cells.extend(is_gateway.then_some(entry));
+                let is_mention = is_gateway || role == AddressRole::Reserved;
+                if !is_mention || mentioned.insert((space, part.span, is_gateway)) {
+                    self.entries.push(entry);
+                }
             }
         }
     }

@@ -43,7 +43,8 @@ impl ImportTables {
                 .or_insert((super::to_u32_index(at), true));
             let first = &self.entries[*first as usize];
             let is_same = (first.span, first.space) == (entry.span, entry.space)
-                && self.table_index(first.row) != self.table_index(entry.row);
+                && (entry.role == AddressRole::Network
+                    || self.table_index(first.row) != self.table_index(entry.row));
             *is_alone &= first.row == entry.row || is_same;
         }
         // Of several files, the first keeps the name.

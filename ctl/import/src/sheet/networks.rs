@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, HashSet};
 
 use allocator::prefix::{Address, Prefix};
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::claims::{UnvalidatedRequest, annotate_original_name};
-use super::table::cut_to_limits;
+use super::network_facts::MergedFacts;
 use super::{AddressEntry, AddressRole, EntryDisposition, ImportTables, to_u32_index};
-use crate::address::{self, AddressSpan};
+use crate::address;
 use crate::headings::ColumnMeaning;
-use crate::pools::{ImportPoolIndex, PoolBlock, enclosing_blocks};
+use crate::pools::{ImportPoolIndex, PoolBlock, PoolFact, enclosing_blocks};
 use crate::sanitize_names::{add_annotation, dashed_cidr, default_pool_name, sanitize_name};
 use crate::step::ImportStep;
 
@@ -26,7 +26,6 @@ struct ImportedNetwork {
     entry: usize,
     /// It has no row of its own.
     is_implied: bool,
-    gateway: Option<Address>,
 }
 
 impl ImportTables {
@@ -106,7 +105,6 @@ impl ImportTables {
                 let new = ImportedNetwork {
                     entry: at,
                     is_implied: false,
-                    gateway: None,
                 };
                 let first = networks
                     .entry((entry.space, entry.span.smallest_enclosing_block()))
@@ -127,11 +125,12 @@ impl ImportTables {
             let implied = self.implied_subnets(&networks, &divided, pools);
             networks.extend(implied);
         }
-        self.assign_gateways(&mut networks, pools);
+        let mut facts = self.merge_network_facts(|it| networks.contains_key(it), pools);
         // In this order a network comes before those in it.
-        let queued = networks
-            .iter()
-            .map(|(key, network)| self.pool_request(key.1, network, !divided.contains(key), pools));
+        let queued = networks.iter().map(|(key, network)| {
+            let facts = facts.remove(key).unwrap_or_default();
+            self.pool_request(key.1, network, facts, !divided.contains(key), pools)
+        });
         queued.collect()
     }
 
@@ -193,7 +192,6 @@ impl ImportTables {
                         ImportedNetwork {
                             entry: at,
                             is_implied: true,
-                            gateway: None,
                         },
                     );
                 }
@@ -202,63 +200,12 @@ impl ImportTables {
         implied
     }
 
-    /// A new pool gets the first gateway in it. An existing pool is not changed; its gateway is reserved by a claim.
-    fn assign_gateways(&mut self, networks: &mut ImportedNetworks, pools: &ImportPoolIndex) {
-        let gateways = self
-            .entries
-            .iter()
-            .filter(|entry| entry.role == AddressRole::Gateway);
-        let spans: HashSet<(u32, AddressSpan)> = gateways
-            .clone()
-            .map(|entry| (entry.space, entry.span))
-            .collect();
-        let hosts = self
-            .entries
-            .iter()
-            .filter(|entry| entry.role == AddressRole::Host);
-        let hosts = hosts.map(|entry| (entry.space, entry.span));
-        let routers: HashSet<(u32, AddressSpan)> =
-            hosts.filter(|host| spans.contains(host)).collect();
-        let mut noted = HashSet::new();
-        for entry in gateways {
-            let (gateway, space) = (entry.span.first, &self.spaces[entry.space as usize]);
-            let is_pool = |block: &Prefix| {
-                networks.contains_key(&(entry.space, *block))
-                    || pools.find_exact(space, *block).is_some()
-            };
-            let Some(block) = enclosing_blocks(Prefix::single(gateway)).find(is_pool) else {
-                continue;
-            };
-            if let Some(pool) = pools.find_exact(space, block) {
-                if pool.gateway.is_none() && !pool.is_pending && noted.insert(&pool.name) {
-                    let (at, name) = (self.location(entry.row).at(), &pool.name);
-                    self.notes.push(format!(
-                        "{at}: pool {name} has no gateway, so {gateway} is only claimed; 'ipamctl pool edit {name} --gateway {gateway}' sets it"
-                    ));
-                }
-            } else if let Some(network) = networks.get_mut(&(entry.space, block)) {
-                // A router that has a row of its own keeps its claim, unless the network's row names it.
-                let mut row = self.entries[self.entry_indexes_of_row(entry.row)].iter();
-                let is_named = network.is_implied
-                    || row.any(|own| own.role == AddressRole::Network && own.span == block.into());
-                let is_usable = PoolBlock::pending("", Some(block), None)
-                    .reservation_reason(gateway)
-                    .is_none();
-                if (is_named || !routers.contains(&(entry.space, entry.span)))
-                    && is_usable
-                    && !block.is_single()
-                {
-                    network.gateway.get_or_insert(gateway);
-                }
-            }
-        }
-    }
-
     /// The request for a pool. A pool without children allocates only addresses that a host can use.
     fn pool_request(
         &self,
         block: Prefix,
         network: &ImportedNetwork,
+        facts: MergedFacts,
         is_leaf: bool,
         pools: &mut ImportPoolIndex,
     ) -> UnvalidatedRequest {
@@ -269,16 +216,29 @@ impl ImportTables {
         if pools.mark_pool_declared(space, block) {
             return UnvalidatedRequest::Step(ImportStep::Exists(location));
         }
-        let (table, row) = self.locate_row(entry.row);
-        let (mut fields, name, written) = if network.is_implied {
-            (Map::new(), default_pool_name(block), "")
-        } else {
-            (
-                table.row_metadata_fields(row, true),
-                self.block_claim_name(entry, block, true),
-                table.row_name(row),
-            )
-        };
+        let (mut fields, mut gateway) = (Map::new(), None);
+        let (mut named, mut written) = (
+            (!network.is_implied).then_some(network.entry),
+            String::new(),
+        );
+        for (fact, (value, sources)) in facts {
+            match fact {
+                PoolFact::Gateway => gateway = value.parse::<Address>().ok(),
+                PoolFact::Name => (named, written) = (sources.own_entry, value),
+                PoolFact::Description => {
+                    drop(fields.insert("description".to_owned(), value.into()))
+                }
+                // A root pool has no owner.
+                PoolFact::Owner => add_annotation(&mut fields, "owner", &value),
+                PoolFact::Label(key) => {
+                    fields.entry("labels").or_insert(Value::Null)[key] = value.into()
+                }
+            }
+        }
+        let name = named.map_or_else(
+            || default_pool_name(block),
+            |at| self.block_claim_name(&self.entries[at], block, true),
+        );
         let suffix = if name.starts_with("net-") {
             space.to_string()
         } else {
@@ -289,12 +249,7 @@ impl ImportTables {
         } else {
             name
         };
-        cut_to_limits(&mut fields);
-        // A root pool has no owner.
-        if let Some(owner) = fields.remove("owner") {
-            add_annotation(&mut fields, "owner", owner.as_str().unwrap_or_default());
-        }
-        annotate_original_name(&mut fields, written, &name);
+        annotate_original_name(&mut fields, &written, &name);
         let mut set = |field: &str, value| fields.insert(field.to_owned(), value);
         set("name", json!(name));
         if let Some((_, parent)) = pools.innermost_pool_containing(space, block) {
@@ -306,7 +261,7 @@ impl ImportTables {
                 set("space", json!(space));
             }
         }
-        if let Some(gateway) = network.gateway {
+        if let Some(gateway) = gateway {
             set("gateway", json!(gateway.to_string()));
         }
         if is_leaf {
@@ -315,7 +270,7 @@ impl ImportTables {
         pools.add_pending_pool(
             space,
             block,
-            PoolBlock::pending(&name, is_leaf.then_some(block), network.gateway),
+            PoolBlock::pending(&name, is_leaf.then_some(block), gateway),
         );
         pools.mark_pool_declared(space, block);
         (location.space, location.cidr) = (Some(space.clone()), block.to_string());

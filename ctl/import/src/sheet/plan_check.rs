@@ -44,11 +44,9 @@ impl ImportTables {
     pub(crate) fn check_plan(&mut self, pools: &ImportPoolIndex) -> Vec<String> {
         let (mut stops, mut notes, mut stated) =
             (Findings::new(), Findings::new(), StatedSubnets::new());
-        for entry in self
-            .entries
-            .iter()
-            .filter(|it| it.disposition == EntryDisposition::Import)
-        {
+        for entry in self.entries.iter().filter(|it| {
+            it.disposition == EntryDisposition::Import || it.role == AddressRole::Network
+        }) {
             let location = || self.location(entry.row);
             if matches!(entry.role, AddressRole::Host | AddressRole::Extra) {
                 for subnet in self.stated_subnets(entry) {

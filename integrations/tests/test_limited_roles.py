@@ -21,4 +21,9 @@ def test_a_replacement_that_the_role_forbids_fails_before_its_destroy(tenant, to
     held = tenant.claims()
     assert "only within the pool ours" in tofu.write(rack, claim("web", pool="theirs")).run("apply", status=1)
     assert tenant.claims() == held
+    later = 'resource "terraform_data" "later" {\n  input = "theirs"\n}\n'
+    unknown = "=terraform_data.later.output"
+    noted = claim("web", name="other", pool="theirs", description=unknown)
+    assert "only within the pool ours" in tofu.write(rack, later, noted).run("plan", status=1)
+    assert "may fail after the destroy" in tofu.write(rack, later, claim("web", name="other", pool=unknown)).run("plan")
     tofu.write(rack, claim("web", pool="ours")).assert_settled()

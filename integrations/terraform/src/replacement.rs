@@ -13,6 +13,8 @@ use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
 use crate::value::{is_fully_known, list_items};
 
+const MAY_FAIL_SUMMARY: &str = "The replacement may fail after the destroy";
+
 /// Names the addresses that are released. They are in the summary, because Terraform shows one warning for each summary.
 pub(crate) fn replacement_warning(
     kind: ResourceKind,
@@ -55,12 +57,21 @@ pub(crate) async fn dry_run_replacement(
         .unwrap_or_else(|_| prior["tenant"].clone());
     let Some(tenant) = trial["tenant"]
         .as_str()
-        .filter(|_| kind != ResourceKind::Tenant && is_fully_known(config))
+        .filter(|_| kind != ResourceKind::Tenant)
     else {
         return Ok(None);
     };
     let source = tenant_qualified_name(tenant, &config["pool"])
         .or_else(|| tenant_qualified_name(tenant, &config["parent"]));
+    // Without its unknown values, a request shows only whether the role allows its pool.
+    let unchecked = (!is_fully_known(config)).then(|| {
+        let detail = "Some of its values are not known yet, so the plan cannot try the create. Apply what they depend on first, or \
+                      set create_before_destroy.";
+        Diagnostic::new(MAY_FAIL_SUMMARY, detail)
+    });
+    if unchecked.is_some() && source.is_none() {
+        return Ok(unchecked);
+    }
     let may_change = source
         .as_ref()
         .map_or(kind == ResourceKind::Claim && !changing.is_empty(), |id| {
@@ -71,7 +82,7 @@ pub(crate) async fn dry_run_replacement(
         .dry_run_create(convert::build_create_request(kind, &trial))
         .await
     else {
-        return Ok(None);
+        return Ok(unchecked);
     };
     let held = failure
         .problem()
@@ -93,6 +104,7 @@ pub(crate) async fn dry_run_replacement(
             }
             false
         }
+        _ if unchecked.is_some() => return Ok(unchecked),
         Some(Code::AddressTaken) if holder.is_some() => prior["name"].as_str() == holder,
         _ if may_change || changing.contains(tenant) => return Ok(None),
         Some(Code::PoolExhausted) => {
@@ -108,7 +120,7 @@ pub(crate) async fn dry_run_replacement(
         .into_diagnostics(config)
         .pop()
         .map(|refusal| Diagnostic {
-            summary: "The replacement may fail after the destroy".to_owned(),
+            summary: MAY_FAIL_SUMMARY.to_owned(),
             detail: format!(
                 "It succeeds only if the destroy frees what it needs. {}",
                 refusal.detail

@@ -135,6 +135,7 @@ def test_a_subnet_is_exported_without_its_site(visit, cluster, tenant, tmp_path)
     page = visit(f"{tenant}/subnets?text=office", "viewer")
     expect(column(page, "Name")).to_have_text(["office"])
     file, _ = download(page, tmp_path)
+    assert file.name == f"{tenant}-subnets-filtered.csv"
     copy = f"{tenant}-copy"
     cluster.request("POST", "tenants", {"name": copy})
     cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")

@@ -24,7 +24,7 @@ export function siteScope(tenant, fixed, sites = []) {
      * @param {Params} params
      * @param {string} what
      */
-    file: (params, what) => [tenant, fixed?.name ?? params.site, what].filter(Boolean).join("-"),
+    file: (params, what) => [tenant, fixed?.name ?? params.site, what, isFiltered(params) && "filtered"].filter(Boolean).join("-"),
     /**
      * The outermost pools, which an alias may have several of, and those with all pools inside them.
      * @param {Params} params
@@ -37,6 +37,14 @@ export function siteScope(tenant, fixed, sites = []) {
       return { tops, members, missing };
     },
   };
+}
+
+/**
+ * Whether a table lacks some rows of its site.
+ * @param {Params} params
+ */
+function isFiltered({ text, show }) {
+  return Boolean(text) || show === "full";
 }
 
 /** @param {string} name */

@@ -24,7 +24,8 @@ export function siteScope(tenant, fixed, sites = []) {
      * @param {Params} params
      * @param {string} what
      */
-    file: (params, what) => [tenant, fixed?.name ?? params.site, what, isFiltered(params) && "filtered"].filter(Boolean).join("-"),
+    file: (params, what) =>
+      [tenant, fixed?.name ?? params.site, what, isFiltered(params) && "filtered"].filter(Boolean).join("-"),
     /**
      * The outermost pools, which an alias may have several of, and those with all pools inside them.
      * @param {Params} params

@@ -384,7 +384,7 @@ pub(crate) fn count_non_empty_cells(cells: &[String]) -> usize {
 }
 
 /// How many cells of a row are known headings; 0 unless one of them is for addresses, and no cell is an address.
-fn count_known_headings(cells: &[String], extra: &[(String, String)]) -> usize {
+pub(crate) fn count_known_headings(cells: &[String], extra: &[(String, String)]) -> usize {
     let is_for_addresses = |cell: &String| {
         matches!(column_flag_override(cell, extra), Some("cidr" | "network"))
             || normalize_heading(cell) == "cidrs"

@@ -26,6 +26,7 @@ enum ColumnKind {
 #[derive(Debug)]
 struct Column {
     kind: ColumnKind,
+    written: String,
     /// Without numbers, so that `IP 2` repeats `IP 1`.
     heading: String,
     /// For each of the first rows.
@@ -96,6 +97,24 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
         return false;
     };
     let has_gap = left.last().is_some_and(|it| it.kind == Gap);
+    let headings = |side: &[Column]| {
+        side.iter()
+            .filter(|it| it.kind != Gap)
+            .map(|it| it.heading.clone())
+            .collect::<Vec<_>>()
+    };
+    let is_same_layout = headings(left) == headings(right);
+    // `IPv6 Type` does not repeat `IPv4 Type`: both are about the host of their row.
+    let really_repeats = |it: &Column| {
+        (is_same_layout || it.kind == Name)
+            && left.iter().any(|earlier| earlier.written == it.written)
+    };
+    if !has_gap
+        && one.families().is_disjoint(&other.families())
+        && !right.iter().any(really_repeats)
+    {
+        return false;
+    }
     // Hosts beside networks are one table if each row has its host's network.
     let pairs = one
         .items
@@ -120,13 +139,7 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
         return has_gap && contained.contains(&false);
     }
     if !has(all, &[Name, Description, UnknownText]) {
-        let headings = |side: &[Column]| {
-            side.iter()
-                .filter(|it| it.kind != Gap)
-                .map(|it| it.heading.clone())
-                .collect::<Vec<_>>()
-        };
-        return headings(left) == headings(right);
+        return is_same_layout;
     }
     let is_holder = |column: &Column| match column.kind {
         Name => true,
@@ -165,6 +178,14 @@ fn cut_out(
     let head: Vec<InputRow> = rows.clone().take(HEADING_SEARCH_ROWS).collect();
     let start = match headings::find_table_start(&head, stated) {
         Some(TableStart::Data(_)) if head[0].line == 0 => Some(TableStart::Headings(0)),
+        // Only known headings replace those of the sheet: any other row may be data that lacks an address.
+        Some(TableStart::Headings(at))
+            if head[0].line == 0
+                && headings::count_non_empty_cells(&head[0].cells) > 1
+                && headings::count_known_headings(&head[at].cells, stated) == 0 =>
+        {
+            Some(TableStart::Headings(0))
+        }
         start => start,
     };
     let mut tables = split_into_tables(&grid.file, start, rows.map(Ok), stated)?;
@@ -194,9 +215,7 @@ impl Column {
             .count()
             * 2
             > filled;
-        let plain: String = headings::normalize_heading(heading)
-            .matches(char::is_alphabetic)
-            .collect();
+        let written = headings::normalize_heading(heading);
         let kind = match headings::known_heading_meaning(heading) {
             _ if filled == 0 && heading.is_empty() => ColumnKind::Gap,
             Some(ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First)
@@ -222,9 +241,18 @@ impl Column {
         };
         Self {
             kind,
-            heading: plain,
+            heading: written.matches(char::is_alphabetic).collect(),
+            written,
             items,
         }
+    }
+
+    fn families(&self) -> HashSet<bool> {
+        self.items
+            .iter()
+            .flatten()
+            .map(|it| it.span().first.is_ipv4())
+            .collect()
     }
 
     fn repeats(&self, others: &[Self]) -> bool {

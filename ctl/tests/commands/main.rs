@@ -16,6 +16,7 @@ mod import_export;
 mod import_networks;
 mod import_plan;
 mod import_random;
+mod import_rows;
 mod import_text;
 mod mock_node;
 mod outages;

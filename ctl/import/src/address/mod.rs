@@ -144,6 +144,9 @@ pub(crate) fn parse_address_cell(text: &str, mask: &str) -> Result<Vec<AddressIt
     if items.is_empty() && is_malformed_address(text) {
         return Err(not_an_address_message(text));
     }
+    if matches!(items[..], [AddressItem::Host(..)]) && is_open_range(text) {
+        return Err(not_an_address_message(text));
+    }
     if let ([AddressItem::Range(span, subnet @ None)], Some(length)) =
         (&mut items[..], parse_length_or_netmask(mask))
     {
@@ -157,6 +160,30 @@ pub(crate) fn parse_address_cell(text: &str, mask: &str) -> Result<Vec<AddressIt
         items[0] = AddressItem::host_or_network(*address, Some(subnet));
     }
     Ok(items)
+}
+
+/// Whether the only address in a text is where a range begins, as in `DHCP (10.0.0.100+)` or `from 10.0.0.100`.
+fn is_open_range(text: &str) -> bool {
+    let found = (0..text.len()).find_map(|at| Some((at, parse_address_at(text, at)?.1)));
+    found.is_some_and(|(at, end)| {
+        let before = text[..at].trim_end().rsplit([' ', '(', '[']).next();
+        let after = text[parse_prefix_length_at(text, end).1..].to_lowercase();
+        let after = after.split([')', ']']).next().unwrap_or_default();
+        after.starts_with('+')
+            || [
+                "+",
+                "-",
+                "...",
+                "…",
+                "and up",
+                "and above",
+                "onwards",
+                "upwards",
+            ]
+            .contains(&after.trim())
+            || before
+                .is_some_and(|it| ["from", "ab", "above", ">", ">="].contains(&&*it.to_lowercase()))
+    })
 }
 
 /// Finds the addresses in any text.

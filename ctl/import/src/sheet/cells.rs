@@ -4,7 +4,7 @@ use allocator::prefix::{Family, Prefix, address_number, address_of_number};
 use ctl_core::output::joined;
 
 use super::classify::{ClassificationBasis, ClassifiedColumn};
-use super::status_words::{is_free_status, is_no, is_status_word, is_yes};
+use super::status_words::{is_date_or_time, is_free_status, is_no, is_status_word, is_yes};
 use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::columns::parse_integer_cell;
@@ -227,7 +227,15 @@ impl ClassifiedTable {
                 let item = count
                     .and_then(|count| range_from_count(item, count))
                     .unwrap_or(item);
-                let part = item_to_row_span(item, column, &self.columns.columns[column]);
+                let source = &self.columns.columns[column];
+                if matches!(item, AddressItem::Host(_, None))
+                    && around.is_none()
+                    && source.basis != ClassificationBasis::Flag
+                    && source.content.has_networks_without_length()
+                {
+                    return Err(missing_length_fault(column, cell, &source.heading));
+                }
+                let part = item_to_row_span(item, column, source);
                 push_unique_span(parts, part);
             }
         }
@@ -275,12 +283,7 @@ impl ClassifiedTable {
                 // A router's interface, or a loopback.
                 (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
                 (_, [one]) if !one.is_single() => (AddressRole::Network, None),
-                (_, [_]) => {
-                    let text = format!(
-                        "{cell} is a network without a length or mask; if its column has hosts, add --column '{heading}=cidr'"
-                    );
-                    return Err(RowFault::new(column, text));
-                }
+                (_, [_]) => return Err(missing_length_fault(column, cell, heading)),
                 (_, several) => {
                     let blocks = joined(several).replace(',', ", ");
                     let text =
@@ -458,10 +461,9 @@ impl ClassifiedTable {
         let is_evidence = |(index, cell): (usize, &str)| {
             let column = &columns.columns[index];
             match &column.meaning {
-                ColumnMeaning::Name
-                | ColumnMeaning::Description
-                | ColumnMeaning::Owner
-                | ColumnMeaning::State => true,
+                ColumnMeaning::Name => true,
+                _ if is_date_or_time(cell) => false,
+                ColumnMeaning::Description | ColumnMeaning::Owner | ColumnMeaning::State => true,
                 ColumnMeaning::Label(key) => {
                     !columns.has_holder_column || !word_list_contains(NETWORK_LOCATION_LABELS, key)
                 }
@@ -480,6 +482,8 @@ impl ClassifiedTable {
                 {
                     true
                 }
+                // That an address is usable does not say that it is used.
+                ColumnMeaning::Unknown if column.key.starts_with("usable") => false,
                 // "Available: no", "In use: 1".
                 ColumnMeaning::Unknown if is_no(cell) => {
                     is_free_status(&column.heading)
@@ -503,6 +507,13 @@ impl ClassifiedTable {
         };
         !self.is_hand_written() || !columns.has_details || cells.non_empty().any(is_evidence)
     }
+}
+
+fn missing_length_fault(column: usize, cell: &str, heading: &str) -> RowFault {
+    let text = format!(
+        "{cell} is a network without a length or mask; if its column has hosts, add --column '{heading}=cidr'"
+    );
+    RowFault::new(column, text)
 }
 
 /// The range of `count` addresses that starts at a host.

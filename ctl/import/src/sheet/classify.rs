@@ -78,6 +78,14 @@ impl ClassifiedColumns {
             for column in columns.columns.iter_mut().filter(|_| has_addresses) {
                 column.reclassify_by_content(has_networks);
             }
+            let mac = ColumnMeaning::Label("mac".to_owned());
+            if !columns.has_column_meaning(&mac) {
+                columns.assign_best_candidate(mac, |one| {
+                    one.meaning == ColumnMeaning::Unknown
+                        && one.content.has_bare_macs()
+                        && !heading_has_any_word(&one.heading, "id sn serial serie container")
+                });
+            }
         }
         if grid.origin == TableSource::Sheet {
             columns.classify_network_bounds(grid);
@@ -234,6 +242,7 @@ impl ClassifiedColumns {
         self.assign_best_candidate(ColumnMeaning::Address, |one| {
             is_other(one) && !one.content.has_only_networks() && one.content.distinct > networks
         });
+        self.choose_other_family_column();
         let meanings = [
             ColumnMeaning::Reserved,
             ColumnMeaning::Gateway,
@@ -254,6 +263,22 @@ impl ClassifiedColumns {
                 });
             }
         }
+    }
+
+    /// If `IPv4 Host` has the addresses of the rows, so has `IPv6 Host`.
+    fn choose_other_family_column(&mut self) {
+        let Some(chosen) = self.indexes_with(&[ColumnMeaning::Address]).next() else {
+            return;
+        };
+        let own = normalize_heading(&self.columns[chosen].heading);
+        let twins = [own.replace("v4", "v6"), own.replace("v6", "v4")];
+        self.assign_best_candidate(ColumnMeaning::Address, |one| {
+            matches!(one.meaning, ColumnMeaning::Other | ColumnMeaning::Unknown)
+                && one.content.addresses > 0
+                && twins
+                    .iter()
+                    .any(|it| *it != own && *it == normalize_heading(&one.heading))
+        });
     }
 
     /// Gives a meaning to the candidate with private addresses and the most different ones.

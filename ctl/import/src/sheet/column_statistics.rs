@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use allocator::prefix::address_number;
+
 use super::status_words::{is_empty_or_placeholder, is_status_word};
 use crate::address::{self, AddressItem};
 use crate::formula_escape::unescape_formula;
@@ -23,6 +25,8 @@ pub(super) struct ColumnStatistics {
     pub(super) addresses: usize,
     pub(super) private: usize,
     pub(super) bare_hosts: usize,
+    /// The bits that are set in any of the bare hosts.
+    bare_host_bits: u128,
     /// The prefix lengths of hosts, except those that may be the second address of a pair.
     pub(super) host_lengths: BTreeSet<u8>,
     /// Hosts with a subnet that is more than themselves.
@@ -40,6 +44,8 @@ pub(super) struct ColumnStatistics {
     /// Cells with letters.
     words: usize,
     pub(super) macs: usize,
+    /// Twelve hexadecimal digits, which may also be an ID.
+    bare_macs: usize,
     pub(super) domain_names: usize,
     pub(super) states: usize,
 }
@@ -90,6 +96,8 @@ impl ColumnStatistics {
         add(&mut self.small_numbers, cell.parse::<u16>().is_ok());
         add(&mut self.words, cell.contains(char::is_alphabetic));
         add(&mut self.macs, is_mac);
+        let is_hex = cell.bytes().all(|it| it.is_ascii_hexdigit());
+        add(&mut self.bare_macs, is_hex && cell.len() == 12);
         add(
             &mut self.octet_ranges,
             address::is_last_octet_shorthand(cell),
@@ -111,7 +119,10 @@ impl ColumnStatistics {
             address::is_private_address(item.span().first),
         );
         match *item {
-            AddressItem::Host(_, None) => self.bare_hosts += 1,
+            AddressItem::Host(host, None) => {
+                self.bare_hosts += 1;
+                self.bare_host_bits |= address_number(host);
+            }
             AddressItem::Host(host, Some(subnet)) => {
                 add(&mut self.masked_hosts, !subnet.is_single());
                 if !address::has_pair_shorthand(cell, host) {
@@ -132,6 +143,21 @@ impl ColumnStatistics {
 
     pub(super) fn has_only_networks(&self) -> bool {
         self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
+    }
+
+    /// Whether its bare addresses stand among networks, and could all begin one: a /24, or a /29 if they are rare.
+    pub(super) fn has_networks_without_length(&self) -> bool {
+        let zeros = if self.networks > self.bare_hosts * 2 {
+            3
+        } else {
+            8
+        };
+        self.networks > 0 && self.masked_hosts == 0 && self.bare_host_bits.trailing_zeros() >= zeros
+    }
+
+    /// Whether nearly all cells are MAC addresses, if those without separators count.
+    pub(super) fn has_bare_macs(&self) -> bool {
+        self.words > 0 && (self.macs + self.bare_macs) * 10 >= self.cells * 9
     }
 
     /// Whether it has words, and is not mainly one of addresses or states.

@@ -11,6 +11,24 @@ const USED_STATUS_WORDS: &str = "used inuse active reserved allocated assigned o
 /// Words in a comment that say that its address is a former one, or a server that the host only uses.
 const ADDRESS_REFERENCE_WORDS: &str = "was formerly former previously old replaces replaced moved migrated fruher ehemals vorher dns ntp syslog resolver";
 
+/// The words in dates and times.
+const DATE_WORDS: &str = "t z am pm utc gmt cet cest est edt cst cdt pst pdt uhr mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec january february march april june july august september october november december";
+
+/// Whether a cell is only a date or a time. Without a year of four digits, `1/1/24` may be the port of a switch.
+pub(super) fn is_date_or_time(cell: &str) -> bool {
+    let numbers = cell.split(|it: char| !it.is_ascii_digit());
+    let numbers: Vec<&str> = numbers.filter(|it| !it.is_empty()).collect();
+    let mut words = cell.split(|it: char| !it.is_alphabetic());
+    let is_year = |it: &&str| it.len() == 4 && matches!(it.parse(), Ok(1970..2100_u16));
+    let is_time = |it: &[u8]| matches!(it, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+    let has_date = numbers.iter().any(is_year)
+        && numbers.len() + usize::from(cell.contains(char::is_alphabetic)) > 2;
+    (has_date || cell.as_bytes().windows(4).any(is_time))
+        && words.all(|it| it.is_empty() || word_list_contains(DATE_WORDS, &it.to_lowercase()))
+        && !address::is_mac(cell)
+        && address::scan_for_addresses(cell).items.is_empty()
+}
+
 /// People also write a dash or "n/a" for nothing, and spreadsheets `#N/A`.
 pub(super) fn is_empty_or_placeholder(cell: &str) -> bool {
     let word = cell.trim_matches(['-', '–', '—', '#']);

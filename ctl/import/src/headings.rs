@@ -297,7 +297,12 @@ pub(crate) fn find_table_start(
         let fullest = texts.max_by_key(|at| filled(*at));
         fullest.filter(|at| filled(*at) > 1 || filled(*first) == 1)
     });
+    let is_mistyped = |cell: &String| {
+        cell.split('.').filter(|it| !it.is_empty()).count() > 3
+            && cell.chars().all(|it| it == '.' || it.is_ascii_digit())
+    };
     match (known, guessed) {
+        (None, Some(at)) if head[at].cells.iter().any(is_mistyped) => Some(TableStart::Data(at)),
         // A known word may be a title or a cell, and a table with unknown headings may come first.
         (Some(known), Some(guessed)) if filled(guessed) > 1 + usize::from(counts[known] > 1) => {
             let above = data.iter().filter(|at| **at < known).count();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use allocator::prefix::{Address, Prefix};
 
-use crate::address::{AddressItem, AddressSpan};
+use crate::address::{AddressItem, AddressSpan, announces_move};
 
 /// An item, and its bytes in a line.
 #[derive(Debug, Clone, Copy)]
@@ -102,7 +102,9 @@ pub(crate) fn scan_address_tokens(line: &str) -> Vec<AddressToken> {
         let (subnet, end) = scan_prefix_length(line, end)
             .and_then(|(length, end)| Some((Some(Prefix::around(first, length)?), end)))
             .unwrap_or((None, end));
-        let (item, end) = match (scan_range_end(line, end, first), subnet) {
+        let is_move = line[end..].starts_with(" to ") && announces_move(&line[..start]);
+        let range_end = scan_range_end(line, end, first).filter(|_| !is_move);
+        let (item, end) = match (range_end, subnet) {
             (Some((last, end)), _) => {
                 (AddressItem::Range(AddressSpan { first, last }, subnet), end)
             }

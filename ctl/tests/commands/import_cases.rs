@@ -205,15 +205,13 @@ async fn damaged_or_contradictory_files_stop_the_import_and_name_the_cell() {
 }
 
 #[tokio::test]
-async fn import_refuses_router_loopbacks_that_are_in_no_pool() {
+async fn import_gives_router_loopbacks_pools_of_their_own() {
     let (outcome, _) = dry_run_import_files("loopbacks.csv", "").await;
     assert_eq!(
         (outcome.code, imported_blocks(&outcome, "pool")),
-        (4, vec!["10.84.1.0/30"])
+        (0, vec!["10.84.0.1/32", "10.84.0.2/32", "10.84.1.0/30"])
     );
-    outcome.assert_stderr(
-        "10.84.0.1/32 for core-a: no pool of space default has this block; create one",
-    );
+    outcome.assert_stderr("10.84.0.1/32 would be claim core-a");
 }
 
 #[tokio::test]

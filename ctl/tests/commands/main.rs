@@ -17,6 +17,7 @@ mod import_networks;
 mod import_plan;
 mod import_random;
 mod import_rows;
+mod import_stated_masks;
 mod import_text;
 mod mock_node;
 mod outages;

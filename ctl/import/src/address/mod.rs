@@ -218,7 +218,8 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
             ));
         }
         let mut item = AddressItem::host_or_network(first, subnet);
-        if let Some((last, after)) = parse_range_end_at(text, end, item) {
+        let is_move = text[end..].starts_with(" to ") && announces_move(&text[..at]);
+        if let Some((last, after)) = parse_range_end_at(text, end, item).filter(|_| !is_move) {
             let length;
             (length, end) = parse_prefix_length_at(text, after);
             let subnet = subnet.or(length.and_then(|length| Prefix::around(first, length)));
@@ -248,6 +249,17 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
         }
     }
     scan
+}
+
+/// Whether `A to B` after this text is an old and a new address, and no range.
+pub(crate) fn announces_move(before: &str) -> bool {
+    let mut words = before.trim_end().rsplit(|it: char| !it.is_alphanumeric());
+    let mut is_next = |all: &[&str]| {
+        words
+            .next()
+            .is_some_and(|word| all.iter().any(|it| word.eq_ignore_ascii_case(it)))
+    };
+    is_next(&["from"]) && is_next(&["moved", "migrated"])
 }
 
 /// The two meanings of `/21` after `10.0.0.20`: a subnet, or the next address. `None` if the number is not a usual prefix length.

@@ -123,11 +123,8 @@ impl ImportTables {
             let (space, first) = (&self.spaces[entry.space as usize], entry.span.first);
             let own =
                 (entry.role == AddressRole::Network).then(|| entry.span.smallest_enclosing_block());
-            let subnet = entry
-                .subnet
-                .and_then(|length| Prefix::around(first, length));
             ledger.pools.extend(
-                own.or(subnet)
+                own.or(entry.stated_subnet())
                     .filter(|block| pools.find_exact(space, *block).is_some()),
             );
             let pool = pools.pool_for_block(space, Prefix::single(first));

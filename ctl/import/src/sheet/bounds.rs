@@ -164,6 +164,7 @@ fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -
 }
 
 /// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.
+/// Its end may be abbreviated: it lacks at most a 256th of the network, or has `::` in place of the last groups of `ffff`.
 pub(super) fn covers_whole_network(
     span: AddressSpan,
     network: Prefix,
@@ -175,9 +176,12 @@ pub(super) fn covers_whole_network(
         gap <= 1
             || (gap == 2 && address_of_number(Family::of(span.first), edge).is_some_and(&is_taken))
     };
+    let missing = high.saturating_sub(last);
     first < last
         && low < high
         && span.overlaps(network.into())
         && reaches(first.saturating_sub(low), low + 1)
-        && reaches(high.saturating_sub(last), high - 1)
+        && (reaches(missing, high - 1)
+            || missing <= (high - low) >> 8
+            || missing >> (last.trailing_zeros() / 16 * 16) == 0)
 }

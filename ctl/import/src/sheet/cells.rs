@@ -278,6 +278,7 @@ impl ClassifiedTable {
     ) -> Result<(), RowFault> {
         let (cell, heading) = (cells.at(column), &self.columns.columns[column].heading);
         for item in cells.parse_addresses(column, cell, true)? {
+            let item = cells.network_with_length(item).unwrap_or(item);
             let span = item.span();
             let (role, subnet) = match (item, span.blocks().as_slice()) {
                 // A router's interface, or a loopback.
@@ -446,9 +447,11 @@ impl ClassifiedTable {
             ));
         }
         for (column, items) in found {
-            for span in items.into_iter().map(AddressItem::span) {
+            for item in items {
+                let part = item_to_row_span(item, column, &self.columns.columns[column]);
+                let (role, span) = (AddressRole::Reserved, item.span());
                 if !around.is_some_and(|block| self.shows_only_bounds(cells, column, span, block)) {
-                    parts.push(RowAddressSpan::new(AddressRole::Reserved, span, column));
+                    parts.push(RowAddressSpan { role, span, ..part });
                 }
             }
         }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use allocator::name::Name;
-use allocator::prefix::Prefix;
 
 use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;
@@ -113,7 +112,14 @@ impl ImportTables {
                     {
                         let finding = findings
                             .entry((number, table.grid.flag_name(column), stops))
-                            .or_insert_with(|| new_left_free_finding(table, column, stops));
+                            .or_insert_with(|| {
+                                let own =
+                                    self.entry_indexes_of_row(to_u32_index(table.first_row + row));
+                                let is_alone = self.entries[own]
+                                    .iter()
+                                    .all(|it| it.column as usize == column);
+                                new_left_free_finding(table, column, stops, is_alone)
+                            });
                         if finding.examples.len() < EXAMPLE_ADDRESSES_MAX {
                             let space =
                                 self.spaces[self.space_index_of_row(table, row) as usize].clone();
@@ -178,10 +184,7 @@ impl ImportTables {
                 && self.entries[self.entry_indexes_of_row(row)]
                     .iter()
                     .any(|it| {
-                        let block = it
-                            .subnet
-                            .and_then(|length| Prefix::around(it.span.first, length));
-                        let block = block.or((it.role == AddressRole::Network)
+                        let block = it.stated_subnet().or((it.role == AddressRole::Network)
                             .then(|| it.span.smallest_enclosing_block()));
                         let cells = table.cells(row as usize - table.first_row);
                         block.is_some_and(|block| {
@@ -287,18 +290,26 @@ fn may_leave_addresses_free(table: &ClassifiedTable, index: usize) -> bool {
     }
 }
 
+/// `is_alone` says that the row has no addresses in other columns.
 fn new_left_free_finding(
     table: &ClassifiedTable,
     column: usize,
     is_fatal: bool,
+    is_alone: bool,
 ) -> AddressesLeftFree {
     let heading = table.grid.flag_name(column);
     let meaning = table.columns.columns.get(column).map(|it| &it.meaning);
     let advice = if meaning == Some(&ColumnMeaning::Address) {
         "Write it in full, or give it a row of its own".to_owned()
     } else if is_fatal {
+        let is_of_hosts = is_alone
+            && table.is_hand_written()
+            && !meaning.is_some_and(ColumnMeaning::is_free_text);
+        let hosts = is_of_hosts
+            .then(|| format!("Add --column '{heading}=cidr' if it has the hosts of its rows. "));
         format!(
-            "Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
+            "{}Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
+            hosts.unwrap_or_default(),
             column_flag_field_name(table, column)
         )
     } else {

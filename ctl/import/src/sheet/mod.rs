@@ -81,6 +81,12 @@ struct AddressEntry {
     disposition: EntryDisposition,
 }
 
+impl AddressEntry {
+    fn stated_subnet(&self) -> Option<Prefix> {
+        Prefix::around(self.span.first, self.subnet?)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum EntryDisposition {
     Import,
@@ -417,6 +423,14 @@ impl ImportTables {
                     && pool_of(entry).is_none() =>
             {
                 EntryDisposition::Outside
+            }
+            // It is all that its row has, so it needs a pool as a host does.
+            AddressRole::Reserved
+                if !entry.is_secondary
+                    && grid.origin == TableSource::Sheet
+                    && !address::is_special_use_address(first) =>
+            {
+                EntryDisposition::Import
             }
             AddressRole::Extra | AddressRole::Gateway | AddressRole::Reserved
                 if pool_of(entry).is_none() =>

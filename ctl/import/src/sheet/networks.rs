@@ -142,7 +142,17 @@ impl ImportTables {
         pools: &ImportPoolIndex,
     ) -> ImportedNetworks {
         let mut implied = ImportedNetworks::new();
-        // A title, or a /32 in a column of networks, gives a pool only to a host that has no other.
+        // In a sheet without networks or shorter masks, /32 is only a way to write an address.
+        let with_masks: HashSet<_> = self
+            .entries
+            .iter()
+            .filter(|it| {
+                it.role == AddressRole::Network
+                    || it.stated_subnet().is_some_and(|it| !it.is_single())
+            })
+            .map(|it| &self.locate_row(it.row).0.grid.file)
+            .collect();
+        // A title, a /32 or the mask of a reservation gives a pool only to an address that has no other.
         for is_last_resort in [false, true] {
             for (at, entry) in self.entries.iter().enumerate() {
                 let (table, _) = self.locate_row(entry.row);
@@ -150,10 +160,14 @@ impl ImportTables {
                     entry.span.smallest_enclosing_block(),
                     &self.spaces[entry.space as usize],
                 );
-                let subnet = entry
-                    .subnet
-                    .and_then(|length| Prefix::around(entry.span.first, length));
+                let subnet = entry.stated_subnet();
+                let may_get_pool = is_last_resort
+                    && table.is_hand_written()
+                    && with_masks.contains(&table.grid.file);
                 let subnet = match (is_last_resort, entry.role) {
+                    (_, AddressRole::Reserved) | (true, AddressRole::Extra) => {
+                        subnet.filter(|_| may_get_pool)
+                    }
                     (false, _) => subnet.filter(|subnet| !subnet.is_single()),
                     (true, AddressRole::Host | AddressRole::Range) => {
                         let titles = table
@@ -163,7 +177,7 @@ impl ImportTables {
                         let is_network = table.columns.columns[entry.column as usize].meaning
                             == ColumnMeaning::Network;
                         let title = titles.max_by_key(|title| title.length()).copied();
-                        title.or(subnet.filter(|_| is_network))
+                        title.or(subnet.filter(|_| is_network || may_get_pool))
                     }
                     (true, _) => None,
                 };

@@ -30,6 +30,8 @@ type StatedSubnets<'a> = BTreeMap<(u32, Prefix), Vec<&'a AddressEntry>>;
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Deviation {
     Mask,
+    /// With whether the address has a pool.
+    OverriddenMask(bool),
     Name,
     Mac,
     FullPool,
@@ -48,9 +50,16 @@ impl ImportTables {
             it.disposition == EntryDisposition::Import || it.role == AddressRole::Network
         }) {
             let location = || self.location(entry.row);
+            if let (AddressRole::Reserved, Some(subnet)) = (entry.role, entry.stated_subnet()) {
+                self.report_overridden_mask(entry, subnet, pools, &mut notes);
+            }
             if matches!(entry.role, AddressRole::Host | AddressRole::Extra) {
                 for subnet in self.stated_subnets(entry) {
-                    stated.entry((entry.space, subnet)).or_default().push(entry);
+                    if subnet.is_single() {
+                        self.report_overridden_mask(entry, subnet, pools, &mut notes);
+                    } else {
+                        stated.entry((entry.space, subnet)).or_default().push(entry);
+                    }
                 }
                 if let Some((cause, text)) = self.other_holder(entry) {
                     stops.add(cause, location(), || text);
@@ -112,8 +121,32 @@ impl ImportTables {
             .into_iter()
             .filter_map(|it| Prefix::around(host, it?));
         subnets
-            .filter(|it| !it.is_single() && it.length() >= IMPLIED_PREFIX_LENGTH_MIN)
+            .filter(|it| it.length() >= IMPLIED_PREFIX_LENGTH_MIN)
             .collect()
+    }
+
+    /// A /32, or the mask of a reservation, yields to that of the pool.
+    fn report_overridden_mask(
+        &self,
+        entry: &AddressEntry,
+        stated: Prefix,
+        pools: &ImportPoolIndex,
+        notes: &mut Findings<Deviation>,
+    ) {
+        let (space, span) = (&self.spaces[entry.space as usize], entry.span);
+        let pool = pools.pool_for_block(space, Prefix::single(span.first));
+        let given = pool.map_or_else(
+            || pools.suggested_network(space, stated),
+            |(block, pool)| pool.subnet.unwrap_or(block),
+        );
+        if given != stated && self.locate_row(entry.row).0.is_hand_written() {
+            let (own, given) = (stated.length(), given.length());
+            let cause = Deviation::OverriddenMask(pool.is_some());
+            notes.add(cause, self.location(entry.row), || match pool {
+                Some((_, pool)) => format!("{span} has the mask /{own}, but pool {} gives it /{given}", pool.name),
+                None => format!("{span} has the mask /{own}, but the suggested pool would give it /{given}. A pool {stated} keeps the mask"),
+            });
+        }
     }
 
     fn check_masks(

@@ -47,7 +47,7 @@ pub(super) fn is_dhcp_conflict_status(state: &str) -> bool {
         .any(|word| state.eq_ignore_ascii_case(word))
 }
 
-/// Whether a comment with one address only refers to it, as in "was 10.0.0.7" or "DNS server 10.0.0.53".
+/// Whether a comment only refers to its address, as in "was 10.0.0.7", "moved from A to B" or "DNS server 10.0.0.53".
 pub(super) fn only_refers_to_address(comment: &str) -> bool {
     let before = comment.split(|one: char| one.is_ascii_digit()).next();
     let clause = before.and_then(|text| text.rsplit([',', ';', '\n']).next());
@@ -59,7 +59,10 @@ pub(super) fn only_refers_to_address(comment: &str) -> bool {
     let word = words
         .find(|word| !word.is_empty() && !word_list_contains("from at is ip address server", word));
     word.is_some_and(|word| word_list_contains(ADDRESS_REFERENCE_WORDS, &word))
-        && address::scan_for_addresses(comment).items.len() == 1
+        && match address::scan_for_addresses(comment).items.len() {
+            2 => before.is_some_and(address::announces_move),
+            count => count == 1,
+        }
 }
 
 pub(super) fn is_status_word(cell: &str) -> bool {

@@ -110,6 +110,16 @@ impl<'a> RowCells<'a> {
         applies.then_some(at)
     }
 
+    /// The only network in the row's other columns of addresses that begins at a bare address.
+    pub(super) fn network_with_length(&self, bare: AddressItem) -> Option<AddressItem> {
+        let mut networks = self
+            .with_meaning(&ColumnMeaning::Other)
+            .chain(self.with_meaning(&ColumnMeaning::Network))
+            .flat_map(|(_, cell)| address::scan_for_addresses(cell).items)
+            .filter(|it| matches!(it, AddressItem::Network(block) if bare == AddressItem::Host(block.first(), None)));
+        networks.next().filter(|_| networks.next().is_none())
+    }
+
     /// Parses the `text` of a column with its mask.
     pub(super) fn parse_addresses(
         &self,

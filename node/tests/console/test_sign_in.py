@@ -77,7 +77,9 @@ def test_a_group_gives_a_role_until_its_binding_is_deleted(context, site, bindin
     page.evaluate("location.assign('#/demo')")
 
     site.cluster.request("DELETE", "bindings/network")
-    expect(page.get_by_role("alert")).to_contain_text(f"Issuer{site.issuer}SubjectdanaGroupsnetworkstaff")
+    expect(page.get_by_role("alert")).to_contain_text(
+        f"Issuer{site.issuer}SubjectdanaJWT claimpreferred_usernameGroupsnetworkstaff"
+    )
     assert "pods" not in page.content()
     site.cluster.shell(
         f"ipamctl --endpoint {site.cluster.urls[1]} binding create dana --issuer {site.issuer} --subject dana --role viewer@demo"
@@ -98,7 +100,7 @@ def test_a_group_gives_a_role_until_its_binding_is_deleted(context, site, bindin
 
 def test_somebody_without_a_binding_sees_their_groups_as_text(context, site):
     page = sign_in(context, site, "omar")
-    expect(page.get_by_role("alert")).to_contain_text("SubjectomarGroups<b>operators</b>")
+    expect(page.get_by_role("alert")).to_contain_text("SubjectomarJWT claimpreferred_usernameGroups<b>operators</b>")
 
 
 def test_a_forged_state_a_replayed_code_and_another_site_are_refused(context, site, binding):

@@ -240,12 +240,12 @@ impl ImportTables {
                 PoolFact::Gateway => gateway = value.parse::<Address>().ok(),
                 PoolFact::Name => (named, written) = (sources.own_entry, value),
                 PoolFact::Description => {
-                    drop(fields.insert("description".to_owned(), value.into()))
+                    drop(fields.insert("description".to_owned(), value.into()));
                 }
                 // A root pool has no owner.
                 PoolFact::Owner => add_annotation(&mut fields, "owner", &value),
                 PoolFact::Label(key) => {
-                    fields.entry("labels").or_insert(Value::Null)[key] = value.into()
+                    fields.entry("labels").or_insert(Value::Null)[key] = value.into();
                 }
             }
         }

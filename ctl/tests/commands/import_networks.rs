@@ -85,7 +85,7 @@ async fn facts_spread_over_rows_and_files_give_the_same_pool() {
         }
         texts.shuffle(&mut random);
         let (outcome, pools) =
-            dry_run(&[], &Vec::from_iter(texts.iter().map(String::as_str))).await;
+            dry_run(&[], &texts.iter().map(String::as_str).collect::<Vec<_>>()).await;
         assert_eq!(pools, expected, "seed {seed}: {texts:?}");
         assert!(
             !outcome.stderr.contains("not taken"),
@@ -104,7 +104,7 @@ async fn own_rows_outweigh_hosts_and_most_hosts_outweigh_a_typo() {
     assert_eq!(pools[0]["labels"]["vlan"], "30");
     let notes = outcome.stderr.lines().filter(|it| it.contains("not taken"));
     assert_eq!(
-        Vec::from_iter(notes),
+        notes.collect::<Vec<_>>(),
         [
             r#"f0, line 2: gateway "10.5.2.11" is not taken: 10.5.2.0/24 gets "10.5.2.1", as in line 3"#,
             r#"f0, line 5: gateway "10.5.9.1" is not taken: 10.5.2.0/24 gets "10.5.2.1", as in line 3"#,

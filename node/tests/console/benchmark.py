@@ -95,7 +95,8 @@ def test_five_thousand_subnets(cluster, visit):
         cluster.request("POST", "tenants/wide/pools", {"name": f"site-{site}", "cidrs": [f"10.{site}.0.0/16"]})
 
     def create(number):
-        pool = {"name": f"net-{number}", "parent": f"site-{number // 200}", "prefixLength": 24, "gateway": "first"}
+        site, subnet = divmod(number, 200)
+        pool = {"name": f"net-{number}", "parent": f"site-{site}", "cidr": f"10.{site}.{subnet}.0/24", "gateway": "first"}
         cluster.request("POST", "tenants/wide/pools", pool | {"parameters": {"vlan": str(number % 4000 + 1)}})
 
     with ThreadPoolExecutor(8) as threads:

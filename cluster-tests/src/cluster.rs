@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::binary;
+use crate::delay_proxy::DelayProxy;
 use crate::http::Connection;
 use crate::ports::PortBlock;
 use crate::process::Process;
@@ -38,6 +39,8 @@ pub struct TestCluster {
     ports: PortBlock,
     /// The peer addresses that the nodes listen on, if not their reserved ports. The membership may name others.
     peers: Vec<SocketAddr>,
+    /// The proxies through which the nodes reach each other, if any.
+    proxies: Vec<DelayProxy>,
     folder: Option<TempDir>,
     /// Sent with every request.
     token: Option<String>,
@@ -104,6 +107,7 @@ impl TestCluster {
             initial_peers: (1..=size).map(|id| ports.peer_address(id)).collect(),
             ports,
             peers: Vec::new(),
+            proxies: Vec::new(),
             folder: Some(folder),
             token: None,
         })
@@ -120,6 +124,16 @@ impl TestCluster {
         assert!(addresses.len() == self.nodes.len(), "one address per node");
         self.initial_peers = addresses.to_vec();
         self.peers = addresses.to_vec();
+    }
+
+    /// Adds a round-trip time between the nodes. Call this before starting a node.
+    pub async fn set_round_trip(&mut self, round_trip: Duration) -> Result<()> {
+        for address in &mut self.initial_peers {
+            let proxy = DelayProxy::start(*address, round_trip).await?;
+            *address = proxy.address();
+            self.proxies.push(proxy);
+        }
+        Ok(())
     }
 
     /// Adds flags for all nodes, from their next start.

@@ -13,6 +13,7 @@ pub mod access;
 pub mod binary;
 pub mod cluster;
 pub mod delay_line;
+pub mod delay_proxy;
 pub mod events;
 pub mod flood;
 pub mod http;

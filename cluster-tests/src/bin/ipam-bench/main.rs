@@ -11,6 +11,7 @@ mod machine;
 mod peers;
 mod report;
 mod rounds;
+mod topology;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +20,9 @@ use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
-use benchmarks::{claims, compare, compare_builds, leader_kill, plans, pods, publish, reads};
+use benchmarks::{
+    claims, compare, compare_builds, distance, leader_kill, plans, pods, publish, reads,
+};
 use machine::CpuTicks;
 use peers::BaselineSystem;
 use report::{BenchmarkReport, Table, print_line};
@@ -57,6 +60,8 @@ struct Arguments {
 enum Benchmark {
     /// Claims on three nodes, compared with etcd and PostgreSQL
     Claims,
+    /// Claims with a delay between the nodes, and with TLS and tokens, compared with etcd
+    Distance,
     /// Reads of one claim, compared with etcd, and list pages
     Reads,
     /// How long claims wait for the largest changes of the address plan
@@ -113,6 +118,7 @@ async fn main() -> Result<()> {
                 Some(other) => vec![compare_builds::benchmark_against_build(rounds, other).await?],
                 None => claims::benchmark_claims(rounds, etcd, postgres).await?,
             },
+            Benchmark::Distance => distance::benchmark_distance(rounds, etcd).await?,
             Benchmark::Reads => vec![reads::benchmark_reads(rounds, etcd).await?],
             Benchmark::Plans => vec![plans::benchmark_plan_changes().await?],
             Benchmark::LeaderKill => vec![leader_kill::benchmark_failover().await?],

@@ -25,6 +25,7 @@ impl RoundsConfig {
             connections,
             warm_up: WARM_UP,
             duration: self.duration,
+            pause_max: Duration::ZERO,
         }
     }
 

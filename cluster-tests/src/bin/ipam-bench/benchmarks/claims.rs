@@ -17,6 +17,7 @@ use crate::load::{
 use crate::peers::{etcd, postgres};
 use crate::report::{BudgetTable, Table, format_decimal, format_millis, print_line};
 use crate::rounds::{RateAndLatencies, RoundResults, RoundsConfig};
+use crate::topology::Topology;
 
 const BENCHMARK_LOADS: [LoadProfile; 6] = [
     single_pool_load(1),
@@ -88,11 +89,11 @@ pub(crate) async fn benchmark_claims(
         ))
         .await?;
         if let Some(program) = etcd {
-            let etcd = Arc::new(etcd::EtcdCluster::start(program).await?);
+            let etcd = etcd::EtcdCluster::start(program, Topology::default()).await?;
             let next = Arc::default();
             let mut run = SystemRound::new(SystemUnderTest::Etcd, rounds, &mut samples);
             for load in BENCHMARK_LOADS.into_iter().filter(|load| load.pools == 1) {
-                run.run_load(load, etcd::EtcdClaimTarget::new(&etcd, &next))
+                run.run_load(load, etcd::EtcdClaimTarget::new(etcd.endpoints(), &next))
                     .await?;
             }
         }

@@ -11,6 +11,7 @@ use crate::load::{LoadTarget, RepeatedGetTarget, run_closed_loop};
 use crate::peers::etcd::{EtcdCluster, EtcdReadTarget};
 use crate::report::{BudgetTable, Table, format_decimal, format_millis};
 use crate::rounds::{RateAndLatencies, RoundResults, RoundsConfig};
+use crate::topology::Topology;
 
 const CONNECTION_COUNT: usize = 64;
 /// The number of existing claims.
@@ -41,7 +42,7 @@ pub(crate) async fn benchmark_reads(rounds: RoundsConfig, etcd: Option<&Path>) -
         }
         drop(cluster);
         if let Some(program) = etcd {
-            let etcd = Arc::new(EtcdCluster::start(program).await?);
+            let etcd = EtcdCluster::start(program, Topology::default()).await?;
             measure_round(
                 &mut of_etcd,
                 EtcdReadTarget::new(&etcd, bytes).await?,

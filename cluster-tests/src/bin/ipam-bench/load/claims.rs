@@ -1,7 +1,7 @@
 //! A benchmark workload of single-address claims, spread over the nodes and pools of an ipamd cluster.
 
 use std::io::Write;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result};
@@ -9,13 +9,13 @@ use cluster_tests::TestCluster;
 use cluster_tests::tenant::Tenant;
 
 use super::http::HttpConnection;
-use super::{LoadClient, LoadTarget};
+use super::{Endpoint, LoadClient, LoadTarget};
 
 /// The target of the claims.
 #[derive(Debug)]
 pub(crate) struct IpamdClaimTarget {
     /// The nodes, over which the connections are spread.
-    addresses: Vec<SocketAddr>,
+    endpoints: Vec<Endpoint>,
     path: String,
     /// The pools, over which the connections are spread.
     pools: Vec<String>,
@@ -26,9 +26,15 @@ static LOAD_RUN_COUNTER: AtomicU32 = AtomicU32::new(0);
 
 impl IpamdClaimTarget {
     pub(crate) fn new(cluster: &TestCluster, tenant: &Tenant, pools: &[&str]) -> Self {
+        let endpoints = cluster.addresses().into_iter().map(Endpoint::plain);
+        Self::at(endpoints.collect(), tenant.path("claims"), pools)
+    }
+
+    /// Claims that are sent to `path` at these nodes.
+    pub(crate) fn at(endpoints: Vec<Endpoint>, path: String, pools: &[&str]) -> Self {
         Self {
-            addresses: cluster.addresses(),
-            path: tenant.path("claims"),
+            endpoints,
+            path,
             pools: pools.iter().map(|pool| (*pool).to_owned()).collect(),
         }
     }
@@ -41,7 +47,7 @@ impl LoadTarget for IpamdClaimTarget {
         let is_new = u32::from(number == 0);
         let load = LOAD_RUN_COUNTER.fetch_add(is_new, Ordering::Relaxed) + is_new;
         Ok(ClaimClient {
-            http: HttpConnection::open(self.addresses[number % self.addresses.len()]).await?,
+            http: HttpConnection::open(&self.endpoints[number % self.endpoints.len()]).await?,
             path: self.path.clone(),
             pool: self.pools[number % self.pools.len()].clone(),
             prefix: format!("l{load:03}-{number:04}"),

@@ -1,11 +1,11 @@
-//! Closed-loop load generation: each connection sends its next request as soon as it gets a response.
+//! Closed-loop load generation: each connection sends its next request when it gets a response, at once or after a pause.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{LoadClient, LoadResult, LoadTarget, RequestSample};
 
@@ -16,6 +16,8 @@ pub(crate) struct ClosedLoopConfig {
     /// Responses in this period are not measured.
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
+    /// Each connection pauses for a random time up to this before its next request.
+    pub(crate) pause_max: Duration,
 }
 
 /// Runs a closed loop. A request that completes after the end counts for latency, but not for throughput.
@@ -44,6 +46,10 @@ pub(crate) async fn run_closed_loop<T: LoadTarget>(
                         result.warm_up.push(response);
                     }
                     scheduled = ended;
+                    if !load.pause_max.is_zero() {
+                        sleep(load.pause_max.mul_f64(rand::random())).await;
+                        scheduled = Instant::now();
+                    }
                 }
                 anyhow::Ok(result)
             });

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::Result;
 
 use super::http::HttpConnection;
-use super::{LoadClient, LoadTarget};
+use super::{Endpoint, LoadClient, LoadTarget};
 
 /// A GET that is answered with 200.
 #[derive(Debug, Clone)]
@@ -19,8 +19,9 @@ impl LoadTarget for RepeatedGetTarget {
     type TargetConnection = GetClient;
 
     async fn connect(&self, number: usize) -> Result<GetClient> {
+        let endpoint = Endpoint::plain(self.addresses[number % self.addresses.len()]);
         Ok(GetClient {
-            http: HttpConnection::open(self.addresses[number % self.addresses.len()]).await?,
+            http: HttpConnection::open(&endpoint).await?,
             path: self.path.clone(),
         })
     }

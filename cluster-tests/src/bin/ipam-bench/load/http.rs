@@ -4,14 +4,14 @@
 //! than the hyper-based one in `cluster_tests::http`, which runs a task for each connection.
 
 use std::io::Write;
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use super::endpoint::{ByteStream, Endpoint};
 
 /// The response deadline, which is longer than the server's own for a write.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -19,8 +19,8 @@ const HEADERS_MAX: usize = 32;
 
 #[derive(Debug)]
 pub(crate) struct HttpConnection {
-    stream: TcpStream,
-    address: SocketAddr,
+    stream: Box<dyn ByteStream>,
+    endpoint: Endpoint,
     request: Vec<u8>,
     answer: Vec<u8>,
 }
@@ -46,14 +46,10 @@ impl HttpResponse<'_> {
 }
 
 impl HttpConnection {
-    pub(crate) async fn open(address: SocketAddr) -> Result<Self> {
-        let stream = TcpStream::connect(address)
-            .await
-            .with_context(|| address.to_string())?;
-        stream.set_nodelay(true)?;
+    pub(crate) async fn open(endpoint: &Endpoint) -> Result<Self> {
         Ok(Self {
-            stream,
-            address,
+            stream: endpoint.connect().await?,
+            endpoint: endpoint.clone(),
             request: Vec::with_capacity(1_024),
             answer: Vec::with_capacity(16 * 1_024),
         })
@@ -70,8 +66,11 @@ impl HttpConnection {
         write!(
             self.request,
             "{method} {path} HTTP/1.1\r\nhost: {}\r\n",
-            self.address
+            self.endpoint.address
         )?;
+        if let Some(token) = &self.endpoint.token {
+            write!(self.request, "authorization: Bearer {token}\r\n")?;
+        }
         if let Some(body) = body {
             write!(
                 self.request,
@@ -85,7 +84,7 @@ impl HttpConnection {
         let (status, body) = exchanged
             .map_err(anyhow::Error::from)
             .and_then(|exchanged| exchanged)
-            .with_context(|| format!("{method} {path} at {}", self.address))?;
+            .with_context(|| format!("{method} {path} at {}", self.endpoint.address))?;
         Ok(HttpResponse {
             status,
             body: &self.answer[body],
@@ -94,6 +93,7 @@ impl HttpConnection {
 
     async fn write_request_read_response(&mut self) -> Result<(u16, Range<usize>)> {
         self.stream.write_all(&self.request).await?;
+        self.stream.flush().await?;
         self.answer.clear();
         loop {
             let more = self.stream.read_buf(&mut self.answer).await?;

@@ -7,6 +7,7 @@
 
 mod claims;
 mod closed;
+mod endpoint;
 mod fixed;
 mod http;
 mod open;
@@ -21,7 +22,9 @@ use crate::latencies::Latencies;
 
 pub(crate) use claims::IpamdClaimTarget;
 pub(crate) use closed::{ClosedLoopConfig, run_closed_loop};
+pub(crate) use endpoint::{Endpoint, tls_client_config};
 pub(crate) use fixed::RepeatedGetTarget;
+pub(crate) use http::HttpConnection;
 pub(crate) use open::{OpenLoopConfig, run_open_loop};
 
 /// The target of a load: a server and the request to send.

@@ -3,8 +3,6 @@
 //!
 //! A full client with load balancing and retries would distort the benchmark.
 
-use std::net::SocketAddr;
-
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{BufMut, Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
@@ -12,15 +10,16 @@ use hyper::Request;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
+
+use crate::load::Endpoint;
 
 /// The size of a message's prefix: a compression flag and a length.
 const GRPC_PREFIX_BYTES: usize = 5;
 
 #[derive(Debug)]
 pub(super) struct GrpcClient {
-    address: SocketAddr,
+    endpoint: Endpoint,
     sender: SendRequest<Full<Bytes>>,
     driver: JoinHandle<()>,
 }
@@ -32,14 +31,13 @@ impl Drop for GrpcClient {
 }
 
 impl GrpcClient {
-    pub(super) async fn open(address: SocketAddr) -> Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+    pub(super) async fn open(endpoint: &Endpoint) -> Result<Self> {
+        let stream = endpoint.connect().await?;
         let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
         // A connection error also fails the pending request.
         let driver = tokio::spawn(async move { drop(connection.await) });
         Ok(Self {
-            address,
+            endpoint: endpoint.clone(),
             sender,
             driver,
         })
@@ -55,7 +53,16 @@ impl GrpcClient {
         body.put_u8(0);
         body.put_u32(u32::try_from(length)?);
         message.encode(&mut body)?;
-        let request = Request::post(format!("http://{}{path}", self.address))
+        let scheme = if self.endpoint.tls.is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        let mut request = Request::post(format!("{scheme}://{}{path}", self.endpoint.address));
+        if let Some(token) = &self.endpoint.token {
+            request = request.header("token", token);
+        }
+        let request = request
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(Full::new(body.freeze()))?;

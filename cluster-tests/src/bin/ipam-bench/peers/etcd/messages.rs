@@ -78,6 +78,35 @@ pub(super) struct TxnResponse {
     pub(super) succeeded: bool,
 }
 
+/// The first two fields of `AuthUserAddRequest`, `AuthUserGrantRoleRequest` and `AuthenticateRequest`.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct UserRequest {
+    #[prost(string, tag = "1")]
+    pub(super) name: String,
+    #[prost(string, tag = "2")]
+    pub(super) password_or_role: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct AuthenticateResponse {
+    #[prost(string, tag = "2")]
+    pub(super) token: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    pub(super) header: Option<ResponseHeader>,
+    #[prost(uint64, tag = "4")]
+    pub(super) leader: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct ResponseHeader {
+    #[prost(uint64, tag = "2")]
+    pub(super) member_id: u64,
+}
+
 impl Compare {
     /// Holds where the key is not there: then it was made at revision 0.
     pub(super) fn key_is_absent(key: &str) -> Self {

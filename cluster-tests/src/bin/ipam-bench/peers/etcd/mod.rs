@@ -7,6 +7,7 @@
 mod grpc;
 mod messages;
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
@@ -14,41 +15,69 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
+use cluster_tests::delay_proxy::DelayProxy;
 use cluster_tests::ports::PortBlock;
 use cluster_tests::process::Process;
 use cluster_tests::wait;
 use tempfile::TempDir;
 
-use crate::load::{LoadClient, LoadTarget};
+use crate::load::{Endpoint, LoadClient, LoadTarget, tls_client_config};
+use crate::topology::Topology;
 use grpc::GrpcClient;
-use messages::{Compare, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
+use messages::{
+    AuthenticateResponse, Compare, RangeRequest, RangeResponse, RequestOp, StatusResponse,
+    TxnRequest, TxnResponse, UserRequest,
+};
 
 const NODE_COUNT: u64 = 3;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RANGE_RPC_PATH: &str = "/etcdserverpb.KV/Range";
 const TXN_RPC_PATH: &str = "/etcdserverpb.KV/Txn";
+const STATUS_RPC_PATH: &str = "/etcdserverpb.Maintenance/Status";
+
+/// The flags for TLS, each with its file in the certificate's directory.
+const TLS_FLAGS: [(&str, &str); 5] = [
+    ("--cert-file", "tls.crt"),
+    ("--key-file", "tls.key"),
+    ("--peer-cert-file", "tls.crt"),
+    ("--peer-key-file", "tls.key"),
+    ("--peer-trusted-ca-file", "ca.crt"),
+];
 
 /// A running etcd cluster.
 #[derive(Debug)]
 pub(crate) struct EtcdCluster {
-    ports: PortBlock,
+    endpoints: Vec<Endpoint>,
     _nodes: Vec<Process>,
+    _proxies: Vec<DelayProxy>,
+    _ports: PortBlock,
     _folder: TempDir,
 }
 
 impl EtcdCluster {
     /// Starts the nodes, and waits until they are ready.
-    pub(crate) async fn start(program: &Path) -> Result<Self> {
+    pub(crate) async fn start(program: &Path, topology: Topology<'_>) -> Result<Self> {
         let folder = TempDir::with_prefix("ipam-bench-etcd-")?;
         let ports = PortBlock::reserve()?;
-        let peer = |id| format!("http://{}", ports.peer_address(id));
-        let named = (1..=NODE_COUNT).map(|id| format!("node-{id}={}", peer(id)));
+        let scheme = topology.certificate.map_or("http", |_| "https");
+        let url = |address: SocketAddr| format!("{scheme}://{address}");
+        let (mut proxies, mut peer_urls) = (Vec::new(), BTreeMap::new());
+        for id in 1..=NODE_COUNT {
+            let mut address = ports.peer_address(id);
+            if let Some(round_trip) = topology.round_trip {
+                let proxy = DelayProxy::start(address, round_trip).await?;
+                address = proxy.address();
+                proxies.push(proxy);
+            }
+            peer_urls.insert(id, url(address));
+        }
+        let named = peer_urls.iter().map(|(id, url)| format!("node-{id}={url}"));
         let named = named.collect::<Vec<String>>().join(",");
         let mut nodes = Vec::new();
-        for id in 1..=NODE_COUNT {
-            let client = format!("http://{}", ports.http_address(id));
+        for (&id, peer_url) in &peer_urls {
+            let client = url(ports.http_address(id));
             let mut command = Command::new(program);
             command
                 .args(["--name", &format!("node-{id}"), "--log-level", "error"])
@@ -56,32 +85,85 @@ impl EtcdCluster {
                 .arg(folder.path().join(format!("node-{id}")))
                 .args(["--listen-client-urls", &client])
                 .args(["--advertise-client-urls", &client])
-                .args(["--listen-peer-urls", &peer(id)])
-                .args(["--initial-advertise-peer-urls", &peer(id)])
+                .args(["--listen-peer-urls", &url(ports.peer_address(id))])
+                .args(["--initial-advertise-peer-urls", peer_url])
                 .args(["--initial-cluster", &named])
                 .args(["--initial-cluster-state", "new"]);
+            if let Some(certificate) = topology.certificate {
+                for (flag, file) in TLS_FLAGS {
+                    command.arg(flag).arg(certificate.join(file));
+                }
+                command.arg("--peer-client-cert-auth");
+            }
             let log = folder.path().join(format!("node-{id}.log"));
             nodes.push(Process::start(&mut command, &log)?);
         }
-        let etcd = Self {
-            ports,
-            _nodes: nodes,
-            _folder: folder,
-        };
+        let tls = topology
+            .certificate
+            .map(|certificate| tls_client_config(&certificate.join("ca.crt"), "h2"))
+            .transpose()?;
+        let mut endpoints = Vec::new();
         for id in 1..=NODE_COUNT {
-            let address = etcd.ports.http_address(id);
-            wait::until("etcd serves", READY_TIMEOUT, || async move {
-                let mut kv = EtcdKvClient::open(address).await.ok()?;
+            let endpoint = Endpoint {
+                tls: tls.clone(),
+                ..Endpoint::plain(ports.http_address(id))
+            };
+            wait::until("etcd serves", READY_TIMEOUT, || async {
+                let mut kv = EtcdKvClient::open(&endpoint).await.ok()?;
                 kv.read_key("ready").await.ok()
             })
             .await?;
+            endpoints.push(endpoint);
         }
-        Ok(etcd)
+        if tls.is_some() {
+            let token = enable_authentication(&endpoints[0]).await?;
+            for endpoint in &mut endpoints {
+                endpoint.token = Some(token.clone());
+            }
+        }
+        Ok(Self {
+            endpoints,
+            _nodes: nodes,
+            _proxies: proxies,
+            _ports: ports,
+            _folder: folder,
+        })
     }
 
-    fn address_for_connection(&self, number: usize) -> SocketAddr {
-        self.ports.http_address(number as u64 % NODE_COUNT + 1)
+    /// The node that is the leader.
+    pub(crate) async fn leader(&self) -> Result<Endpoint> {
+        for endpoint in &self.endpoints {
+            let mut client = GrpcClient::open(endpoint).await?;
+            let status: StatusResponse = client.call(STATUS_RPC_PATH, &()).await?;
+            if status
+                .header
+                .is_some_and(|it| it.member_id == status.leader)
+            {
+                return Ok(endpoint.clone());
+            }
+        }
+        bail!("etcd has no leader")
     }
+
+    /// All nodes.
+    pub(crate) fn endpoints(&self) -> &[Endpoint] {
+        &self.endpoints
+    }
+}
+
+/// Creates the user `root`, whose permissions etcd checks fastest, and returns its token.
+async fn enable_authentication(endpoint: &Endpoint) -> Result<String> {
+    let root = UserRequest {
+        name: "root".to_owned(),
+        password_or_role: "root".to_owned(),
+    };
+    let path = |method: &str| format!("/etcdserverpb.Auth/{method}");
+    let mut client = GrpcClient::open(endpoint).await?;
+    client.call::<()>(&path("UserAdd"), &root).await?;
+    client.call::<()>(&path("UserGrantRole"), &root).await?;
+    client.call::<()>(&path("AuthEnable"), &()).await?;
+    let response: AuthenticateResponse = client.call(&path("Authenticate"), &root).await?;
+    Ok(response.token)
 }
 
 /// A client of etcd's KV service.
@@ -89,8 +171,8 @@ impl EtcdCluster {
 struct EtcdKvClient(GrpcClient);
 
 impl EtcdKvClient {
-    async fn open(address: SocketAddr) -> Result<Self> {
-        Ok(Self(GrpcClient::open(address).await?))
+    async fn open(endpoint: &Endpoint) -> Result<Self> {
+        Ok(Self(GrpcClient::open(endpoint).await?))
     }
 
     /// A linearizable read of one key.
@@ -116,18 +198,18 @@ impl EtcdKvClient {
     }
 }
 
-/// Claims, spread over the nodes.
+/// Claims, spread over some nodes.
 #[derive(Debug)]
 pub(crate) struct EtcdClaimTarget {
-    etcd: Arc<EtcdCluster>,
+    endpoints: Vec<Endpoint>,
     /// The number of the next claim, which determines its address and name.
     next: Arc<AtomicU32>,
 }
 
 impl EtcdClaimTarget {
-    pub(crate) fn new(etcd: &Arc<EtcdCluster>, next: &Arc<AtomicU32>) -> Self {
+    pub(crate) fn new(endpoints: &[Endpoint], next: &Arc<AtomicU32>) -> Self {
         Self {
-            etcd: Arc::clone(etcd),
+            endpoints: endpoints.to_vec(),
             next: Arc::clone(next),
         }
     }
@@ -138,7 +220,7 @@ impl LoadTarget for EtcdClaimTarget {
 
     async fn connect(&self, number: usize) -> Result<ClaimClient> {
         Ok(ClaimClient {
-            kv: EtcdKvClient::open(self.etcd.address_for_connection(number)).await?,
+            kv: EtcdKvClient::open(&self.endpoints[number % self.endpoints.len()]).await?,
             next: Arc::clone(&self.next),
         })
     }
@@ -171,20 +253,20 @@ impl LoadClient for ClaimClient {
 /// Linearizable reads of one key, spread over the nodes.
 #[derive(Debug)]
 pub(crate) struct EtcdReadTarget {
-    etcd: Arc<EtcdCluster>,
+    endpoints: Vec<Endpoint>,
     key: String,
 }
 
 impl EtcdReadTarget {
     /// Puts a key with a value of that many bytes.
-    pub(crate) async fn new(etcd: &Arc<EtcdCluster>, bytes: usize) -> Result<Self> {
+    pub(crate) async fn new(etcd: &EtcdCluster, bytes: usize) -> Result<Self> {
         let (key, value) = ("read".to_owned(), "x".repeat(bytes));
-        let mut kv = EtcdKvClient::open(etcd.address_for_connection(0)).await?;
+        let mut kv = EtcdKvClient::open(&etcd.endpoints[0]).await?;
         let none = ("read-too".to_owned(), "");
         let put = kv.put_if_absent(&[(key.clone(), &value), none]).await?;
         ensure!(put, "the key was there");
         Ok(Self {
-            etcd: Arc::clone(etcd),
+            endpoints: etcd.endpoints.clone(),
             key,
         })
     }
@@ -195,7 +277,7 @@ impl LoadTarget for EtcdReadTarget {
 
     async fn connect(&self, number: usize) -> Result<EtcdReadClient> {
         Ok(EtcdReadClient {
-            kv: EtcdKvClient::open(self.etcd.address_for_connection(number)).await?,
+            kv: EtcdKvClient::open(&self.endpoints[number % self.endpoints.len()]).await?,
             key: self.key.clone(),
         })
     }

@@ -48,8 +48,10 @@ bugs! {
     ReadWithoutIndex => "read-without-index",
     /// A group of log records is accepted despite bad checksums.
     BadChecksumAccepted => "bad-checksum-accepted",
-    /// A restarted leader resumes its term.
-    TermResumed => "term-resumed",
+    /// A follower's reply to one append counts for all that are in flight.
+    WindowAcknowledgedEarly => "window-acknowledged-early",
+    /// A heartbeat counts as acknowledged when it is sent.
+    HeartbeatNotAwaited => "heartbeat-not-awaited",
     /// Time that was stamped in an earlier term is counted too.
     TimeCountedTwice => "time-counted-twice",
     /// A forwarded command whose outcome is unknown is proposed again.

@@ -24,8 +24,8 @@ const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndl
 const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len()] = [
     (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
     (Bug::VoteNotSynced, 1, "votes are kept"),
-    (Bug::PurgedForgotten, 1, "the log cannot be used"),
-    (Bug::AppliedTwice, 11, "the same state at the same index"),
+    (Bug::PurgedForgotten, 2, "the log cannot be used"),
+    (Bug::AppliedTwice, 12, "the same state at the same index"),
     (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
     (
         Bug::EndedATickEarly,
@@ -38,20 +38,21 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
         "the log's clock is not ahead of time",
     ),
     (Bug::LeaseForgotten, 1, "the applying thread has stopped"),
-    (Bug::CheckpointSplit, 5, "the same state at the same index"),
+    (Bug::CheckpointSplit, 8, "the same state at the same index"),
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
-    (Bug::TermResumed, 12, "the same state at the same index"),
+    (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),
+    (Bug::HeartbeatNotAwaited, 1, "reads reach what they must"),
     (
         Bug::TimeCountedTwice,
         7,
         "the log's clock is not ahead of time",
     ),
     (Bug::ForwardedTwice, 3, "linearizable_names"),
-    (Bug::WipedMemberVotes, 9, "a node panicked"),
+    (Bug::WipedMemberVotes, 20, "a node panicked"),
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),
-    (Bug::RestoredPoolOpen, 8, "no address has two holders"),
-    (Bug::RevokedTokenAccepted, 1, "a revoked token is refused"),
+    (Bug::RestoredPoolOpen, 13, "no address has two holders"),
+    (Bug::RevokedTokenAccepted, 2, "a revoked token is refused"),
 ];
 
 /// Any change of the workload changes what a seed does, so the test searches this many seeds for each bug.

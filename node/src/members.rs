@@ -267,7 +267,7 @@ impl MembershipChanger {
             if status.members.is_voter(id) {
                 return Ok(MembershipAction::Nothing);
             }
-            let last = status.last_log_index().unwrap_or(0);
+            let last = status.last_log_index.unwrap_or(0);
             let matched = status.matched.get(&id).copied().flatten();
             lag = matched.map_or(last + 1, |matched| last.saturating_sub(matched));
             if lag <= PROMOTE_LAG_MAX && matched.is_some() {

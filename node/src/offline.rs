@@ -137,7 +137,7 @@ pub(crate) async fn write_offline_backup(save: BackupFlags) -> Result<String, Of
     let mut temporary = temporary.map_err(io_error("writing to", &dir))?;
     let path = temporary.path().to_owned();
     let file = env.fs().open(&path).map_err(io_error("writing", &path))?;
-    let written = found.backup.write(&file, "backup".to_owned());
+    let written = found.backup.write(&file);
     written.map_err(io_error("writing", &path))?;
     if is_stream {
         let copied = io::copy(temporary.as_file_mut(), &mut io::stdout().lock());

@@ -250,6 +250,7 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     };
     let machine = Machine {
         applied: Arc::clone(&applied),
+        log: log.shared(),
         apply: requests,
         background,
         snapshots,

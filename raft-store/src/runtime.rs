@@ -6,20 +6,21 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::time::Duration;
 
-use openraft::AsyncRuntime;
-use openraft::async_runtime::TokioOneShotSender;
-use openraft::{OptionalSend, TokioInstant};
-use rand_core::{OsRng, RngCore};
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::{
+    TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch,
+};
 
 use crate::env::sim::SimRng;
+use crate::env::system_random_u64;
 
 thread_local! {
     static SEEDED_RNG: RefCell<Option<SimRng>> = const { RefCell::new(None) };
 }
 
 /// Tokio, with a generator of random numbers that can be seeded for this thread.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Runtime;
+#[derive(Debug)]
+pub struct Runtime(TokioRuntime);
 
 impl Runtime {
     /// Seeds openraft's random numbers on this thread.
@@ -33,32 +34,6 @@ impl Runtime {
     }
 }
 
-/// The system's randomness, or this thread's seeded sequence.
-#[derive(Debug)]
-pub struct RuntimeRng;
-
-impl RngCore for RuntimeRng {
-    fn next_u32(&mut self) -> u32 {
-        (self.next_u64() >> 32) as u32
-    }
-
-    fn next_u64(&mut self) -> u64 {
-        SEEDED_RNG.with_borrow_mut(|seeded| match seeded {
-            Some(rng) => rng.next_u64(),
-            None => OsRng.next_u64(),
-        })
-    }
-
-    fn fill_bytes(&mut self, dest: &mut [u8]) {
-        rand_core::impls::fill_bytes_via_next(self, dest);
-    }
-
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), rand_core::Error> {
-        self.fill_bytes(dest);
-        Ok(())
-    }
-}
-
 impl AsyncRuntime for Runtime {
     type JoinError = tokio::task::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = tokio::task::JoinHandle<T>;
@@ -66,54 +41,56 @@ impl AsyncRuntime for Runtime {
     type Instant = TokioInstant;
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
-    type ThreadLocalRng = RuntimeRng;
-    type OneshotSender<T: OptionalSend> = TokioOneShotSender<T>;
-    type OneshotReceiver<T: OptionalSend> = tokio::sync::oneshot::Receiver<T>;
-    type OneshotReceiverError = tokio::sync::oneshot::error::RecvError;
+    type ThreadLocalRng = SimRng;
+    type Mpsc = TokioMpsc;
+    type Watch = TokioWatch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
+
+    fn thread_rng() -> SimRng {
+        let seeded = SEEDED_RNG.with_borrow_mut(|seeded| seeded.as_mut().map(SimRng::draw));
+        SimRng::new(seeded.unwrap_or_else(system_random_u64))
+    }
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        tokio::spawn(future)
+        TokioRuntime::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(duration)
+        TokioRuntime::sleep(duration)
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        tokio::time::sleep_until(deadline)
+        TokioRuntime::sleep_until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        tokio::time::timeout(duration, future)
+        TokioRuntime::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        tokio::time::timeout_at(deadline, future)
+        TokioRuntime::timeout_at(deadline, future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {
-        join_error.is_panic()
+        TokioRuntime::is_panic(join_error)
     }
 
-    fn thread_rng() -> Self::ThreadLocalRng {
-        RuntimeRng
+    fn new(threads: usize) -> Self {
+        Self(TokioRuntime::new(threads))
     }
 
-    fn oneshot<T>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>)
-    where
-        T: OptionalSend,
-    {
-        let (sender, receiver) = tokio::sync::oneshot::channel();
-        (TokioOneShotSender(sender), receiver)
+    fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+        self.0.block_on(future)
     }
 }

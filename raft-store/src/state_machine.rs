@@ -1,9 +1,15 @@
 //! Implements openraft's `RaftStateMachine` by passing each call to the store's worker threads and awaiting the result.
+//!
+//! Invariant: an entry is applied only after this node's log has synced it. openraft would apply a committed entry
+//! earlier, but then a checkpoint could get ahead of the log, which [`crate::open`] takes for a lost end of the log.
 
+use std::error::Error;
+use std::io;
 use std::sync::Arc;
 
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use futures::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::oneshot;
 
 use crate::applied::{AppliedState, ApplyRequest};
@@ -12,13 +18,15 @@ use crate::env::InboxSender;
 use crate::errors::format_error_chain;
 use crate::snapshot::{SnapshotDirectory, SnapshotFile};
 use crate::types::{
-    Applied, LogEntry, LogId, Snapshot, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
+    Applied, LogEntry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use crate::wal::SharedLogState;
 
 /// Openraft's `RaftStateMachine`. Clones are the same machine.
 #[derive(Debug, Clone)]
 pub struct Machine {
     pub(crate) applied: Arc<AppliedState>,
+    pub(crate) log: Arc<SharedLogState>,
     pub(crate) apply: InboxSender<ApplyRequest>,
     pub(crate) background: InboxSender<BackgroundRequest>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
@@ -32,39 +40,45 @@ pub struct SnapshotBuilder {
     background: Option<InboxSender<BackgroundRequest>>,
 }
 
+impl Machine {
+    /// Applies committed entries once the log has synced them, and returns the result of each.
+    ///
+    /// # Errors
+    /// An entry cannot be applied, or the store has stopped.
+    pub async fn apply_entries(
+        &self,
+        entries: impl IntoIterator<Item = LogEntry>,
+    ) -> io::Result<Vec<Applied>> {
+        let entries: Vec<LogEntry> = entries.into_iter().collect();
+        if let Some(last) = entries.last() {
+            self.log.wait_until_synced(last.log_id).await?;
+        }
+        let (done, result) = oneshot::channel();
+        self.apply.send(ApplyRequest { entries, done });
+        await_worker(result, "the applying thread").await
+    }
+}
+
 impl RaftStateMachine<TypeConfig> for Machine {
+    type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok(self.applied.last_id_and_membership())
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Applied>, StorageError>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = LogEntry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let (done, result) = oneshot::channel();
-        self.apply.send(ApplyRequest {
-            entries: entries.into_iter().collect(),
-            done,
-        });
-        match result.await {
-            Ok(Ok(applied)) => Ok(applied),
-            Ok(Err(error)) => {
-                let reason = AnyError::error(format_error_chain(&error));
-                Err(StorageIOError::new(
-                    openraft::ErrorSubject::LogIndex(error.index),
-                    openraft::ErrorVerb::Write,
-                    reason,
-                )
-                .into())
+        let (entries, responders): (Vec<_>, Vec<_>) = entries.try_collect().await?;
+        let results = self.apply_entries(entries).await?;
+        for (responder, result) in responders.into_iter().zip(results) {
+            if let Some(responder) = responder {
+                responder.send(result);
             }
-            Err(_) => Err(StorageIOError::write_state_machine(worker_stopped_error(
-                "the applying thread",
-            ))
-            .into()),
         }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -73,64 +87,44 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, StorageError> {
-        let file = self.snapshots.create_temp_file();
-        Ok(Box::new(file.map_err(|error| {
-            StorageIOError::write_snapshot(None, AnyError::new(&error))
-        })?))
-    }
-
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: Box<SnapshotFile>,
-    ) -> Result<(), StorageError> {
+        file: SnapshotFile,
+    ) -> io::Result<()> {
         let (done, result) = oneshot::channel();
-        self.background.send(BackgroundRequest::Install {
-            meta: meta.clone(),
-            file: *snapshot,
-            done,
-        });
-        let signature = Some(meta.signature());
-        match result.await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(StorageIOError::write_snapshot(
-                signature,
-                AnyError::error(format_error_chain(&error)),
-            )
-            .into()),
-            Err(_) => Err(StorageIOError::write_snapshot(
-                signature,
-                worker_stopped_error("the background thread"),
-            )
-            .into()),
-        }
+        let meta = meta.clone();
+        self.background
+            .send(BackgroundRequest::Install { meta, file, done });
+        await_worker(result, "the background thread").await
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.snapshots.current_for_raft())
     }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        let failed =
-            |error: AnyError| StorageError::from(StorageIOError::write_snapshot(None, error));
-        let background = self
-            .background
-            .take()
-            .ok_or_else(|| failed(AnyError::error("a builder builds one snapshot")))?;
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let background = self.background.take();
+        let background =
+            background.ok_or_else(|| io::Error::other("a builder builds one snapshot"))?;
         let (done, result) = oneshot::channel();
         background.send(BackgroundRequest::Snapshot { done });
         drop(background);
-        match result.await {
-            Ok(Ok(snapshot)) => Ok(snapshot),
-            Ok(Err(error)) => Err(failed(AnyError::error(format_error_chain(&error)))),
-            Err(_) => Err(failed(worker_stopped_error("the background thread"))),
-        }
+        await_worker(result, "the background thread").await
     }
 }
 
-fn worker_stopped_error(what: &str) -> AnyError {
-    AnyError::error(format!("{what} has stopped"))
+/// The result of a request to the named worker.
+async fn await_worker<T, E: Error + 'static>(
+    result: oneshot::Receiver<Result<T, E>>,
+    worker: &str,
+) -> io::Result<T> {
+    match result.await {
+        Ok(result) => result.map_err(|error| io::Error::other(format_error_chain(&error))),
+        Err(_) => Err(io::Error::other(format!("{worker} has stopped"))),
+    }
 }

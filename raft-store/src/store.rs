@@ -1,8 +1,7 @@
 //! The handle to an open store.
 
+use std::io;
 use std::sync::Arc;
-
-use openraft::storage::RaftStateMachine;
 
 use crate::applied::AppliedState;
 use crate::backup::PendingRestore;
@@ -10,7 +9,6 @@ use crate::control::StoreControl;
 use crate::env::CoreHandle;
 use crate::identity::Directory;
 use crate::state_machine::Machine;
-use crate::types::StorageError;
 use crate::wal::LogStore;
 
 /// Maximum bytes of entries replayed at once.
@@ -70,7 +68,7 @@ impl Store {
     ///
     /// # Errors
     /// An entry cannot be read or applied.
-    pub async fn replay_committed(&mut self) -> Result<(), StorageError> {
+    pub async fn replay_committed(&mut self) -> io::Result<()> {
         let log = &self.control.log;
         let end = log.committed().map_or(0, |id| id.index + 1);
         loop {
@@ -83,7 +81,7 @@ impl Store {
                 // Openraft reports the gap.
                 return Ok(());
             }
-            self.machine.apply(entries).await?;
+            self.machine.apply_entries(entries).await?;
         }
     }
 

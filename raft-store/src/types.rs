@@ -4,7 +4,7 @@ use std::fmt;
 
 use allocator::answer::Answer;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use openraft::alias;
 
 use crate::runtime::Runtime;
 use crate::snapshot::SnapshotFile;
@@ -16,30 +16,28 @@ openraft::declare_raft_types!(
         R = Applied,
         NodeId = u64,
         Node = Member,
-        Entry = openraft::Entry<TypeConfig>,
-        SnapshotData = SnapshotFile,
         AsyncRuntime = Runtime,
 );
 
 /// Id of a log entry: the leadership that appended it, and its index.
-pub type LogId = openraft::LogId<u64>;
+pub type LogId = alias::LogIdOf<TypeConfig>;
+/// The leadership that appended an entry: a term and a node.
+pub type CommittedLeaderId = alias::CommittedLeaderIdOf<TypeConfig>;
 /// A vote, or a leadership once it is committed.
-pub type Vote = openraft::Vote<u64>;
+pub type Vote = alias::VoteOf<TypeConfig>;
 /// An entry of the log.
-pub type LogEntry = openraft::Entry<TypeConfig>;
+pub type LogEntry = alias::EntryOf<TypeConfig>;
 /// The voters and learners.
-pub type Membership = openraft::Membership<u64, Member>;
+pub type Membership = alias::MembershipOf<TypeConfig>;
 /// A membership with the id of the entry that set it.
-pub type StoredMembership = openraft::StoredMembership<u64, Member>;
+pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// A snapshot's metadata.
-pub type SnapshotMeta = openraft::SnapshotMeta<u64, Member>;
-/// A snapshot's meta data and file.
-pub type Snapshot = openraft::Snapshot<TypeConfig>;
-/// openraft's storage error. openraft stops at the first one.
-pub type StorageError = openraft::StorageError<u64>;
+pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+/// A snapshot's metadata and file.
+pub type Snapshot = alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// The commands of one log entry, encoded once and shared by the log, its cache and the network.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Payload(Bytes);
 
 impl Payload {
@@ -60,8 +58,14 @@ impl fmt::Debug for Payload {
     }
 }
 
+impl fmt::Display for Payload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
 /// The result of applying one log entry.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
     /// Index of the entry.
     pub index: u64,
@@ -72,7 +76,7 @@ pub struct Applied {
 }
 
 /// A cluster member.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Member {
     /// The random id of its data directory: a wiped directory is another instance.
     pub instance: u128,

@@ -1,9 +1,9 @@
 //! Fuzz target for recovery of the write-ahead log: opens a store whose segment file consists of the input bytes.
 
+use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
-use openraft::{CommittedLeaderId, EntryPayload};
 use raft_store::Store;
-use raft_store::types::{LogEntry, LogId};
+use raft_store::types::{CommittedLeaderId, LogEntry, LogId};
 
 use super::seal;
 use super::store::{SimulatedHost, run_simulated_process};
@@ -62,13 +62,17 @@ async fn open_and_append(machine: &SimulatedHost) -> Option<Vec<LogEntry>> {
 
 fn next_term_log_id(last: Option<LogId>) -> Option<LogId> {
     let (term, index) = last.map_or((0, 0), |last| (last.leader_id.term, last.index));
-    let leader = CommittedLeaderId::new(term.checked_add(1)?, 1);
+    let leader = CommittedLeaderId {
+        term: term.checked_add(1)?,
+        node_id: 1,
+    };
     Some(LogId::new(leader, index.checked_add(1)?))
 }
 
 async fn read_log_entries(store: &mut Store) -> Vec<LogEntry> {
     store
         .log
+        .reader()
         .try_get_log_entries(..)
         .await
         .expect("an open log is readable")

@@ -49,8 +49,6 @@ async fn receive_snapshot(store: &mut Store, bytes: &[u8]) -> Option<()> {
     file.write_at(0, bytes).expect("there is room");
     let meta = file.verify().ok()?;
     let received = store.control.snapshot_receive(meta.clone(), file).await;
-    let installed = store
-        .machine
-        .install_snapshot(&meta, Box::new(received.ok()?));
+    let installed = store.machine.install_snapshot(&meta, received.ok()?);
     installed.await.ok()
 }

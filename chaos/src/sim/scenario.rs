@@ -21,6 +21,7 @@ pub struct Scenario {
     pub kinds: Vec<FaultKind>,
     pub(super) nodes: Vec<u64>,
     pub(super) tick: Duration,
+    /// The shortest and the longest time that a message takes, one way.
     pub(super) message: (Duration, Duration),
     pub(super) disk: Latency,
     pub(super) segment_bytes: u64,
@@ -54,6 +55,8 @@ impl Scenario {
             .into_iter()
             .filter(|kind| kind.occurs_in_every_run() || random.random_bool(share))
             .collect();
+        // Between regions, several appends are in flight to each follower.
+        let distance = millis(*[0, 0, 0, 0, 15, 35].choose(&mut random).unwrap_or(&0));
         Self {
             seed,
             duration,
@@ -61,8 +64,8 @@ impl Scenario {
             nodes: (1..=nodes).collect(),
             tick: millis(*[2, 4, 8].choose(&mut random).unwrap_or(&4)),
             message: (
-                Duration::from_micros(100),
-                millis(if fast { 4 } else { 20 }),
+                distance + Duration::from_micros(100),
+                distance + millis(if fast { 4 } else { 20 }),
             ),
             disk: Latency {
                 write: (Duration::ZERO, millis(1)),

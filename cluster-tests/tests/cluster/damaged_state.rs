@@ -14,7 +14,6 @@ use anyhow::{Context, Result, anyhow, ensure};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, wait};
 use openraft::EntryPayload;
-use openraft::storage::RaftStateMachine;
 use raft_store::env::{Env, RealEnv};
 use raft_store::types::{LogEntry, Payload};
 use raft_store::{Store, StoreOptions};
@@ -168,7 +167,7 @@ async fn release_claim_in_checkpoint(dir: &Path, node: u64) -> Result<()> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let Store {
         log,
-        mut machine,
+        machine,
         applied,
         control,
         tasks,
@@ -194,7 +193,7 @@ async fn release_claim_in_checkpoint(dir: &Path, node: u64) -> Result<()> {
         log_id: applied.last().context("a state")?,
         payload: EntryPayload::Normal(Payload::encode(&entry)?),
     };
-    let answers = machine.apply([entry]).await?;
+    let answers = machine.apply_entries([entry]).await?;
     ensure!(answers[0].answers[0].result.is_ok(), "{answers:?}");
     ensure!(control.checkpoint().await, "it is on the disk");
     drop((log, machine, control));

@@ -11,7 +11,7 @@ use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
 use cluster_tests::steady_load::SteadyLoad;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
-use cluster_tests::{TestCluster, binary};
+use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster, binary};
 use serde_json::json;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -233,4 +233,39 @@ async fn wait_until_rejected_by_peers(cluster: &TestCluster, id: u64) -> Result<
         },
     )
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_lost_acknowledged_entries_gets_them_again_from_the_same_leader() -> Result<()>
+{
+    let mut cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
+    let (leadership, follower) = (cluster.leader().await?, cluster.follower().await?);
+    let data = cluster.data_dir(follower).to_owned();
+    let copy = data.with_extension("copy");
+    cluster.stop(follower).await?;
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&data, &copy])
+        .status()?;
+    ensure!(copied.success());
+    cluster.start(follower)?;
+    cluster.wait_ready(follower).await?;
+    for name in ["a", "b", "c"] {
+        Tenant::create(&mut cluster.connection(leadership.0), name).await?;
+    }
+    let before = cluster.require_same_digest().await?;
+
+    cluster.kill(follower)?;
+    cluster.wipe(follower)?;
+    std::fs::rename(copy, data)?;
+    cluster.start(follower)?;
+    cluster.wait_ready(follower).await?;
+    ensure!(
+        cluster
+            .digest(follower, before["revision"].as_u64())
+            .await?
+            == before
+    );
+    ensure!(cluster.leader().await? == leadership);
+    Ok(())
 }

@@ -17,6 +17,7 @@ use cluster_tests::terminal::IpamctlTerminal;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::{NamedTempFile, TempDir};
+use tokio::task::block_in_place;
 
 use released_clients::ReleasedClients;
 
@@ -53,6 +54,54 @@ async fn rolling_upgrade_and_rollback_work_with_access_control() -> Result<()> {
         &[[1, 3, 2], [3, 1, 2]],
     )
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<()> {
+    let old = ReleasedBinaries::find(PREVIOUS_VERSION)?.ipamd();
+    for old_nodes in [&[1][..], &[2, 3]] {
+        let mut cluster = TestCluster::unstarted(3, &[], None)?;
+        cluster.set_round_trip(Duration::from_millis(30)).await?;
+        for id in old_nodes {
+            cluster.set_binary(*id, Some(old.clone()));
+        }
+        let mut cluster = cluster.start_and_wait().await?;
+        let terminal = IpamctlTerminal::new(&cluster)?;
+        let pool = json!({ "name": "p", "cidrs": ["10.64.0.0/12"] });
+        let tenant = Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await?;
+        let load = SteadyLoad::begin(&cluster.addresses(), "t", "p", CLAIMS_PER_SECOND)?;
+        for leader in [2, 1] {
+            wait::until("the transfer succeeds", WAIT_TIMEOUT, || async {
+                let transfer = format!("cluster transfer {leader}");
+                block_in_place(|| terminal.run_ok("t", &transfer)).ok()
+            })
+            .await?;
+            // While one follower is down, every commit needs the other.
+            for follower in cluster.ids().into_iter().filter(|id| *id != leader) {
+                cluster.kill(follower)?;
+                let name = format!("without-{follower}-under-{leader}");
+                wait::until("a write commits", WAIT_TIMEOUT, || async {
+                    let mut connection = cluster.connection(leader);
+                    let created = connection
+                        .post("/v1/tenants", &json!({ "name": name }))
+                        .await;
+                    matches!(created.ok()?.status, 200 | 201).then_some(())
+                })
+                .await?;
+                cluster.start(follower)?;
+                cluster.wait_ready(follower).await?;
+            }
+            cluster.kill(leader)?;
+            cluster.leader().await?;
+            cluster.start(leader)?;
+            cluster.wait_ready(leader).await?;
+        }
+        let ledger = load.end().await?.ledger;
+        ledger.check(&tenant.claims(&mut cluster.connection(1)).await?)?;
+        cluster.require_same_digest().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

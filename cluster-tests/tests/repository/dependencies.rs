@@ -151,7 +151,7 @@ const ALLOCATOR_DEPENDENCIES: &[&str] = &["ipnet", "serde", "twox-hash"];
 
 /// Pinned exactly, in the manifest and in the lock file.
 const PINNED_CRATE_VERSIONS: &[(&str, &str)] = &[
-    ("openraft", "0.9.25"),
+    ("openraft", "0.10.2"),
     ("sled", "0.34.7"),
     ("bincode", "2.0.1"),
 ];

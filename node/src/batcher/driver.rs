@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use raft_store::AppliedState;
 use raft_store::codec::EncodedCommand;
-use raft_store::types::{Applied, Payload};
+use raft_store::types::Payload;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -28,7 +28,7 @@ use super::queue::{BatchQueue, BatchQueueItem, COMMANDS_PER_ENTRY_MAX};
 use super::{CommandResponse, ProposalError};
 use crate::clock::LogClock;
 use crate::consensus::route::{LeaderRoute, LeaderRouter};
-use crate::consensus::{Consensus, LeadershipStatus};
+use crate::consensus::{Consensus, LeadershipStatus, ProposalFailure, ProposalOutcome};
 use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
@@ -115,7 +115,7 @@ struct FinishedEntry {
     epoch: u64,
     commands: Vec<Option<ResultSender>>,
     proposed_at: Instant,
-    applied: Option<Applied>,
+    outcome: ProposalOutcome,
 }
 
 impl BatcherDriver {
@@ -356,7 +356,7 @@ impl BatcherDriver {
             return self.is_cluster_formed;
         }
         let status = self.dependencies.consensus.status();
-        let all_applied = self.dependencies.applied.at().index == status.last_log_index();
+        let all_applied = self.dependencies.applied.at().index == status.last_log_index;
         let version = (self.dependencies.supported_version)();
         let has_waited = self.role_since.elapsed() >= MEMBER_VERSIONS_WAIT_MAX;
         let version = version.or_else(|| has_waited.then_some(rules::FIRST));
@@ -383,16 +383,16 @@ impl BatcherDriver {
             let forming = iter::once(Command::Form { cluster_id })
                 .chain(settings)
                 .chain(activated);
-            let forming = forming.filter_map(internal_queue_item).collect();
+            let forming: Vec<_> = forming.filter_map(internal_queue_item).collect();
             self.intake
                 .lock_queue()
-                .record_entry_in_flight(Instant::now());
+                .record_entry_in_flight(Instant::now(), &forming);
             self.propose(term, forming).await;
         }
         false
     }
 
-    /// Proposes one entry. From here on, its commands are never proposed again.
+    /// Proposes one entry. From here on, its commands are proposed again only if Raft refuses to append it.
     async fn propose(&mut self, term: u64, batch: Vec<BatchQueueItem<QueuedCommand>>) {
         let now = Instant::now();
         let last_deadline = batch.iter().map(|item| item.deadline).max().unwrap_or(now);
@@ -424,12 +424,12 @@ impl BatcherDriver {
         let epoch = self.epoch;
         match self.dependencies.consensus.propose(payload).await {
             Ok(outcome) => self.in_flight.push(Box::pin(async move {
-                let applied = timeout_at(last_deadline, outcome).await.ok().flatten();
+                let outcome = timeout_at(last_deadline, outcome).await;
                 FinishedProposal::Entry(FinishedEntry {
                     epoch,
                     commands,
                     proposed_at: now,
-                    applied,
+                    outcome: outcome.unwrap_or(Err(ProposalFailure::OutcomeUnknown)),
                 })
             })),
             Err(error) => {
@@ -459,9 +459,17 @@ impl BatcherDriver {
         if self.epoch == landed.epoch {
             self.intake.lock_queue().finish_entry();
         }
-        let Some(applied) = landed.applied else {
-            fail_all_commands(landed.commands, ProposalError::OutcomeUnknown);
-            return;
+        let applied = match landed.outcome {
+            Ok(applied) => applied,
+            Err(failure) => {
+                let error = match failure {
+                    ProposalFailure::NotAppended => {
+                        ProposalError::NotProposed(NotProposed::NotLeader)
+                    }
+                    ProposalFailure::OutcomeUnknown => ProposalError::OutcomeUnknown,
+                };
+                return fail_all_commands(landed.commands, error);
+            }
         };
         metrics::histogram!("ipam_raft_commit_latency_seconds")
             .record(landed.proposed_at.elapsed().as_secs_f64());

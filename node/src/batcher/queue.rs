@@ -4,9 +4,9 @@
 //! 1. Commands leave the queue in arrival order, each once: in a batch, or as expired.
 //! 2. A batch has at least one command, at most [`COMMANDS_PER_ENTRY_MAX`], and at most [`BYTES_PER_ENTRY_MAX`] bytes unless it is a single command.
 //! 3. While an entry is in flight, new commands wait for the next one, so that one disk sync serves many. A second entry is
-//!    pipelined if it is large, or if the first takes longer than [`PIPELINE_DELAY`]: then a disk or the network is slow, and waiting
-//!    costs more than an extra entry. Further entries, up to [`ENTRIES_IN_FLIGHT_MAX`], follow only at that pace, which keeps a distant
-//!    quorum busy without flooding a near one.
+//!    pipelined if it is large, or if the first is still in flight after its [`EntrySize::pipeline_delay`]: then a disk or the
+//!    network is slow, and waiting costs more than an extra entry. Further entries, up to [`WINDOW_SLOTS`], follow only at that
+//!    pace, which keeps a distant quorum busy without flooding a near one.
 //! 4. After results are sent, waiting commands are briefly held for those clients' next requests: see [`ReturningClients`].
 
 use std::collections::VecDeque;
@@ -20,13 +20,49 @@ use super::returning_clients::ReturningClients;
 pub(crate) const COMMANDS_PER_ENTRY_MAX: usize = allocator::command::ENTRY_COMMANDS_MAX;
 /// Maximum encoded bytes of commands in an entry, unless it is one command alone.
 pub(crate) const BYTES_PER_ENTRY_MAX: usize = 256 << 10;
-/// Maximum entries proposed but not yet applied: one per [`PIPELINE_DELAY`] during a round trip of 45 ms.
-const ENTRIES_IN_FLIGHT_MAX: usize = 16;
+/// The limit of entries that are proposed but not yet applied. It covers a round trip of 64 ms with small entries, and 48 ms with
+/// large ones.
+const WINDOW_SLOTS: usize = 64;
+/// Maximum encoded bytes of commands in a small entry: about eight claims.
+const SMALL_ENTRY_BYTES_MAX: usize = 1 << 10;
 /// This many commands justify a second entry in flight: the entry's overhead on three nodes is then small compared with their own
 /// cost.
 const PIPELINE_COMMANDS_MIN: usize = 128;
-/// How long the next entry waits for the one before it.
+/// How long the next entry waits for a large one before it.
 pub(crate) const PIPELINE_DELAY: Duration = Duration::from_millis(3);
+/// How long it waits for a small one.
+const SMALL_ENTRY_PIPELINE_DELAY: Duration = Duration::from_millis(1);
+
+/// The size of an entry, which indicates the load. After a small one the nodes have time to spare, so the next may follow sooner.
+#[derive(Debug, Clone, Copy)]
+enum EntrySize {
+    Small,
+    Large,
+}
+
+impl EntrySize {
+    fn of<T>(batch: &[BatchQueueItem<T>]) -> EntrySize {
+        if batch.iter().map(|item| item.bytes).sum::<usize>() <= SMALL_ENTRY_BYTES_MAX {
+            EntrySize::Small
+        } else {
+            EntrySize::Large
+        }
+    }
+
+    fn pipeline_delay(self) -> Duration {
+        match self {
+            EntrySize::Small => SMALL_ENTRY_PIPELINE_DELAY,
+            EntrySize::Large => PIPELINE_DELAY,
+        }
+    }
+
+    fn window_slots(self) -> usize {
+        match self {
+            EntrySize::Small => 1,
+            EntrySize::Large => 4,
+        }
+    }
+}
 
 /// A queued command.
 #[derive(Debug)]
@@ -39,13 +75,16 @@ pub(crate) struct BatchQueueItem<T> {
     pub(crate) command: T,
 }
 
-/// The queued commands, and the number of entries in flight.
+/// The queued commands, and the entries in flight.
 #[derive(Debug)]
 pub(crate) struct BatchQueue<T> {
     items: VecDeque<BatchQueueItem<T>>,
-    /// Number of entries in flight.
-    entries: usize,
-    last_entry_at: Option<Instant>,
+    /// The entries in flight, oldest first.
+    entries: VecDeque<EntrySize>,
+    /// The slots of the window that they take.
+    slots_taken: usize,
+    /// When another entry may follow them.
+    next_entry_at: Option<Instant>,
     returning_clients: ReturningClients,
     /// No item's deadline is before this; `None` when nothing waits.
     first_deadline: Option<Instant>,
@@ -56,8 +95,9 @@ impl<T> BatchQueue<T> {
     pub(crate) fn new() -> BatchQueue<T> {
         BatchQueue {
             items: VecDeque::new(),
-            entries: 0,
-            last_entry_at: None,
+            entries: VecDeque::new(),
+            slots_taken: 0,
+            next_entry_at: None,
             returning_clients: ReturningClients::default(),
             first_deadline: None,
         }
@@ -80,11 +120,14 @@ impl<T> BatchQueue<T> {
 
     /// When an entry may be proposed; `None` if the queue is empty or the maximum is in flight.
     pub(crate) fn next_entry_ready_at(&self, now: Instant) -> Option<Instant> {
-        match (self.items.len(), self.entries) {
-            (0, _) | (_, ENTRIES_IN_FLIGHT_MAX..) => None,
+        if self.slots_taken >= WINDOW_SLOTS {
+            return None;
+        }
+        match (self.items.len(), self.entries.len()) {
+            (0, _) => None,
             (_, 0) => Some(self.client_wait_ends_at(now)),
             (PIPELINE_COMMANDS_MIN.., 1) => Some(now),
-            _ => Some(self.last_entry_at.map_or(now, |at| at + PIPELINE_DELAY)),
+            _ => Some(self.next_entry_at.unwrap_or(now)),
         }
     }
 
@@ -114,8 +157,9 @@ impl<T> BatchQueue<T> {
         if !self.can_propose_entry(now) {
             return None;
         }
-        self.record_entry_in_flight(now);
-        self.take_batch()
+        let batch = self.take_batch()?;
+        self.record_entry_in_flight(now, &batch);
+        Some(batch)
     }
 
     /// Takes the next batch in arrival order; `None` if the queue is empty.
@@ -140,20 +184,23 @@ impl<T> BatchQueue<T> {
     }
 
     /// Records an entry as in flight.
-    pub(crate) fn record_entry_in_flight(&mut self, now: Instant) {
-        self.entries += 1;
-        self.last_entry_at = Some(now);
+    pub(crate) fn record_entry_in_flight(&mut self, now: Instant, batch: &[BatchQueueItem<T>]) {
+        let size = EntrySize::of(batch);
+        self.entries.push_back(size);
+        self.slots_taken += size.window_slots();
+        self.next_entry_at = Some(now + size.pipeline_delay());
     }
 
-    /// Records that an entry has completed.
+    /// Records that an entry has completed. It counts as the oldest, which it is unless it failed.
     pub(crate) fn finish_entry(&mut self) {
-        assert!(self.entries > 0, "a finished entry was in flight");
-        self.entries -= 1;
+        let size = self.entries.pop_front();
+        self.slots_taken -= size.expect("a finished entry was in flight").window_slots();
     }
 
     /// Forgets the entries in flight, because the leadership under which they were proposed has ended.
     pub(crate) fn forget_entries_in_flight(&mut self) {
-        self.entries = 0;
+        self.entries.clear();
+        self.slots_taken = 0;
         self.returning_clients.stop_waiting();
     }
 
@@ -284,7 +331,8 @@ mod tests {
         assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
         assert_eq!(queue.next_entry_ready_at(now), None, "nothing waits");
         push_commands(&mut queue, now, 10);
-        assert_eq!(queue.next_entry_ready_at(now), Some(now + PIPELINE_DELAY));
+        let pipelined_at = now + SMALL_ENTRY_PIPELINE_DELAY;
+        assert_eq!(queue.next_entry_ready_at(now), Some(pipelined_at));
         assert_eq!(take_next_batch_len(&mut queue, now), None);
         queue.finish_entry();
         assert_eq!(take_next_batch_len(&mut queue, now), Some(10));
@@ -341,7 +389,7 @@ mod tests {
     #[test]
     fn second_entry_is_pipelined_if_the_first_is_slow_or_the_queue_is_long() {
         let now = Instant::now();
-        let mut queue = queue_with_sizes(&[1]);
+        let mut queue = queue_with_sizes(&[SMALL_ENTRY_BYTES_MAX + 1]);
         assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
         push_commands(&mut queue, now, 2);
         let before = now + PIPELINE_DELAY.saturating_sub(Duration::from_micros(1));
@@ -361,25 +409,26 @@ mod tests {
 
     #[test]
     fn entries_are_pipelined_while_the_quorum_is_slow_to_acknowledge() {
-        let now = Instant::now();
-        let mut queue = queue_with_sizes(&[]);
-        let mut went = Vec::new();
-        for millisecond in 0..100 {
-            let at = now + Duration::from_millis(millisecond);
-            push_commands(&mut queue, at, 1);
-            if let Some(commands) = take_next_batch_len(&mut queue, at) {
-                went.push((millisecond, commands));
+        // The bytes of each command, the entries that fit, and the first three: when they go, with how many commands.
+        for (bytes, count, first) in [
+            (SMALL_ENTRY_BYTES_MAX, 64, [(0, 1), (1, 1), (2, 1)]),
+            (SMALL_ENTRY_BYTES_MAX + 1, 16, [(0, 1), (3, 3), (6, 3)]),
+        ] {
+            let now = Instant::now();
+            let mut queue = queue_with_sizes(&[]);
+            let mut went = Vec::new();
+            for millisecond in 0..100 {
+                let at = now + Duration::from_millis(millisecond);
+                queue.push(at, test_queue_item(at + COMMAND_TIMEOUT, bytes, 0));
+                if let Some(commands) = take_next_batch_len(&mut queue, at) {
+                    went.push((millisecond, commands));
+                }
             }
+            assert_eq!((went.len(), &went[..3]), (count, &first[..]));
+            assert_eq!(queue.next_entry_ready_at(now), None, "the window is full");
+            queue.finish_entry();
+            assert!(queue.can_propose_entry(now + Duration::from_millis(100)));
         }
-        assert_eq!(went.len(), ENTRIES_IN_FLIGHT_MAX);
-        assert_eq!(went[..3], [(0, 1), (3, 3), (6, 3)]);
-        assert_eq!(
-            queue.next_entry_ready_at(now),
-            None,
-            "as many are out as may be"
-        );
-        queue.finish_entry();
-        assert!(queue.can_propose_entry(now + Duration::from_millis(100)));
     }
 
     #[test]

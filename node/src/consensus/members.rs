@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::ChangeMembers;
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use raft_store::types::Member;
 use thiserror::Error;
 
@@ -12,7 +12,7 @@ use super::{Consensus, RaftStopped};
 /// Why the membership was not changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum MembershipChangeError {
-    /// An earlier change is not committed yet.
+    /// An earlier change, or the first entry of this leader, is not committed yet.
     #[error("an earlier change is in progress")]
     InProgress,
     /// The change contradicts the membership.
@@ -87,11 +87,16 @@ impl Consensus {
         };
         Err(match error {
             RaftError::Fatal(fatal) => RaftStopped::new(&fatal).into(),
-            RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
-                MembershipChangeError::OutcomeUnknown
-            }
+            RaftError::APIError(
+                ClientWriteError::ForwardToLeader(_)
+                | ClientWriteError::LogEntryDiscarded(_)
+                | ClientWriteError::PreconditionFailed(_),
+            ) => MembershipChangeError::OutcomeUnknown,
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-                ChangeMembershipError::InProgress(_) => MembershipChangeError::InProgress,
+                ChangeMembershipError::InProgress(_)
+                | ChangeMembershipError::UncommittedLeaderLog(_) => {
+                    MembershipChangeError::InProgress
+                }
                 other => MembershipChangeError::Refused(other.to_string()),
             },
         })

@@ -1,22 +1,21 @@
 //! The wrapper around openraft: nothing outside this directory uses its `Raft` type.
 //!
 //! Invariants:
-//! 1. An entry passed to [`Consensus::propose`] is never proposed again: one that was appended and then truncated fails with the
-//!    same error as one that was never appended.
+//! 1. An entry passed to [`Consensus::propose`] is reported as not appended only if that is certain. Otherwise it is never proposed
+//!    again.
 //! 2. Leadership does not survive a restart: a former leader starts as a follower, and leads again only after an election with a
-//!    higher term.
-//! 3. Elections, snapshots and log purges happen only when the node triggers them.
+//!    higher term. It may have replicated entries that its own disk lost, and the replicated clock restarts with the process.
+//! 3. Snapshots and log purges happen only when the node triggers them.
+//! 4. No read and no write relies on a lease for its safety. Leases only prevent needless elections.
 
-mod election;
-mod last_contact;
-mod log;
+mod append_window;
+mod disk_stall;
 mod members;
 mod network;
 mod read_index;
 pub(crate) mod route;
 mod start;
 mod status;
-mod step_down;
 mod timers;
 
 use std::collections::BTreeMap;
@@ -24,16 +23,19 @@ use std::fmt;
 use std::sync::Arc;
 
 use openraft::Raft;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use parking_lot::Mutex;
+use openraft::errors::ClientWriteError;
+use openraft::impls::ProgressResponder;
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
 use raft_store::codec::{LogIdRecord, VoteRecord};
-use raft_store::types::{Applied, LogId, Member, Payload, Snapshot, SnapshotMeta, TypeConfig};
+use raft_store::types::{
+    Applied, LogId, Member, Payload, Snapshot, SnapshotMeta, TypeConfig, Vote,
+};
+use raft_store::{Machine, SnapshotFile};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::network::SnapshotsInFlight;
-use self::step_down::{ElectionsEnabled, StepDownControl};
 use crate::metrics::stages;
 use crate::peers::wire::{AppendReply, AppendRequest, PeerVoteRequest, VoteReply};
 
@@ -58,19 +60,24 @@ impl RaftStopped {
     }
 }
 
-/// The result of a proposal: what was applied, or `None` if that is unknown.
-pub(crate) type ProposalOutcome = Option<Applied>;
+/// Why a proposal has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProposalFailure {
+    /// The entry never entered the log, because this node does not lead a quorum.
+    NotAppended,
+    /// The entry may or may not be committed.
+    OutcomeUnknown,
+}
+
+/// The result of a proposal.
+pub(crate) type ProposalOutcome = Result<Applied, ProposalFailure>;
 
 /// Raft on this node.
 #[derive(Clone)]
 pub(crate) struct Consensus {
-    raft: Raft<TypeConfig>,
+    raft: Raft<TypeConfig, Machine>,
     leadership: watch::Receiver<LeadershipStatus>,
     status: watch::Receiver<Arc<RaftStatus>>,
-    timers: Timers,
-    leader_contact_at: Arc<Mutex<Option<Instant>>>,
-    may_campaign: ElectionsEnabled,
-    step_down: StepDownControl,
     snapshots_in_flight: Arc<SnapshotsInFlight>,
 }
 
@@ -96,15 +103,6 @@ impl Consensus {
     /// A receiver for changes of this node's Raft status.
     pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<RaftStatus>> {
         self.status.clone()
-    }
-
-    /// When the current leader was last heard from. On the leader itself: when a quorum was.
-    pub(crate) fn last_leader_contact(&self) -> Option<Instant> {
-        let status = self.status.borrow();
-        if status.leadership.is_me {
-            return status.quorum_contact_at;
-        }
-        *self.leader_contact_at.lock()
     }
 
     /// The last index of the oldest snapshot that this node is sending to another: that one needs the
@@ -146,16 +144,17 @@ impl Consensus {
         &self,
         payload: Payload,
     ) -> Result<impl Future<Output = ProposalOutcome> + Send + 'static, RaftStopped> {
-        let written = self
-            .raft
-            .client_write_ff(payload)
+        let (responder, written) = ProgressResponder::complete_only();
+        self.raft
+            .client_write_ff(payload, Some(responder))
             .await
             .map_err(|error| RaftStopped::new(&error))?;
         Ok(async move {
             match written.await {
-                Ok(Ok(response)) => Some(response.data),
-                // openraft returns the same error whether the entry was refused or truncated later.
-                Ok(Err(_)) | Err(_) => None,
+                Ok(Ok(response)) => Ok(response.data),
+                // For an entry that it appended and later dropped, openraft returns `LogEntryDiscarded`.
+                Ok(Err(ClientWriteError::ForwardToLeader(_))) => Err(ProposalFailure::NotAppended),
+                Ok(Err(_)) | Err(_) => Err(ProposalFailure::OutcomeUnknown),
             }
         })
     }
@@ -168,10 +167,6 @@ impl Consensus {
         &self,
         append: AppendRequest,
     ) -> Result<AppendReply, RaftStopped> {
-        // Recorded on arrival, since a slow local disk says nothing about the leader.
-        if append.vote.committed && append.vote.term >= self.leadership.borrow().term {
-            *self.leader_contact_at.lock() = Some(Instant::now());
-        }
         let begun = (!append.entries.is_empty()).then(Instant::now);
         let request = AppendEntriesRequest {
             vote: append.vote.into(),
@@ -186,23 +181,18 @@ impl Consensus {
             .map_err(|error| RaftStopped::new(&error))?;
         begun.inspect(|begun| stages::record_append_duration(*begun));
         Ok(match response {
-            AppendEntriesResponse::Success => AppendReply::Success,
-            AppendEntriesResponse::PartialSuccess(last) => {
-                AppendReply::Partial(last.map(Into::into))
-            }
-            AppendEntriesResponse::Conflict => AppendReply::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => AppendReply::HigherVote(vote.into()),
+            Ok(_) => AppendReply::Success,
+            Err(AppendError::Conflict { .. }) => AppendReply::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendReply::HigherVote(vote.into()),
         })
     }
 
-    /// The pre-vote: whether this node hears no leader, and its log is not longer than one that ends with `last`.
-    pub(crate) fn would_grant_pre_vote(&self, last: Option<LogIdRecord>) -> bool {
-        let lease = self.timers.election().1;
-        let status = self.status();
-        let hears_one = self
-            .last_leader_contact()
-            .is_some_and(|heard| heard.elapsed() < lease);
-        !hears_one && last.map(LogId::from) >= status.last_log
+    /// The pre-vote: whether this node hears no leader, and its log is not longer than one that ends with `last`. It changes nothing.
+    pub(crate) async fn would_grant_pre_vote(&self, last: Option<LogIdRecord>) -> bool {
+        // The request has no term. A candidate that is behind learns the current one from the real vote.
+        let request = VoteRequest::new(Vote::new(u64::MAX, 0), last.map(LogId::from));
+        let response = self.raft.pre_vote(request).await;
+        response.is_ok_and(|response| response.vote_granted)
     }
 
     /// Handles a candidate's vote request.
@@ -213,9 +203,14 @@ impl Consensus {
         &self,
         vote: PeerVoteRequest,
     ) -> Result<VoteReply, RaftStopped> {
+        // A leader yields despite its lease. The candidate won a pre-vote or was asked to take over, and its term deposes this
+        // leader anyway.
+        let leadership = self.leadership.borrow().clone();
+        let own_vote = Vote::new_committed(leadership.term, *self.raft.node_id());
         let request = VoteRequest {
             vote: vote.vote.into(),
             last_log_id: vote.last.map(Into::into),
+            leadership_transfer_from: leadership.is_me.then_some(own_vote),
         };
         let response = self
             .raft
@@ -238,7 +233,7 @@ impl Consensus {
         vote: VoteRecord,
     ) -> Result<Option<VoteRecord>, RaftStopped> {
         let ours = self.current_vote().await?;
-        Ok((raft_store::types::Vote::from(ours) > vote.into()).then_some(ours))
+        Ok((Vote::from(ours) > vote.into()).then_some(ours))
     }
 
     /// Installs a snapshot that the store has verified, and returns this node's vote.
@@ -249,7 +244,7 @@ impl Consensus {
         &self,
         vote: VoteRecord,
         meta: SnapshotMeta,
-        file: Box<raft_store::SnapshotFile>,
+        file: SnapshotFile,
     ) -> Result<VoteRecord, RaftStopped> {
         let snapshot = Snapshot {
             meta,
@@ -287,44 +282,33 @@ impl Consensus {
             .map_err(|error| RaftStopped::new(&error))
     }
 
-    /// Waits until Raft has processed all earlier requests.
-    ///
-    /// # Errors
-    /// Raft has stopped.
-    pub(crate) async fn wait_for_queue_drain(&self) -> Result<(), RaftStopped> {
-        self.raft
-            .with_raft_state(|_| ())
-            .await
-            .map_err(|error| RaftStopped::new(&error))
-    }
-
-    /// Starts an election now.
+    /// Starts an election now, without a pre-vote.
     ///
     /// # Errors
     /// Raft has stopped.
     pub(crate) async fn start_election(&self) -> Result<(), RaftStopped> {
         self.raft
             .trigger()
-            .elect()
+            .elect(false)
             .await
             .map_err(|error| RaftStopped::new(&error))
     }
 
     /// Stops starting elections. A leader remains leader.
     pub(crate) fn disable_elections(&self) {
-        self.may_campaign.set(false);
+        self.raft.runtime_config().elect(false);
     }
 
     /// Stops sending heartbeats and starting elections, so that another node becomes leader.
     pub(crate) fn step_down(&self) {
-        self.step_down.set_requested(true);
-        self.may_campaign.set(false);
+        self.raft.runtime_config().heartbeat(false);
+        self.raft.runtime_config().elect(false);
     }
 
     /// Undoes [`Consensus::step_down`].
     pub(crate) fn cancel_step_down(&self) {
-        self.step_down.set_requested(false);
-        self.may_campaign.set(true);
+        self.raft.runtime_config().heartbeat(true);
+        self.raft.runtime_config().elect(true);
     }
 
     /// Ends Raft on this node.

@@ -1,231 +1,203 @@
 //! Implements openraft's network interface (appends, votes and snapshots) on the peer links.
-//!
-//! openraft abandons an append after one heartbeat interval and resends its range. Here the underlying call continues, and the
-//! resend waits for the first reply, so a follower with a slow disk does not get the same entries repeatedly.
-//!
-//! openraft sends no heartbeat to a follower while an append to it is in flight. So each resend also sends an empty append in
-//! parallel: a follower with a slow disk keeps hearing from its leader and does not start an election.
-//!
-//! This node's own log may lag behind what it sends (see `log`). A follower's acknowledgement is reported only once the entry is on
-//! this node's disk too.
-//!
-//! Heartbeats never share a reply: a read index needs a heartbeat that was sent after the read began.
-//!
-//! openraft notifies a follower of each commit with an empty append, and waits for the reply before sending more entries. With a
-//! distant follower, each claim would wait for two round trips. So such an append is reported as successful at once; the next
-//! append shows whether the follower still follows.
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, Shared};
-use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
+use openraft::RaftNetworkFactory;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{
+    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
-use openraft::{RaftNetwork, RaftNetworkFactory};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
 use parking_lot::Mutex;
-use raft_store::codec::{LogIdRecord, VoteRecord};
-use raft_store::types::{LogId, Member, Snapshot, TypeConfig, Vote};
-use raft_store::{SnapshotFile, StoreControl, Synced};
-use tokio::time::{Instant, timeout_at};
+use raft_store::types::{Member, Snapshot, TypeConfig, Vote};
+use raft_store::{SnapshotFile, StoreControl};
+use tokio::time::Instant;
 
 use super::Timers;
-use super::last_contact::LastContact;
+use super::append_window::{AppendLink, AppendStreamError, send_appends};
+use super::disk_stall::DiskStallDetector;
 use crate::metrics::stages;
 use crate::peers::handshake::LinkKind;
 use crate::peers::snapshot::{self, SnapshotSendError};
-use crate::peers::wire::{self, AppendReply, AppendRequest, Reply, Request};
+use crate::peers::wire::{AppendReply, AppendRequest, PeerVoteRequest, Reply, Request};
 use crate::peers::{CallError, PeerLink, PeerLinkRegistry, PeerTarget};
 
-/// Timeout for an append with entries. Dead connections are detected sooner, and a node whose sync hangs longer stops itself.
+/// Timeout for an append of a replication stream. Dead connections are detected sooner, and a node whose sync hangs longer stops
+/// itself.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first peer protocol version in which a follower syncs consecutive appends together.
+const PIPELINING_PROTOCOL_MIN: u16 = 4;
 
-type RpcError = RPCError<u64, Member, RaftError<u64>>;
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
 /// Makes openraft's clients.
+#[derive(Clone)]
 pub(super) struct PeerNetworkFactory {
-    peers: Arc<PeerLinkRegistry>,
-    timers: Timers,
-    store: StoreControl,
-    synced: Synced,
-    snapshots_in_flight: Arc<SnapshotsInFlight>,
-    last_contact: LastContact,
-    outstanding: BTreeMap<u64, (PeerTarget, Arc<InFlightAppendSlot>)>,
-}
-
-impl PeerNetworkFactory {
-    pub(super) fn new(
-        peers: Arc<PeerLinkRegistry>,
-        timers: Timers,
-        store: StoreControl,
-        synced: Synced,
-        snapshots_in_flight: Arc<SnapshotsInFlight>,
-        last_contact: LastContact,
-    ) -> PeerNetworkFactory {
-        PeerNetworkFactory {
-            peers,
-            timers,
-            store,
-            synced,
-            snapshots_in_flight,
-            last_contact,
-            outstanding: BTreeMap::new(),
-        }
-    }
+    pub(super) peers: Arc<PeerLinkRegistry>,
+    pub(super) timers: Timers,
+    pub(super) store: StoreControl,
+    pub(super) disk: DiskStallDetector,
+    pub(super) snapshots_in_flight: Arc<SnapshotsInFlight>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, node: u64, member: &Member) -> PeerNetwork {
-        let target = PeerTarget {
-            node,
-            instance: Some(member.instance),
-            address: member.peer_address.clone(),
-        };
-        let (known, outstanding) = self
-            .outstanding
-            .entry(node)
-            .or_insert_with(|| (target.clone(), Arc::default()));
-        if *known != target {
-            *known = target.clone();
-            *outstanding = Arc::default();
-        }
         PeerNetwork {
-            peers: Arc::clone(&self.peers),
-            target,
-            timers: self.timers,
-            store: self.store.clone(),
-            synced: self.synced.clone(),
-            snapshots_in_flight: Arc::clone(&self.snapshots_in_flight),
-            last_contact: self.last_contact.clone(),
-            outstanding: Arc::clone(outstanding),
-            progress: None,
+            factory: self.clone(),
+            target: PeerTarget {
+                node,
+                instance: Some(member.instance),
+                address: member.peer_address.clone(),
+            },
+            append_timeout: APPEND_TIMEOUT,
+        }
+    }
+
+    /// openraft sends a follower one heartbeat at a time, so an unanswered one must end before the follower misses the next.
+    async fn new_heartbeat_client(&mut self, node: u64, member: &Member) -> PeerNetwork {
+        PeerNetwork {
+            append_timeout: self.timers.election().0,
+            ..self.new_client(node, member).await
         }
     }
 }
 
 /// openraft's client for one peer.
+#[derive(Clone)]
 pub(super) struct PeerNetwork {
-    peers: Arc<PeerLinkRegistry>,
+    factory: PeerNetworkFactory,
     target: PeerTarget,
-    timers: Timers,
-    store: StoreControl,
-    synced: Synced,
-    snapshots_in_flight: Arc<SnapshotsInFlight>,
-    last_contact: LastContact,
-    outstanding: Arc<InFlightAppendSlot>,
-    /// `None` unless the last append that was waited for was answered. A client that only asks whether this node still leads is
-    /// used once.
-    progress: Option<FollowerProgress>,
+    append_timeout: Duration,
 }
 
-/// The progress of a responsive follower.
-struct FollowerProgress {
-    /// Its log agrees with this node's up to here.
-    matched: LogIdRecord,
-    /// The commit index that it was last sent.
-    sent_commit: Option<LogIdRecord>,
+impl PeerNetwork {
+    /// Looked up each time: a link can end while its peer stays.
+    fn link(&self, kind: LinkKind) -> PeerLink {
+        self.factory.peers.get_or_create_link(&self.target, kind)
+    }
+
+    async fn call_voter(&self, request: &Request, option: &RPCOption) -> RpcResult<Reply> {
+        let deadline = Instant::now() + option.hard_ttl();
+        let reply = self.link(LinkKind::Raft).call(request, deadline).await;
+        reply.map_err(|error| unreachable_error(&error))
+    }
 }
 
-impl RaftNetwork<TypeConfig> for PeerNetwork {
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RpcError> {
-        let last = request
-            .entries
-            .last()
-            .map(|entry| LogIdRecord::from(entry.log_id));
-        let append = AppendRequest {
+impl AppendLink for PeerNetwork {
+    fn call(&self, append: AppendRequest) -> BoxFuture<'static, Result<AppendReply, CallError>> {
+        let started = Instant::now();
+        let (node, has_entries) = (self.target.node, !append.entries.is_empty());
+        let queued = if self.factory.disk.is_stalled() {
+            Err(CallError::NotSent("this node's disk is stalled".to_owned()))
+        } else {
+            self.link(LinkKind::Raft)
+                .start_call(&Request::Append(append), started + self.append_timeout)
+        };
+        async move {
+            match queued?.await? {
+                Reply::Append(reply) => {
+                    if has_entries {
+                        stages::record_replication_duration(node, started);
+                    }
+                    Ok(reply)
+                }
+                other => Err(unexpected_reply_error(&other)),
+            }
+        }
+        .boxed()
+    }
+
+    fn notify(&self, append: AppendRequest) {
+        if !self.factory.disk.is_stalled() {
+            let deadline = Instant::now() + self.factory.timers.heartbeat();
+            let link = self.link(LinkKind::Raft);
+            // If it is lost, the next append or heartbeat carries the commit index.
+            drop(link.send_oneway(&Request::Append(append), deadline));
+        }
+    }
+
+    fn accepts_pipelining(&self) -> bool {
+        let protocol = self.link(LinkKind::Raft).peer_protocol_max();
+        protocol >= Some(PIPELINING_PROTOCOL_MIN)
+    }
+}
+
+impl NetStreamAppend<TypeConfig> for PeerNetwork {
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        let appends = requests.map(|request| AppendRequest {
             vote: request.vote.into(),
             previous: request.prev_log_id.map(Into::into),
             entries: request.entries.into_iter().map(Into::into).collect(),
             committed: request.leader_commit.map(Into::into),
-        };
-        // Looked up each time: a link can end while its peer stays.
-        let follower = FollowerLink {
-            node: self.target.node,
-            link: self.peers.get_or_create_link(&self.target, LinkKind::Raft),
-            last_contact: self.last_contact.clone(),
-            synced: self.synced.clone(),
-            sync_max: self.timers.sync_max(),
-        };
-        let (previous, committed) = (append.previous, append.committed);
-        if let Some(following) = &mut self.progress
-            && last.is_none()
-            && previous == Some(following.matched)
-            && committed > following.sent_commit
-        {
-            following.sent_commit = committed;
-            follower.send_commit_index(append, option.hard_ttl());
-            return Ok(AppendEntriesResponse::Success);
-        }
-        // openraft may not wait to the end.
-        self.progress = None;
-        let reply = match last {
-            Some(last) => {
-                let started = Instant::now();
-                let sent = self.outstanding.send_or_join_in_flight(
-                    &follower,
-                    append,
-                    last,
-                    option.hard_ttl(),
-                );
-                let reply = sent.await;
-                stages::record_replication_duration(self.target.node, started);
-                reply
-            }
-            None => follower.send_append(append, option.hard_ttl()).await,
-        };
-        let reply = reply.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-        self.progress = matched_log_id(&reply, last.or(previous)).map(|matched| FollowerProgress {
-            matched,
-            sent_commit: committed,
         });
-        Ok(match reply {
-            AppendReply::Success => AppendEntriesResponse::Success,
-            AppendReply::Partial(last) => {
-                AppendEntriesResponse::PartialSuccess(last.map(LogId::from))
+        let results = send_appends(self.clone(), appends).map_err(|error| match error {
+            // openraft retries this kind of error at once, and the other after a backoff.
+            AppendStreamError::OutOfOrder => RPCError::Network(NetworkError::new(&error)),
+            AppendStreamError::Call(_) | AppendStreamError::InvalidReply => {
+                unreachable_error(&error)
             }
-            AppendReply::Conflict => AppendEntriesResponse::Conflict,
-            AppendReply::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-        })
+        });
+        std::future::ready(Ok(results.boxed())).boxed()
     }
+}
 
+impl NetVote<TypeConfig> for PeerNetwork {
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<u64>, RpcError> {
-        let request = Request::Vote(wire::PeerVoteRequest {
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        let request = Request::Vote(PeerVoteRequest {
             vote: request.vote.into(),
             last: request.last_log_id.map(Into::into),
         });
-        let link = self.peers.get_or_create_link(&self.target, LinkKind::Raft);
-        let error = match link
-            .call(&request, Instant::now() + option.hard_ttl())
-            .await
-        {
-            Ok(Reply::Vote(reply)) => {
-                let last: Option<LogId> = reply.last.map(Into::into);
-                return Ok(VoteResponse::new(
-                    Vote::from(reply.vote),
-                    last,
-                    reply.granted,
-                ));
-            }
-            Ok(other) => unexpected_reply_error(&other),
-            Err(error) => error,
-        };
-        Err(RPCError::Unreachable(Unreachable::new(&error)))
+        match self.call_voter(&request, &option).await? {
+            Reply::Vote(reply) => Ok(VoteResponse::new(
+                Vote::from(reply.vote),
+                reply.last.map(Into::into),
+                reply.granted,
+            )),
+            other => Err(unreachable_error(&unexpected_reply_error(&other))),
+        }
     }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        let last = request.last_log_id.map(Into::into);
+        match self
+            .call_voter(&Request::WouldVote { last }, &option)
+            .await?
+        {
+            // The reply has no vote. openraft would adopt a higher one, so it gets the lowest.
+            Reply::WouldVote { yes } => Ok(VoteResponse::new(Vote::new(0, 0), None, yes)),
+            other => Err(unreachable_error(&unexpected_reply_error(&other))),
+        }
+    }
+}
+
+impl NetSnapshot<TypeConfig> for PeerNetwork {
+    type SnapshotData = SnapshotFile;
 
     async fn full_snapshot(
         &mut self,
@@ -233,19 +205,17 @@ impl RaftNetwork<TypeConfig> for PeerNetwork {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<TypeConfig, Fatal<u64>>> {
-        let link = self
-            .peers
-            .get_or_create_link(&self.target, LinkKind::Snapshot);
-        let file: Box<SnapshotFile> = snapshot.snapshot;
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let link = self.link(LinkKind::Snapshot);
+        let file = snapshot.snapshot;
         let last = snapshot.meta.last_log_id.map_or(0, |id| id.index);
-        let _on_the_way = SnapshotInFlightGuard::new(&self.snapshots_in_flight, last);
+        let _on_the_way = SnapshotInFlightGuard::new(&self.factory.snapshots_in_flight, last);
         let sent = async {
             let sent =
                 snapshot::send_snapshot_file(&link, vote.into(), snapshot.meta.into(), &file).await;
             if let Err(SnapshotSendError::Refused(_) | SnapshotSendError::Unreadable(_)) = &sent {
                 // Perhaps this node's own file is at fault: sending it again would not help.
-                self.store.snapshot_recheck().await;
+                self.factory.store.snapshot_recheck().await;
             }
             sent
         };
@@ -258,9 +228,24 @@ impl RaftNetwork<TypeConfig> for PeerNetwork {
             },
         }
     }
+}
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(self.timers.heartbeat()))
+impl NetTransferLeader<TypeConfig> for PeerNetwork {
+    /// Released nodes do not know this message, so the replica transfers leadership itself.
+    async fn transfer_leader(
+        &mut self,
+        _request: TransferLeaderRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
+        let reason = "the peer protocol has no such message".to_owned();
+        Err(unreachable_error(&CallError::NotSent(reason)))
+    }
+}
+
+impl NetBackoff<TypeConfig> for PeerNetwork {
+    fn backoff(&self) -> Option<Backoff> {
+        let pause = self.factory.timers.heartbeat();
+        Some(Backoff::new(std::iter::repeat(pause)))
     }
 }
 
@@ -297,83 +282,8 @@ impl Drop for SnapshotInFlightGuard {
     }
 }
 
-/// The link to one follower, and the progress of this node's own log.
-#[derive(Clone)]
-struct FollowerLink {
-    node: u64,
-    link: PeerLink,
-    last_contact: LastContact,
-    synced: Synced,
-    sync_max: Duration,
-}
-
-impl FollowerLink {
-    /// Sends an append. The follower's acknowledgement is reported only when this node's disk has the entries too.
-    ///
-    /// A leader whose disk is stalled sends no empty appends, whether heartbeats or leadership checks: it could commit nothing, and
-    /// they would prevent an election.
-    async fn send_append(
-        &self,
-        append: AppendRequest,
-        limit: Duration,
-    ) -> Result<AppendReply, CallError> {
-        if append.entries.is_empty() && self.is_local_disk_stalled() {
-            return Err(CallError::NotSent("this node's disk is stalled".to_owned()));
-        }
-        let sent = Instant::now();
-        let deadline = sent + limit;
-        let last = append.entries.last().map(|entry| entry.id);
-        let last = last.or(append.previous);
-        let reply = match self.link.call(&Request::Append(append), deadline).await? {
-            Reply::Append(reply) => reply,
-            other => return Err(unexpected_reply_error(&other)),
-        };
-        if let Some(id) = matched_log_id(&reply, last) {
-            let reached = timeout_at(deadline, self.synced.reaches(id.into())).await;
-            if !matches!(reached, Ok(true)) {
-                let reason = "the entries are not synced to this node's disk";
-                return Err(CallError::NoReply(reason.to_owned()));
-            }
-        }
-        if !matches!(reply, AppendReply::HigherVote(_)) {
-            self.last_contact.record_ack(self.node, sent);
-        }
-        Ok(reply)
-    }
-
-    /// Whether this node's own disk is stalled.
-    fn is_local_disk_stalled(&self) -> bool {
-        self.synced.in_progress_for() > self.sync_max
-    }
-
-    /// Notifies a responsive follower of the commit index. If that is lost, the next append carries it.
-    fn send_commit_index(&self, committed: AppendRequest, limit: Duration) {
-        if !self.is_local_disk_stalled() {
-            let deadline = Instant::now() + limit;
-            drop(self.link.send_oneway(&Request::Append(committed), deadline));
-        }
-    }
-
-    /// Sends an empty append at the position where `append` begins. openraft does not wait for it.
-    fn send_heartbeat(&self, append: &AppendRequest, limit: Duration) {
-        let empty = AppendRequest {
-            vote: append.vote,
-            previous: append.previous,
-            entries: Vec::new(),
-            committed: None,
-        };
-        let follower = self.clone();
-        tokio::spawn(async move { drop(follower.send_append(empty, limit).await) });
-    }
-}
-
-/// How far the follower's log matches this node's, if the reply says so. The sent entries end at `last`.
-fn matched_log_id(reply: &AppendReply, last: Option<LogIdRecord>) -> Option<LogIdRecord> {
-    match reply {
-        AppendReply::Success => last,
-        AppendReply::Partial(matched) => *matched,
-        AppendReply::Conflict | AppendReply::HigherVote(_) => None,
-    }
+fn unreachable_error(error: &(impl std::error::Error + 'static)) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::new(error))
 }
 
 fn unexpected_reply_error(reply: &Reply) -> CallError {
@@ -382,94 +292,4 @@ fn unexpected_reply_error(reply: &Reply) -> CallError {
         _ => "unexpected reply type".to_owned(),
     };
     CallError::NoReply(reason)
-}
-
-/// The append with entries that is in flight to one peer, if any.
-#[derive(Default)]
-struct InFlightAppendSlot(Mutex<Option<InFlightAppend>>);
-
-#[derive(Clone)]
-struct InFlightAppend {
-    vote: VoteRecord,
-    previous: Option<LogIdRecord>,
-    last: LogIdRecord,
-    reply: Shared<BoxFuture<'static, Result<AppendReply, CallError>>>,
-}
-
-impl InFlightAppendSlot {
-    /// Sends entries, unless an append with the same start is still in flight: then its reply serves for both.
-    async fn send_or_join_in_flight(
-        &self,
-        follower: &FollowerLink,
-        append: AppendRequest,
-        last: LogIdRecord,
-        heartbeat_timeout: Duration,
-    ) -> Result<AppendReply, CallError> {
-        let sent = {
-            let mut slot = self.0.lock();
-            match slot
-                .as_ref()
-                .filter(|sent| sent.can_share_reply_with(&append))
-            {
-                Some(sent) => {
-                    follower.send_heartbeat(&append, heartbeat_timeout);
-                    sent.clone()
-                }
-                None => slot
-                    .insert(InFlightAppend::start(follower, append, last))
-                    .clone(),
-            }
-        };
-        let reply = sent.reply.clone().await;
-        let mut slot = self.0.lock();
-        if slot
-            .as_ref()
-            .is_some_and(|current| current.reply.ptr_eq(&sent.reply))
-        {
-            *slot = None;
-        }
-        drop(slot);
-        Ok(sent.adapt_shared_reply(reply?, last))
-    }
-}
-
-impl InFlightAppend {
-    fn start(follower: &FollowerLink, append: AppendRequest, last: LogIdRecord) -> InFlightAppend {
-        let (vote, previous) = (append.vote, append.previous);
-        let follower = follower.clone();
-        // A task of its own, since openraft drops the future that it waits with. It ends at its
-        // deadline, or with the link.
-        let call = tokio::spawn(async move { follower.send_append(append, APPEND_TIMEOUT).await });
-        let reply = async move {
-            call.await
-                .unwrap_or_else(|error| Err(CallError::NoReply(error.to_string())))
-        };
-        InFlightAppend {
-            vote,
-            previous,
-            last,
-            reply: reply.boxed().shared(),
-        }
-    }
-
-    /// Whether this append's reply can serve for another: one with the same start and leadership, while the reply is pending or
-    /// successful.
-    fn can_share_reply_with(&self, append: &AppendRequest) -> bool {
-        let useful = match self.reply.peek() {
-            None => true,
-            Some(reply) => matches!(reply, Ok(AppendReply::Success)),
-        };
-        useful && self.vote == append.vote && self.previous == append.previous
-    }
-
-    /// Adapts this append's reply to an append with the same start that ends at `last`. Both are from one leader's log, so their
-    /// ends compare by index.
-    fn adapt_shared_reply(&self, reply: AppendReply, last: LogIdRecord) -> AppendReply {
-        match reply {
-            AppendReply::Success if self.last.index < last.index => {
-                AppendReply::Partial(Some(self.last))
-            }
-            other => other,
-        }
-    }
 }

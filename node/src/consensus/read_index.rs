@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use openraft::error::{CheckIsLeaderError, RaftError};
-use openraft::{Membership, ServerState};
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::{Membership, ReadPolicy, ServerState};
 use raft_store::codec::{LogIdRecord, VoteRecord};
 use raft_store::types::Member;
 use thiserror::Error;
@@ -32,10 +32,11 @@ impl Consensus {
     /// # Errors
     /// This node is not the leader of a quorum, or Raft has stopped.
     pub(crate) async fn read_index(&self) -> Result<u64, ReadIndexError> {
-        match self.raft.get_read_log_id().await {
-            Ok((read, _)) => Ok(read.map_or(0, |id| id.index)),
+        match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(read) => Ok(read.read_log_id().index()),
             Err(RaftError::APIError(
-                CheckIsLeaderError::ForwardToLeader(_) | CheckIsLeaderError::QuorumNotEnough(_),
+                LinearizableReadError::ForwardToLeader(_)
+                | LinearizableReadError::QuorumNotEnough(_),
             )) => Err(ReadIndexError::NotLeader),
             Err(RaftError::Fatal(fatal)) => Err(RaftStopped::new(&fatal).into()),
         }
@@ -54,7 +55,7 @@ impl Consensus {
             }
             let leader = ReadIndexLeaderState {
                 vote: (*state.vote_ref()).into(),
-                committed: state.committed.map(Into::into),
+                committed: state.local_committed().map(|id| (*id).into()),
                 membership: state.membership_state.effective().membership(),
             };
             leader.read_index_for_follower(node, follower)
@@ -177,7 +178,7 @@ mod tests {
             let leader = ReadIndexLeaderState {
                 vote,
                 committed,
-                membership: &Membership::new(voters, members),
+                membership: &Membership::new(voters, members).unwrap(),
             };
             assert_eq!(
                 leader.read_index_for_follower(2, follower),

@@ -54,7 +54,7 @@ impl LeaderRouter {
         if leadership.is_me {
             return LeaderRoute::Local(self.node_id);
         }
-        let heard = self.consensus.last_leader_contact();
+        let heard = status.leader_contact_at;
         if heard.is_none_or(|heard| heard.elapsed() > self.contact_timeout) {
             return LeaderRoute::NoLeader;
         }

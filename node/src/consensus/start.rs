@@ -4,13 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, Raft, SnapshotPolicy};
-use raft_store::env::Env;
 
-use super::election::ElectionTimer;
-use super::last_contact::LastContact;
-use super::log::{RaftLog, RaftMetricsCell};
+use super::disk_stall::DiskStallDetector;
 use super::network::PeerNetworkFactory;
-use super::step_down::{ElectionsEnabled, StepDownControl};
 use super::{Consensus, RaftStopped, Timers, status};
 use crate::peers::PeerLinkRegistry;
 
@@ -18,13 +14,11 @@ use crate::peers::PeerLinkRegistry;
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 impl Consensus {
-    /// Starts Raft on the current runtime. Run the second value as a task: it publishes this node's status and runs the election
-    /// timer until Raft stops.
+    /// Starts Raft on the current runtime. Run the second value as a task: it publishes this node's status until Raft stops.
     ///
     /// # Errors
     /// Raft rejected the stored log.
     pub(crate) async fn start(
-        env: Arc<dyn Env>,
         node_id: u64,
         timers: Timers,
         peers: Arc<PeerLinkRegistry>,
@@ -34,45 +28,33 @@ impl Consensus {
     ) -> Result<(Consensus, impl Future<Output = ()> + Send + 'static), RaftStopped> {
         let config = build_raft_config(timers)?;
         let snapshots_in_flight = Arc::default();
-        let synced = log.synced();
-        let heard = LastContact::default();
-        let networks = PeerNetworkFactory::new(
-            Arc::clone(&peers),
+        let disk = DiskStallDetector {
+            syncs: log.sync_monitor(),
+            timers,
+        };
+        let networks = PeerNetworkFactory {
+            peers,
             timers,
             store,
-            synced.clone(),
-            Arc::clone(&snapshots_in_flight),
-            heard.clone(),
-        );
-        let metrics = RaftMetricsCell::default();
-        let log = RaftLog::new(log, node_id, timers.sync_max(), Arc::clone(&metrics));
+            disk: disk.clone(),
+            snapshots_in_flight: Arc::clone(&snapshots_in_flight),
+        };
         let raft = Raft::new(node_id, Arc::new(config), networks, log, machine)
             .await
             .map_err(|error| RaftStopped::new(&error))?;
-        metrics.get_or_init(|| raft.metrics());
-        let step_down = StepDownControl::new(raft.clone());
-        let (publisher, leadership, status) =
-            status::status_publisher(node_id, raft.metrics(), raft.data_metrics(), heard);
+        let (publisher, leadership, status) = status::status_publisher(raft.metrics());
         let consensus = Consensus {
             raft,
             leadership,
             status,
-            timers,
-            leader_contact_at: Arc::default(),
-            may_campaign: ElectionsEnabled::new(),
-            step_down: step_down.clone(),
             snapshots_in_flight,
         };
-        let elector = ElectionTimer {
-            env,
-            node_id,
-            timers,
-            peers,
-            consensus: consensus.clone(),
-            may_campaign: consensus.may_campaign.clone(),
-        };
         let tasks = async move {
-            tokio::join!(publisher, elector.run(), step_down.run(synced, timers));
+            tokio::select! {
+                biased;
+                () = publisher => {}
+                never = disk.warn_of_stalls() => match never {},
+            }
         };
         Ok((consensus, tasks))
     }
@@ -89,7 +71,12 @@ fn build_raft_config(timers: Timers) -> Result<Config, RaftStopped> {
         install_snapshot_timeout: millis(SNAPSHOT_INSTALL_TIMEOUT),
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        enable_elect: false,
+        // A partitioned or briefly stalled node must not raise the term and depose a healthy leader.
+        enable_pre_vote: Some(true),
+        // That would be an election without a pre-vote.
+        enable_leader_restore: Some(false),
+        // A follower whose disk was rolled back gets the lost entries again. Otherwise the same append would fail forever.
+        allow_log_reversion: Some(true),
         ..Config::default()
     }
     .validate()

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::metrics::RaftDataMetrics;
-use openraft::{RaftMetrics, ServerState};
-use raft_store::types::{LogId, Member, StoredMembership};
+use openraft::alias::{SerdeInstantOf, WatchReceiverOf};
+use openraft::async_runtime::WatchReceiver;
+use openraft::{Instant as _, RaftMetrics, ServerState};
+use raft_store::types::{LogId, Member, StoredMembership, TypeConfig};
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use super::last_contact::LastContact;
 
 /// The current term and leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,8 +33,10 @@ pub(crate) struct RaftStatus {
     pub(crate) vote: (u64, u64),
     /// On a leader: when a quorum, itself included, was last known to follow it.
     pub(crate) quorum_contact_at: Option<Instant>,
-    /// Last entry of the log.
-    pub(crate) last_log: Option<LogId>,
+    /// On a follower: when it last heard from its leader.
+    pub(crate) leader_contact_at: Option<Instant>,
+    /// Index of the last entry of the log.
+    pub(crate) last_log_index: Option<u64>,
     /// The newest membership in the log, committed or not.
     pub(crate) members: Arc<Members>,
     /// On a leader: how far each other member's log agrees with this one.
@@ -43,11 +44,6 @@ pub(crate) struct RaftStatus {
 }
 
 impl RaftStatus {
-    /// Index of the last entry of the log.
-    pub(crate) fn last_log_index(&self) -> Option<u64> {
-        self.last_log.map(|id| id.index)
-    }
-
     /// Whether this node leads and a quorum has confirmed it within the lease.
     pub(crate) fn leads_quorum(&self, lease: Duration) -> bool {
         self.leadership.is_me
@@ -115,21 +111,15 @@ pub(super) fn is_quorum(voters: &[BTreeSet<u64>], ids: &BTreeSet<u64>) -> bool {
 
 /// The task that publishes the status, and its receivers.
 pub(super) fn status_publisher(
-    node_id: u64,
-    mut metrics: watch::Receiver<RaftMetrics<u64, Member>>,
-    data: watch::Receiver<RaftDataMetrics<u64>>,
-    heard: LastContact,
+    mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
 ) -> (
     impl Future<Output = ()> + Send + 'static,
     watch::Receiver<LeadershipStatus>,
     watch::Receiver<Arc<RaftStatus>>,
 ) {
     let first = Arc::new(status_from_metrics(
-        node_id,
         &metrics.borrow_and_update(),
-        data.borrow().last_log,
         &RaftStatus::default(),
-        &heard,
     ));
     let (leaderships, leadership) = watch::channel(first.leadership.clone());
     let (statuses, status_watch) = watch::channel(first);
@@ -137,14 +127,7 @@ pub(super) fn status_publisher(
         loop {
             let ended = metrics.changed().await.is_err();
             let before = Arc::clone(&statuses.borrow());
-            let last_log = data.borrow().last_log;
-            let mut now = status_from_metrics(
-                node_id,
-                &metrics.borrow_and_update(),
-                last_log,
-                &before,
-                &heard,
-            );
+            let mut now = status_from_metrics(&metrics.borrow_and_update(), &before);
             if ended && now.leadership.stopped.is_none() {
                 now.leadership.stopped = Some("its task has ended".to_owned());
             }
@@ -165,14 +148,15 @@ pub(super) fn status_publisher(
     (task, leadership, status_watch)
 }
 
-fn status_from_metrics(
-    node_id: u64,
-    metrics: &RaftMetrics<u64, Member>,
-    last_log: Option<LogId>,
-    before: &RaftStatus,
-    heard: &LastContact,
-) -> RaftStatus {
-    let is_me = metrics.state == ServerState::Leader && metrics.current_leader == Some(node_id);
+fn status_from_metrics(metrics: &RaftMetrics<TypeConfig>, before: &RaftStatus) -> RaftStatus {
+    let is_me = metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
+    if metrics.state == ServerState::Candidate && metrics.current_term > before.leadership.term {
+        tracing::info!(
+            node = metrics.id,
+            term = metrics.current_term,
+            "starting an election"
+        );
+    }
     let members = if before.members.id == *metrics.membership_config.log_id() {
         Arc::clone(&before.members)
     } else {
@@ -181,13 +165,19 @@ fn status_from_metrics(
             before.members.serial + 1,
         ))
     };
-    let quorum_contact_at = is_me
-        .then(|| heard.quorum_contact_time(&members.voters, node_id, Instant::now()))
-        .flatten();
+    let now = Instant::now();
+    let to_instant = |at: SerdeInstantOf<TypeConfig>| now.checked_sub(at.elapsed());
+    let is_sole_voter = || members.voters.iter().flatten().all(|id| *id == metrics.id);
+    let quorum_contact_at = if is_me && is_sole_voter() {
+        Some(now)
+    } else {
+        metrics.last_quorum_acked.and_then(to_instant)
+    };
     RaftStatus {
         leadership: LeadershipStatus {
             term: metrics.current_term,
-            leader: metrics.current_leader,
+            // No node leads in term 0, in which a cluster is formed or restored.
+            leader: metrics.current_leader.filter(|_| metrics.current_term > 0),
             is_me,
             stopped: metrics
                 .running_state
@@ -197,7 +187,8 @@ fn status_from_metrics(
         },
         vote: (metrics.vote.leader_id.term, metrics.vote.leader_id.node_id),
         quorum_contact_at,
-        last_log,
+        leader_contact_at: metrics.last_leader_contact.and_then(to_instant),
+        last_log_index: metrics.last_log_index,
         members,
         matched: metrics
             .replication

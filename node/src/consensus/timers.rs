@@ -13,7 +13,7 @@ pub enum Timers {
 }
 
 impl Timers {
-    /// The interval of heartbeats, after which an append is sent again.
+    /// The interval of heartbeats, and the pause before a failed append is sent again.
     pub fn heartbeat(self) -> Duration {
         match self {
             Timers::Fast => Duration::from_millis(100),
@@ -34,9 +34,9 @@ impl Timers {
         self.election().0
     }
 
-    /// How long a quorum's acknowledgement lets a leader keep proposing. Heartbeats are sent every one and a half
-    /// intervals, so it must cover two of those.
+    /// How long a quorum's acknowledgement lets a leader keep proposing, counted from when the message was sent. It is openraft's
+    /// leader lease.
     pub fn lease(self) -> Duration {
-        self.election().1.max(self.heartbeat() * 4)
+        self.election().1
     }
 }

@@ -242,14 +242,15 @@ impl ClusterFormation {
     ) -> Result<(), String> {
         let snapshot = restored.snapshot(&self.store, members).await;
         let (meta, file) = snapshot.map_err(|error| format_error_chain(&error))?;
+        // It must outrank this node's initial vote, which is for itself in the same term.
         let before_the_first = VoteRecord {
             term: 0,
-            node: 0,
+            node: u64::MAX,
             committed: true,
         };
         let installed = self
             .consensus
-            .install_snapshot(before_the_first, meta, Box::new(file));
+            .install_snapshot(before_the_first, meta, file);
         installed.await.map_err(|error| error.to_string())?;
         Ok(())
     }

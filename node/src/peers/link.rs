@@ -152,8 +152,28 @@ impl PeerLink {
         request: &Request,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
+        self.start_call(request, deadline)?.await
+    }
+
+    /// Like [`PeerLink::call`], but queues the request before it returns, so that requests are sent in the order of these calls.
+    ///
+    /// # Errors
+    /// It was not queued.
+    pub(crate) fn start_call(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<impl Future<Output = Result<Reply, CallError>> + Send + use<>, CallError> {
         let (reply, answered) = oneshot::channel();
         let stage = self.enqueue(request, deadline, Some(reply))?;
+        Ok(Self::await_reply(answered, stage, deadline))
+    }
+
+    async fn await_reply(
+        answered: oneshot::Receiver<Result<PeerMessage, CallError>>,
+        stage: Arc<AtomicU8>,
+        deadline: Instant,
+    ) -> Result<Reply, CallError> {
         let reason = match timeout_at(deadline, answered).await {
             Ok(Ok(result)) => {
                 let message = result?;
@@ -215,6 +235,15 @@ impl PeerLink {
     /// The peer's details from the link's last handshake.
     pub(crate) fn peer_node_info(&self) -> Option<NodeInfo> {
         self.state.info.lock().clone()
+    }
+
+    /// The newest protocol version that the peer speaks, while it is connected.
+    pub(crate) fn peer_protocol_max(&self) -> Option<u16> {
+        self.state
+            .info
+            .lock()
+            .as_ref()
+            .map(|info| info.protocol_max)
     }
 
     /// When the peer was last heard on this link.

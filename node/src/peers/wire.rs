@@ -205,7 +205,7 @@ pub(crate) struct AppendRequest {
 pub(crate) enum AppendReply {
     /// All entries are in the log and durable.
     Success,
-    /// Those up to this one are.
+    /// Never sent, and refused by the leader. It keeps the positions of the later variants.
     Partial(Option<LogIdRecord>),
     /// The entry before the first is not in this log.
     Conflict,

@@ -20,7 +20,7 @@ impl RaftGauges {
         applied_index: u64,
         skew_seconds: Option<f64>,
     ) {
-        let last = status.last_log_index().unwrap_or(0);
+        let last = status.last_log_index.unwrap_or(0);
         metrics::gauge!("ipam_raft_term").set(to_gauge_value(status.leadership.term));
         // openraft keeps a node as leader after it has lost its followers.
         let leads = status.leads_quorum(READY_STALENESS_MAX);

@@ -15,7 +15,7 @@ impl ReplicaInner {
     pub(super) fn status(&self) -> ClusterStatus {
         let status = self.consensus.status();
         let me = self.local.node_id();
-        let last_log_index = status.last_log_index().unwrap_or(0);
+        let last_log_index = status.last_log_index.unwrap_or(0);
         let members = status.members.all.iter().map(|(id, member)| {
             let report = self.reports.latest_from(*id);
             let acknowledged = status.matched.get(id).copied().flatten();

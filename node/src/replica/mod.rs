@@ -113,6 +113,8 @@ struct ReplicaInner {
     rebuild: StateRebuildProgress,
     memory: LastMemoryCheck,
     members: Arc<MembershipLock>,
+    /// A fair lock that keeps appends in their order while they wait for the apply backlog.
+    append_queue: tokio::sync::Mutex<()>,
     formation_state: watch::Receiver<FormationState>,
     started: Instant,
     /// Ends all of the replica.
@@ -234,7 +236,7 @@ impl Replica {
         ReplicaPosition {
             vote: status.vote,
             leader: status.leadership.leader,
-            last_log_index: status.last_log_index().unwrap_or(0),
+            last_log_index: status.last_log_index.unwrap_or(0),
         }
     }
 

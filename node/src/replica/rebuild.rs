@@ -240,7 +240,7 @@ impl ReplicaInner {
         let vote = self.consensus.current_vote().await;
         let vote = vote.map_err(|error| error.to_string())?;
         let link = self.peers.get_or_create_link(&target, LinkKind::Snapshot);
-        let (meta, file) = (snapshot.meta.into(), *snapshot.snapshot);
+        let (meta, file) = (snapshot.meta.into(), snapshot.snapshot);
         snapshot::send_snapshot_file(&link, vote, meta, &file)
             .await
             .map(drop)

@@ -143,7 +143,7 @@ impl SnapshotSink for SnapshotInstallSink {
                 // The snapshot has nothing new, and openraft ignores it. It must not be stored under a name that would hide a
                 // truncated log.
                 return consensus
-                    .install_snapshot(vote, meta, Box::new(file))
+                    .install_snapshot(vote, meta, file)
                     .await
                     .map_err(|error| error.to_string());
             }
@@ -152,7 +152,7 @@ impl SnapshotSink for SnapshotInstallSink {
             let received = store.snapshot_receive(meta.clone(), file).await;
             let file = received.map_err(|error| format_error_chain(&error))?;
             consensus
-                .install_snapshot(vote, meta, Box::new(file))
+                .install_snapshot(vote, meta, file)
                 .await
                 .map_err(|error| error.to_string())
         })
@@ -179,7 +179,7 @@ impl ReplicaInner {
                 Err(error) => failure_reply(&error.to_string()),
             },
             Request::WouldVote { last } => Reply::WouldVote {
-                yes: self.consensus.would_grant_pre_vote(last),
+                yes: self.consensus.would_grant_pre_vote(last).await,
             },
             Request::Propose(proposals) => {
                 Reply::Proposed(self.handle_forwarded_proposals(proposals).await)
@@ -257,6 +257,7 @@ impl ReplicaInner {
             control.is_some_and(|it| it.committed_bytes_after(applied) > APPLY_BACKLOG_BYTES_MAX)
         };
         let deadline = Instant::now() + APPLY_BACKLOG_WAIT_MAX;
+        let _turn = self.append_queue.lock().await;
         while is_behind() {
             let next = self.applied.at().index.map_or(0, |index| index + 1);
             if !self.wait_until_applied(next, deadline).await || Instant::now() >= deadline {
@@ -333,7 +334,7 @@ impl ReplicaInner {
     pub(super) fn own_report(&self) -> NodeStatusReport {
         NodeStatusReport {
             wall_ms: self.clock.own_wall_ms(),
-            last_log_index: self.consensus.status().last_log_index().unwrap_or(0),
+            last_log_index: self.consensus.status().last_log_index.unwrap_or(0),
             applied_index: self.applied.at().index.unwrap_or(0),
         }
     }

@@ -1,9 +1,9 @@
 //! Graceful shutdown of a replica, including the transfer of leadership.
 //!
-//! openraft 0.9 has no leadership transfer, so this builds one. The leader stops proposing, waits until the entries in flight are
-//! finished and a voter has the whole log, and asks that voter to start an election. In a cluster of three, the old leader's vote
-//! completes a majority at once; in larger clusters the others follow when their leases expire. Commands wait meanwhile, and then
-//! go to the new leader.
+//! openraft's own transfer needs a message that released nodes do not know, so this builds one. The leader stops proposing, waits
+//! until the entries in flight are finished and a voter has the whole log, and asks that voter to start an election. In a cluster
+//! of three, the old leader's vote completes a majority at once; in larger clusters the others follow when their leases expire.
+//! Commands wait meanwhile, and then go to the new leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -118,8 +118,8 @@ impl ReplicaInner {
                 **id != me && status.members.is_voter(**id) && !excluded.contains(id)
             });
             let (id, matched) = voters.max_by_key(|(_, matched)| **matched)?;
-            let caught_up = *matched == status.last_log_index();
-            let settled = self.applied.at().index == status.last_log_index();
+            let caught_up = *matched == status.last_log_index;
+            let settled = self.applied.at().index == status.last_log_index;
             if (caught_up && settled) || Instant::now() >= until {
                 let member = status.members.all.get(id)?;
                 return Some(PeerTarget {

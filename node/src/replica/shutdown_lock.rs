@@ -164,7 +164,7 @@ impl ReplicaInner {
                 && report.last_log_index <= report.applied_index + CAUGHT_UP_LAG_ENTRIES_MAX
         });
         let matched = status.matched.get(&node).copied().flatten();
-        let last = status.last_log_index().unwrap_or(0);
+        let last = status.last_log_index.unwrap_or(0);
         if is_there && matched.unwrap_or(0) + CAUGHT_UP_LAG_ENTRIES_MAX >= last {
             VoterHealth::Healthy
         } else {

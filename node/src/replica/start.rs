@@ -137,7 +137,6 @@ async fn start_replica(
         stop.clone(),
     ));
     let started = Consensus::start(
-        Arc::clone(&env),
         options.node_id,
         options.timers,
         Arc::clone(&peers),
@@ -151,7 +150,7 @@ async fn start_replica(
     local.attach_raft_status(consensus.status_watch());
 
     let clock = Arc::new(LogClock::new(Arc::clone(&env), options.node_id));
-    let silence_max = options.timers.lease() + options.timers.heartbeat();
+    let silence_max = options.timers.lease() + options.timers.heartbeat() * 2;
     let router = Arc::new(LeaderRouter::new(
         options.node_id,
         consensus.clone(),
@@ -216,6 +215,7 @@ async fn start_replica(
         rebuild: StateRebuildProgress::default(),
         memory: LastMemoryCheck::default(),
         members: Arc::new(MembershipLock::default()),
+        append_queue: tokio::sync::Mutex::default(),
         formation_state: formation_watch,
         started: Instant::now(),
         resign_requested: stop.child_token(),

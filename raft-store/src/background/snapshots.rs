@@ -37,7 +37,6 @@ impl BackgroundWorker {
         let meta = SnapshotMeta {
             last_log_id: capture.last,
             last_membership: capture.membership,
-            snapshot_id: self.dependencies.snapshots.new_snapshot_id(capture.last),
         };
         let begin = || -> io::Result<_> {
             let file = self.dependencies.snapshots.create_temp_file()?;
@@ -157,7 +156,7 @@ impl BackgroundWorker {
                 };
                 Ok(Some(Snapshot {
                     meta,
-                    snapshot: Box::new(file),
+                    snapshot: file,
                 }))
             }
         }

@@ -18,7 +18,6 @@ use crate::env::{Env, Fs};
 use crate::identity::{self, Identity, IdentityError, STAGED_BACKUP_FILE_NAME};
 use crate::open::{OpenError, StoreOptions, open};
 use crate::snapshot::SnapshotError;
-use crate::types::StorageError;
 
 /// How many entries are applied at once.
 const ENTRIES_PER_APPLY: u64 = 256;
@@ -37,7 +36,7 @@ pub enum DirectoryError {
     Open(#[from] OpenError),
     /// An entry of the log cannot be read or applied.
     #[error("the log cannot be applied")]
-    Log(#[source] Box<StorageError>),
+    Log(#[source] io::Error),
     /// The records in memory contradict each other.
     #[error("the state is inconsistent")]
     State(#[source] LoadError),
@@ -100,7 +99,7 @@ impl Backup {
                 ..StoreOptions::new(dir, identity.node)
             },
         )?;
-        let failed = |error| DirectoryError::Log(Box::new(error));
+        let failed = DirectoryError::Log;
         let committed = store.log.read_committed().await.map_err(failed)?;
         let ends = store.log.get_log_state().await.map_err(failed)?;
         let (applied, _) = store.machine.applied_state().await.map_err(failed)?;
@@ -108,9 +107,9 @@ impl Backup {
         let mut next = applied.map_or(0, |id| id.index + 1);
         while ends.last_log_id.is_some() && next <= last {
             let end = (next + ENTRIES_PER_APPLY).min(last + 1);
-            let entries = store.log.try_get_log_entries(next..end).await;
+            let entries = store.log.reader().try_get_log_entries(next..end).await;
             let entries = entries.map_err(failed)?;
-            store.machine.apply(entries).await.map_err(failed)?;
+            store.machine.apply_entries(entries).await.map_err(failed)?;
             next = end;
         }
         let (last_applied, membership) = store.machine.applied_state().await.map_err(failed)?;

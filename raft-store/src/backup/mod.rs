@@ -17,12 +17,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
-use openraft::CommittedLeaderId;
 
 use crate::applied::LoadedState;
 use crate::env::{File, Fs};
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotWriter, format};
-use crate::types::{LogId, Member, Membership, SnapshotMeta, StoredMembership};
+use crate::types::{CommittedLeaderId, LogId, Member, Membership, SnapshotMeta, StoredMembership};
 
 pub use self::directory::{DirectoryError, Found, LogEnd};
 pub use self::pending_restore::PendingRestore;
@@ -78,9 +77,15 @@ impl Backup {
     #[must_use]
     fn with_voters(mut self, members: std::collections::BTreeMap<u64, Member>) -> Self {
         // Lower than any leader's log id.
-        let last = LogId::new(CommittedLeaderId::new(0, 0), self.last_index());
+        let last = LogId::new(
+            CommittedLeaderId {
+                term: 0,
+                node_id: 0,
+            },
+            self.last_index(),
+        );
         let voters = members.keys().copied().collect();
-        let membership = Membership::new(vec![voters], members);
+        let membership = Membership::new(vec![voters], members).expect("every voter is a member");
         self.loaded.last = Some(last);
         self.loaded.membership = StoredMembership::new(Some(last), membership);
         self.loaded.digest_mark = None;
@@ -91,11 +96,10 @@ impl Backup {
     ///
     /// # Errors
     /// An I/O error.
-    pub fn write(&mut self, file: &Arc<dyn File>, id: String) -> io::Result<SnapshotMeta> {
+    pub fn write(&mut self, file: &Arc<dyn File>) -> io::Result<SnapshotMeta> {
         let meta = SnapshotMeta {
             last_log_id: self.loaded.last,
             last_membership: self.loaded.membership.clone(),
-            snapshot_id: id,
         };
         let capture = self.loaded.state.snapshot();
         let mut writer = SnapshotWriter::begin(

@@ -44,7 +44,7 @@ impl PendingRestore {
         let mut backup = Backup::read(self.fs.as_ref(), &self.path)?.with_voters(members);
         let mut written = || -> io::Result<_> {
             let file = control.snapshot_create()?;
-            let meta = backup.write(&file.shared_handle(), "restored".to_owned())?;
+            let meta = backup.write(&file.shared_handle())?;
             Ok((meta, file))
         };
         let (meta, file) = written().map_err(|source| SnapshotError::Io {
@@ -94,7 +94,7 @@ impl Backup {
         }
         let mut write = || {
             let file = fs.create(&temporary)?;
-            self.write(&file, "restored".to_owned())?;
+            self.write(&file)?;
             fs.rename(&temporary, &dir.join(STAGED_BACKUP_FILE_NAME))?;
             fs.sync_dir(dir)
         };

@@ -36,7 +36,6 @@ impl BackupStream {
         let meta = SnapshotMeta {
             last_log_id: capture.last,
             last_membership: capture.membership,
-            snapshot_id: "backup".to_owned(),
         };
         Ok(Self {
             encoder: Some(SnapshotEncoder::begin(

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use openraft::{CommittedLeaderId, EntryPayload, LeaderId};
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use super::commands::{EncodedCommand, encode_entry_from_commands, oldest_entry_version};
 use super::{DecodeError, EncodeError, Record, decode, encode};
 use crate::types::{
-    LogEntry, LogId, Member, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
+    CommittedLeaderId, LogEntry, LogId, Member, Membership, Payload, SnapshotMeta,
+    StoredMembership, Vote,
 };
 
 /// The schema version of records that contain the allocator's types, which equals the state version.
@@ -94,7 +95,10 @@ impl From<LogId> for LogIdRecord {
 impl From<LogIdRecord> for LogId {
     fn from(record: LogIdRecord) -> Self {
         Self::new(
-            CommittedLeaderId::new(record.term, record.node),
+            CommittedLeaderId {
+                term: record.term,
+                node_id: record.node,
+            },
             record.index,
         )
     }
@@ -129,8 +133,8 @@ impl From<Vote> for VoteRecord {
 impl From<VoteRecord> for Vote {
     fn from(record: VoteRecord) -> Self {
         Self {
-            leader_id: LeaderId::new(record.term, record.node),
             committed: record.committed,
+            ..Self::new(record.term, record.node)
         }
     }
 }
@@ -252,12 +256,16 @@ impl From<Membership> for MembershipRecord {
 
 impl From<MembershipRecord> for Membership {
     fn from(record: MembershipRecord) -> Self {
-        let members: BTreeMap<u64, Member> = record
+        let mut members: BTreeMap<u64, Member> = record
             .members
             .into_iter()
             .map(|(id, member)| (id, member.into()))
             .collect();
-        Self::new(record.voters, members)
+        // No node writes a voter that is not a member, but a decoded record must not cause a panic.
+        for voter in record.voters.iter().flatten() {
+            members.entry(*voter).or_default();
+        }
+        Self::new(record.voters, members).expect("every voter is a member")
     }
 }
 
@@ -292,7 +300,7 @@ pub struct SnapshotMetaRecord {
     pub last: Option<LogIdRecord>,
     /// The membership at that entry.
     pub membership: StoredMembershipRecord,
-    /// Its name.
+    /// Unused, and written empty. Releases up to 0.4.0 put a name here.
     pub id: String,
 }
 
@@ -306,7 +314,7 @@ impl From<SnapshotMeta> for SnapshotMetaRecord {
         Self {
             last: meta.last_log_id.map(Into::into),
             membership: meta.last_membership.into(),
-            id: meta.snapshot_id,
+            id: String::new(),
         }
     }
 }
@@ -316,7 +324,6 @@ impl From<SnapshotMetaRecord> for SnapshotMeta {
         Self {
             last_log_id: record.last.map(Into::into),
             last_membership: record.membership.into(),
-            snapshot_id: record.id,
         }
     }
 }

@@ -25,7 +25,7 @@ use std::time::Duration;
 pub use self::core::{Core, CoreHandle, Inbox, InboxSender, Next, Wakeup, inbox};
 pub use self::fs::{DirectoryLock, File, Fs, write_durably};
 pub use self::real::RealEnv;
-pub(crate) use self::real::free_bytes;
+pub(crate) use self::real::{free_bytes, system_random_u64};
 
 /// The environment: clocks, randomness, files and the execution of cores.
 pub trait Env: Send + Sync + fmt::Debug + 'static {

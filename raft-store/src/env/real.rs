@@ -6,8 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rand_core::{OsRng, RngCore};
-
 #[cfg(target_os = "linux")]
 use super::direct_io::DirectIo;
 use super::{Core, CoreHandle, DirectoryLock, Env, File, Fs, Next, Wakeup};
@@ -57,7 +55,7 @@ impl Env for RealEnv {
     }
 
     fn random_u64(&self) -> u64 {
-        OsRng.next_u64()
+        system_random_u64()
     }
 
     fn fs(&self) -> Arc<dyn Fs> {
@@ -258,4 +256,9 @@ impl File for RealFile {
     fn sync_all(&self) -> io::Result<()> {
         self.file.sync_all()
     }
+}
+
+/// A random number from the operating system.
+pub(crate) fn system_random_u64() -> u64 {
+    getrandom::u64().expect("the operating system provides random numbers")
 }

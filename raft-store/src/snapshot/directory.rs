@@ -11,7 +11,7 @@ use super::format::verify_snapshot_file;
 use super::{SnapshotError, SnapshotFile};
 use crate::env::{Env, Fs};
 use crate::errors::format_error_chain;
-use crate::types::{LogId, Snapshot, SnapshotMeta};
+use crate::types::{Snapshot, SnapshotMeta};
 
 /// The suffix of incomplete files.
 const TEMP_FILE_SUFFIX: &str = ".tmp";
@@ -98,7 +98,7 @@ impl SnapshotDirectory {
     pub(crate) fn current_for_raft(&self) -> Option<Snapshot> {
         self.current().map(|current| Snapshot {
             meta: current.meta,
-            snapshot: Box::new(current.file),
+            snapshot: current.file,
         })
     }
 
@@ -129,18 +129,6 @@ impl SnapshotDirectory {
         file.disable_delete_on_drop();
         self.fs.sync_dir(data_dir)?;
         Ok(path)
-    }
-
-    /// A name for a snapshot that is built here.
-    pub(crate) fn new_snapshot_id(&self, last: Option<LogId>) -> String {
-        let random = self.env.random_u64();
-        match last {
-            Some(id) => format!(
-                "{}-{}-{}-{random:016x}",
-                id.leader_id.term, id.leader_id.node_id, id.index
-            ),
-            None => format!("empty-{random:016x}"),
-        }
     }
 
     /// Copies a file of another directory into a new one of this.

@@ -199,6 +199,20 @@ impl WalEntryIndex {
             .filter(|id| id.index == index)
     }
 
+    /// Whether the log has the entry `id`, and has not written it before `end`.
+    pub(super) fn lacks_record_before(&self, id: LogId, end: Position) -> bool {
+        let position = self.slots.partition_point(|slot| slot.id.index < id.index);
+        self.slots
+            .get(position)
+            .is_some_and(|slot| slot.id == id && slot.location.is_none_or(|it| it.position >= end))
+    }
+
+    /// The first entry at or after `index`.
+    pub(super) fn first_from(&self, index: u64) -> Option<LogId> {
+        let position = self.slots.partition_point(|slot| slot.id.index < index);
+        self.slots.get(position).map(|slot| slot.id)
+    }
+
     /// The size of the entries after `id`, or of all entries for `None`.
     pub(super) fn bytes_after(&self, id: Option<LogId>) -> u64 {
         let index = id.map_or(0, |id| id.index + 1);
@@ -239,14 +253,18 @@ impl WalEntryIndex {
 
 #[cfg(test)]
 mod tests {
-    use openraft::CommittedLeaderId;
-
     use super::*;
-    use crate::types::Payload;
+    use crate::types::{CommittedLeaderId, Payload};
 
     fn entry_of_size(index: u64, size: usize) -> LogEntry {
         LogEntry {
-            log_id: LogId::new(CommittedLeaderId::new(1, 1), index),
+            log_id: LogId::new(
+                CommittedLeaderId {
+                    term: 1,
+                    node_id: 1,
+                },
+                index,
+            ),
             payload: EntryPayload::Normal(Payload::from_bytes(vec![0; size].into())),
         }
     }

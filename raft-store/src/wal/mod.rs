@@ -17,15 +17,14 @@
 //!    detected too.
 //! 6. Votes are stored both in the log and in a two-slot file; the greater vote wins.
 //! 7. After a sync fails or hangs, nothing is acknowledged or retried.
-//! 8. Entries that a leader appends with [`LogStore::append_ahead`] are not acknowledged here. The caller must wait for
-//!    [`Synced`] before it counts this log towards a quorum.
+//! 8. An entry can be read as soon as it is appended, so a leader replicates it during its own sync.
 
 mod entries;
 mod format;
 mod recovery;
 mod segment_files;
 mod store;
-mod synced;
+mod sync_monitor;
 mod tail;
 mod vote_file;
 mod watchdog;
@@ -43,7 +42,7 @@ pub(crate) use self::format::WalOwner;
 pub(crate) use self::recovery::{ScannedLog, create_empty_log, scan_log};
 pub use self::store::{LogReader, LogStore};
 pub(crate) use self::store::{SharedLogState, start_log_workers};
-pub use self::synced::Synced;
+pub use self::sync_monitor::SyncMonitor;
 use crate::codec::DecodeError;
 use crate::env::Fs;
 use crate::types::LogId;

@@ -1,25 +1,20 @@
 //! Implements openraft's `RaftLogStorage` on top of the write-ahead log.
 
-#![expect(
-    clippy::result_large_err,
-    reason = "openraft fixes the type of storage errors"
-)]
-
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogIdOptionExt, LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::entries::{CachedOrDiskEntry, EntryDiskLocation, WalEntryIndex};
-use super::format::{WalRecordKind, parse_record};
+use super::format::{Position, WalRecordKind, parse_record};
 use super::recovery::RecoveredLog;
 use super::segment_files::{SegmentFileWorker, SegmentPreallocator, SegmentRequest};
-use super::synced::Synced;
+use super::sync_monitor::SyncMonitor;
 use super::watchdog::{SyncStartTime, SyncWatchdog};
 use super::writer::{WalWriter, WalWriterDependencies, WalWriterRequest};
 use super::{WalLocation, WalOptions};
@@ -28,10 +23,9 @@ use crate::codec::{self, EntryRecord};
 use crate::compaction_point::DurabilityTracker;
 use crate::env::{Core, CoreHandle, Env, File, InboxSender, Wakeup, inbox};
 use crate::failure::{PanicReportingCore, StoreFailureChannel};
-use crate::types::{LogEntry, LogId, StorageError, TypeConfig, Vote};
+use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 
-/// Maximum bytes of entries that replication reads at once. A message must reach the follower's disk within a
-/// heartbeat.
+/// Maximum bytes of entries that replication reads at once. Heartbeats wait behind them on the same connection.
 const REPLICATION_READ_BYTES_MAX: u64 = 1 << 20;
 
 /// The log: openraft's `RaftLogStorage`.
@@ -39,7 +33,7 @@ const REPLICATION_READ_BYTES_MAX: u64 = 1 << 20;
 pub struct LogStore {
     shared: Arc<SharedLogState>,
     writer: InboxSender<WalWriterRequest>,
-    synced: Synced,
+    sync_monitor: SyncMonitor,
 }
 
 /// Reads log entries concurrently with writes. Uncached entries are read from disk on the caller's thread, at most 1
@@ -53,6 +47,8 @@ pub struct LogReader {
 #[derive(Debug)]
 pub(crate) struct SharedLogState {
     entries: Arc<Mutex<WalEntryIndex>>,
+    /// The end of the synced part of the log.
+    synced: watch::Receiver<Position>,
     failures: StoreFailureChannel,
     durable: Arc<DurabilityTracker>,
     preallocator: Arc<SegmentPreallocator>,
@@ -73,6 +69,7 @@ pub(crate) fn start_log_workers(
     observer: &Arc<dyn StoreObserver>,
 ) -> io::Result<(LogStore, LogWorkers)> {
     let current = recovered.end.segment;
+    let (synced, synced_watch) = watch::channel(recovered.end);
     let (entries, tail) = recovered.into_entries_and_tail();
     let entries = Arc::new(Mutex::new(entries));
     let preallocator = Arc::new(SegmentPreallocator::new(
@@ -81,8 +78,7 @@ pub(crate) fn start_log_workers(
         current,
     ));
     let sync_clock = Arc::new(SyncStartTime::default());
-    let (synced, synced_watch) = watch::channel(entries.lock().last());
-    let synced_watch = Synced::new(env, synced_watch, &sync_clock);
+    let sync_monitor = SyncMonitor::new(env, &sync_clock);
 
     let segment_wakeup = Wakeup::new();
     let (segment_worker, segment_inbox) = inbox(segment_wakeup.clone());
@@ -136,6 +132,7 @@ pub(crate) fn start_log_workers(
     ];
     let shared = Arc::new(SharedLogState {
         entries,
+        synced: synced_watch,
         failures: failures.clone(),
         durable: Arc::clone(durable),
         preallocator,
@@ -143,7 +140,7 @@ pub(crate) fn start_log_workers(
     let log = LogStore {
         shared,
         writer,
-        synced: synced_watch,
+        sync_monitor,
     };
     Ok((log, LogWorkers(cores)))
 }
@@ -201,8 +198,16 @@ impl SharedLogState {
         self.entries.lock().count()
     }
 
+    /// Waits until the entry `id` is synced, if the log has it.
+    pub(crate) async fn wait_until_synced(&self, id: LogId) -> io::Result<()> {
+        let mut synced = self.synced.clone();
+        let is_synced = |end: &Position| !self.entries.lock().lacks_record_before(id, *end);
+        let reached = synced.wait_for(is_synced).await;
+        reached.map(drop).map_err(|_| writer_stopped_error())
+    }
+
     /// The entries for one replication message, from `start` on; empty if that entry is missing.
-    fn read_for_replication(&self, start: u64, end: u64) -> Result<Vec<LogEntry>, StorageError> {
+    fn read_for_replication(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         let mut entries = self.read_entries(start, end, REPLICATION_READ_BYTES_MAX)?;
         if entries
             .first()
@@ -214,10 +219,10 @@ impl SharedLogState {
         Ok(entries)
     }
 
-    fn require_no_failure(&self) -> Result<(), StorageError> {
+    fn require_no_failure(&self) -> io::Result<()> {
         match self.failures.first() {
             None => Ok(()),
-            Some(failure) => Err(StorageIOError::write_logs(AnyError::new(&failure)).into()),
+            Some(failure) => Err(io::Error::other(failure)),
         }
     }
 
@@ -227,7 +232,7 @@ impl SharedLogState {
         start: u64,
         end: u64,
         limit: u64,
-    ) -> Result<Vec<LogEntry>, StorageError> {
+    ) -> io::Result<Vec<LogEntry>> {
         let found = self.entries.lock().locate_range(start, end, limit);
         let entry = |found| match found {
             CachedOrDiskEntry::Cached(entry) => Ok(entry),
@@ -239,27 +244,26 @@ impl SharedLogState {
     }
 }
 
-fn read_entry(
-    id: LogId,
-    location: EntryDiskLocation,
-    file: &dyn File,
-) -> Result<LogEntry, StorageError> {
-    let failed = |error: AnyError| StorageIOError::read_log_entry(id, error);
+fn writer_stopped_error() -> io::Error {
+    io::Error::other("the log's writer has stopped")
+}
+
+fn read_entry(id: LogId, location: EntryDiskLocation, file: &dyn File) -> io::Result<LogEntry> {
+    let failed = |cause: &dyn Display| io::Error::other(format!("reading entry {id}: {cause}"));
     let mut bytes = vec![0; location.size as usize];
     file.read_exact_at(location.position.offset, &mut bytes)
-        .map_err(|error| failed(AnyError::new(&error)))?;
-    let bad = || failed(AnyError::error("the record on disk is corrupt"));
-    let (kind, payload) = parse_record(&bytes, location.position).ok_or_else(bad)?;
+        .map_err(|error| failed(&error))?;
+    let corrupt = || failed(&"the record on disk is corrupt");
+    let (kind, payload) = parse_record(&bytes, location.position).ok_or_else(corrupt)?;
     if kind != WalRecordKind::Entry as u8 {
-        return Err(bad().into());
+        return Err(corrupt());
     }
-    let record: EntryRecord =
-        codec::decode(payload).map_err(|error| failed(AnyError::new(&error)))?;
+    let record: EntryRecord = codec::decode(payload).map_err(|error| failed(&error))?;
     let entry = LogEntry::from(record);
     if entry.log_id == id {
         Ok(entry)
     } else {
-        Err(bad().into())
+        Err(corrupt())
     }
 }
 
@@ -271,49 +275,9 @@ impl LogStore {
         }
     }
 
-    /// A handle that shows how far the log is synced.
-    pub fn synced(&self) -> Synced {
-        self.synced.clone()
-    }
-
-    /// Appends entries without waiting for their sync: see [`Synced`].
-    ///
-    /// # Errors
-    /// The store has failed, or they do not follow the last entry.
-    pub fn append_ahead(
-        &self,
-        entries: impl IntoIterator<Item = LogEntry>,
-    ) -> Result<(), StorageError> {
-        self.queue_entries_for_append(entries, None)
-    }
-
-    fn queue_entries_for_append(
-        &self,
-        entries: impl IntoIterator<Item = LogEntry>,
-        callback: Option<LogFlushed<TypeConfig>>,
-    ) -> Result<(), StorageError> {
-        self.shared.require_no_failure()?;
-        let mut entries: Vec<LogEntry> = entries.into_iter().collect();
-        {
-            let mut known = self.shared.entries.lock();
-            // Entries that a snapshot already covers need not be stored again.
-            let purged = known.purged.map(|id| id.index);
-            entries.retain(|entry| Some(entry.log_id.index) > purged);
-            for entry in &entries {
-                if known
-                    .last()
-                    .is_some_and(|last| last.index + 1 != entry.log_id.index)
-                {
-                    let error =
-                        AnyError::error("an entry is appended that does not follow the last one");
-                    return Err(StorageIOError::write_log_entry(entry.log_id, error).into());
-                }
-                known.push(entry.clone(), None);
-            }
-        }
-        self.writer
-            .send(WalWriterRequest::Append { entries, callback });
-        Ok(())
+    /// A handle that shows whether the log's disk is stalled.
+    pub fn sync_monitor(&self) -> SyncMonitor {
+        self.sync_monitor.clone()
     }
 
     pub(crate) fn shared(&self) -> Arc<SharedLogState> {
@@ -355,42 +319,24 @@ impl RaftLogReader<TypeConfig> for LogReader {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<LogEntry>, StorageError> {
+    ) -> io::Result<Vec<LogEntry>> {
         let (start, end) = half_open_bounds(&range);
         self.shared.read_entries(start, end, u64::MAX)
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<LogEntry>, StorageError> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         self.shared.read_for_replication(start, end)
     }
-}
 
-impl RaftLogReader<TypeConfig> for LogStore {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<LogEntry>, StorageError> {
-        let (start, end) = half_open_bounds(&range);
-        self.shared.read_entries(start, end, u64::MAX)
-    }
-
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<LogEntry>, StorageError> {
-        self.shared.read_for_replication(start, end)
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.shared.entries.lock().vote)
     }
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogReader;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let entries = self.shared.entries.lock();
         Ok(LogState {
             last_purged_log_id: entries.purged,
@@ -402,22 +348,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.reader()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.require_no_failure()?;
         let (done, written) = oneshot::channel();
         self.shared.entries.lock().vote = Some(*vote);
         self.writer
             .send(WalWriterRequest::Vote { vote: *vote, done });
-        written.await.map_err(|_| {
-            StorageIOError::write_vote(AnyError::error("the log's writer has stopped")).into()
-        })
+        written.await.map_err(|_| writer_stopped_error())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.shared.entries.lock().vote)
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.shared.require_no_failure()?;
         self.shared.entries.lock().committed = committed;
         // This is not worth its own write, so it goes with the next one. After a restart the leader supplies the rest.
@@ -426,37 +366,50 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         Ok(self.shared.entries.lock().committed)
     }
 
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<TypeConfig>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.queue_entries_for_append(entries, Some(callback))
+        self.shared.require_no_failure()?;
+        let mut entries: Vec<LogEntry> = entries.into_iter().collect();
+        {
+            let mut known = self.shared.entries.lock();
+            // Entries that a snapshot already covers need not be stored again.
+            let purged = known.purged.map(|id| id.index);
+            entries.retain(|entry| Some(entry.log_id.index) > purged);
+            for entry in &entries {
+                let id = entry.log_id;
+                if known.last().is_some_and(|last| last.index + 1 != id.index) {
+                    let problem = format!("entry {id} does not follow the last one");
+                    return Err(io::Error::other(problem));
+                }
+                known.push(entry.clone(), None);
+            }
+        }
+        self.writer
+            .send(WalWriterRequest::Append { entries, callback });
+        Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         self.shared.require_no_failure()?;
-        let last = {
-            let mut entries = self.shared.entries.lock();
-            entries.truncate(log_id.index);
-            entries.last()
-        };
-        self.writer
-            .send(WalWriterRequest::Truncate { from: log_id, last });
+        let mut entries = self.shared.entries.lock();
+        if let Some(from) = entries.first_from(last.next_index()) {
+            entries.truncate(from.index);
+            let last = entries.last();
+            self.writer.send(WalWriterRequest::Truncate { from, last });
+        }
         Ok(())
     }
 
     /// openraft purges up to the end of a snapshot that is still being installed. The purge waits until those entries
     /// are durable elsewhere, or a crash would lose them.
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let SharedLogState {
             durable, failures, ..
         } = self.shared.as_ref();

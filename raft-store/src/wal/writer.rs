@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allocator::planted_bugs::{Bug, planted};
-use openraft::storage::LogFlushed;
+use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
@@ -35,8 +35,7 @@ use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 pub(super) enum WalWriterRequest {
     Append {
         entries: Vec<LogEntry>,
-        /// `None` if no caller waits for these entries specifically: see [`super::Synced`].
-        callback: Option<LogFlushed<TypeConfig>>,
+        callback: IOFlushed<TypeConfig>,
     },
     Vote {
         vote: Vote,
@@ -61,8 +60,8 @@ pub(super) struct WalWriterDependencies {
     pub(super) segment_worker: InboxSender<SegmentRequest>,
     pub(super) preallocator: Arc<SegmentPreallocator>,
     pub(super) sync_clock: Arc<SyncStartTime>,
-    /// The last entry that is on disk.
-    pub(super) synced: watch::Sender<Option<LogId>>,
+    /// The end of the synced part of the log.
+    pub(super) synced: watch::Sender<Position>,
     #[expect(dead_code, reason = "dropped with the writer, which ends the watchdog")]
     pub(super) watchdog: InboxSender<Infallible>,
     pub(super) failures: StoreFailureChannel,
@@ -94,7 +93,7 @@ enum GroupCommitPhase {
 /// The callers to notify after the next sync.
 #[derive(Default)]
 struct SyncWaiters {
-    callbacks: Vec<LogFlushed<TypeConfig>>,
+    callbacks: Vec<IOFlushed<TypeConfig>>,
     votes: Vec<oneshot::Sender<()>>,
     vote: Option<Vote>,
     sync: bool,
@@ -249,7 +248,7 @@ impl WalWriter {
         match request {
             WalWriterRequest::Append { entries, callback } => {
                 waiting.sync = true;
-                waiting.callbacks.extend(callback);
+                waiting.callbacks.push(callback);
                 for entry in entries {
                     let id = entry.log_id;
                     let (offset, size) = add_record_to_group(
@@ -442,12 +441,10 @@ impl WalWriter {
             self.dependencies.segment_worker.send(next);
         }
         if waiting.sync {
-            self.dependencies
-                .synced
-                .send_replace(self.head.last.map(Into::into));
+            self.dependencies.synced.send_replace(self.tail.end);
         }
         for callback in waiting.callbacks {
-            callback.log_io_completed(Ok(()));
+            callback.io_completed(Ok(()));
         }
         for done in waiting.votes {
             // The caller may be gone; the vote is on disk either way.
@@ -489,7 +486,7 @@ impl WalWriter {
             GroupCommitPhase::Written(waiting) | GroupCommitPhase::Synced(waiting) => waiting,
         };
         for callback in waiting.callbacks {
-            callback.log_io_completed(Err(io::Error::other(reason.clone())));
+            callback.io_completed(Err(io::Error::other(reason.clone())));
         }
         Next::Stop
     }

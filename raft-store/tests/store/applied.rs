@@ -33,7 +33,7 @@ fn sample_membership() -> Membership {
         peer_address: "a:1".to_owned(),
         http_url: "http://a".to_owned(),
     };
-    Membership::new(vec![[1].into()], BTreeMap::from([(1, member)]))
+    Membership::new(vec![[1].into()], BTreeMap::from([(1, member)])).expect("the voter is a member")
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn each_applied_entry_returns_its_index_and_revision() {
         ];
         let applied = store
             .machine
-            .apply(entries)
+            .apply_entries(entries)
             .await
             .expect("they can be applied");
         let shown: Vec<_> = applied
@@ -119,7 +119,7 @@ fn membership_survives_a_restart() {
 fn reads_interleave_with_applying_a_large_entry() {
     let host = SimHost::new(3);
     run_simulated_process(async {
-        let mut store = host.open().expect("a new directory opens");
+        let store = host.open().expect("a new directory opens");
         let applied = std::sync::Arc::clone(&store.applied);
         let reader = tokio::spawn(async move {
             let mut seen = Vec::new();
@@ -138,7 +138,7 @@ fn reads_interleave_with_applying_a_large_entry() {
         });
         store
             .machine
-            .apply([entry_with_many_commands(1, 1_000)])
+            .apply_entries([entry_with_many_commands(1, 1_000)])
             .await
             .expect("it can be applied");
         let seen = reader.await.expect("it ends");
@@ -169,7 +169,7 @@ fn checkpoint_requested_mid_entry_contains_the_whole_entry() {
         });
         store
             .machine
-            .apply([entry_with_many_commands(1, 1_000)])
+            .apply_entries([entry_with_many_commands(1, 1_000)])
             .await
             .expect("it can be applied");
         assert!(checkpoint.await.expect("it ends"));
@@ -245,7 +245,7 @@ fn results_are_kept_only_for_entries_proposed_since_startup() {
         store.keep_answers_only_of(1);
         let applied = store
             .machine
-            .apply([
+            .apply_entries([
                 entry_with_many_commands(1, 1),
                 entry_with_many_commands(2, 1),
             ])

@@ -166,7 +166,7 @@ async fn replay_committed_log(store: &mut Store) {
     if !rest.is_empty() {
         store
             .machine
-            .apply(rest)
+            .apply_entries(rest)
             .await
             .expect("the entries can be applied");
     }

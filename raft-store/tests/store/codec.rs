@@ -62,6 +62,7 @@ fn sample_membership() -> Membership {
         vec![voters],
         BTreeMap::from([(1, member(0xa)), (2, member(0xb)), (3, member(u128::MAX))]),
     )
+    .expect("the voters are members")
 }
 
 #[test]
@@ -105,9 +106,11 @@ fn vote_and_snapshot_encoding_is_stable() {
     let meta = SnapshotMeta {
         last_log_id: Some(log_id(3, 300)),
         last_membership: StoredMembership::new(Some(log_id(2, 7)), sample_membership()),
-        snapshot_id: "3-1-300".to_owned(),
     };
-    let record = SnapshotMetaRecord::from(meta.clone());
+    let record = SnapshotMetaRecord {
+        id: "3-1-300".to_owned(),
+        ..meta.clone().into()
+    };
     check_golden_encoding(
         &record,
         &expect![
@@ -131,7 +134,7 @@ fn openraft_types_round_trip_through_records() {
         });
         assert_eq!(EntryRecord::from(LogEntry::from(record.clone())), record);
     }
-    for vote in [Vote::new(4, 5), Vote::new_committed(6, 7), Vote::default()] {
+    for vote in [Vote::new(4, 5), Vote::new_committed(6, 7), Vote::new(0, 0)] {
         assert_eq!(Vote::from(VoteRecord::from(vote)), vote);
     }
 }

@@ -1,14 +1,12 @@
 //! Runs openraft's storage conformance suite against the store, with real files and sled.
 
-use std::fmt::Debug;
-use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use openraft::storage::{LogFlushed, RaftLogStorage, RaftStateMachine};
-use openraft::testing::{StoreBuilder, Suite};
-use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{EntryPayload, LogState, OptionalSend, StorageError};
 use raft_store::env::{Env, RealEnv};
-use raft_store::types::{LogEntry, LogId, StorageError, TypeConfig, Vote};
+use raft_store::types::{LogEntry, LogId, TypeConfig, Vote};
 use raft_store::{
     AppliedState, LogReader, LogStore, Machine, StoreControl, StoreOptions, StoreTasks, open,
 };
@@ -35,7 +33,8 @@ impl StoreBuilder<TypeConfig, CheckpointBeforePurgeLog, Machine, StoreResourceGu
 {
     async fn build(
         &self,
-    ) -> Result<(StoreResourceGuard, CheckpointBeforePurgeLog, Machine), StorageError> {
+    ) -> Result<(StoreResourceGuard, CheckpointBeforePurgeLog, Machine), StorageError<TypeConfig>>
+    {
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
         let env: Arc<dyn Env> = Arc::new(RealEnv::new());
         let mut options = StoreOptions::new(dir.path().join("data"), 1);
@@ -55,27 +54,10 @@ impl StoreBuilder<TypeConfig, CheckpointBeforePurgeLog, Machine, StoreResourceGu
     }
 }
 
-impl RaftLogReader<TypeConfig> for CheckpointBeforePurgeLog {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<LogEntry>, StorageError> {
-        self.log.try_get_log_entries(range).await
-    }
-
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<LogEntry>, StorageError> {
-        self.log.limited_get_log_entries(start, end).await
-    }
-}
-
 impl RaftLogStorage<TypeConfig> for CheckpointBeforePurgeLog {
     type LogReader = LogReader;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> std::io::Result<LogState<TypeConfig>> {
         self.log.get_log_state().await
     }
 
@@ -83,27 +65,23 @@ impl RaftLogStorage<TypeConfig> for CheckpointBeforePurgeLog {
         self.log.get_log_reader().await
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> std::io::Result<()> {
         self.log.save_vote(vote).await
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        self.log.read_vote().await
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> std::io::Result<()> {
         self.log.save_committed(committed).await
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+    async fn read_committed(&mut self) -> std::io::Result<Option<LogId>> {
         self.log.read_committed().await
     }
 
     async fn append<I>(
         &mut self,
         entries: I,
-        callback: LogFlushed<TypeConfig>,
-    ) -> Result<(), StorageError>
+        callback: IOFlushed<TypeConfig>,
+    ) -> std::io::Result<()>
     where
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -111,14 +89,16 @@ impl RaftLogStorage<TypeConfig> for CheckpointBeforePurgeLog {
         self.log.append(entries, callback).await
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.log.truncate(log_id).await
+    async fn truncate_after(&mut self, last: Option<LogId>) -> std::io::Result<()> {
+        self.log.truncate_after(last).await
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, log_id: LogId) -> std::io::Result<()> {
         if self.applied.last() < Some(log_id) {
             let payload = EntryPayload::Blank;
-            self.machine.apply([LogEntry { log_id, payload }]).await?;
+            self.machine
+                .apply_entries([LogEntry { log_id, payload }])
+                .await?;
         }
         assert!(
             self.control.checkpoint().await,
@@ -128,7 +108,9 @@ impl RaftLogStorage<TypeConfig> for CheckpointBeforePurgeLog {
     }
 }
 
-#[test]
-fn store_passes_the_openraft_test_suite() {
-    Suite::test_all(SuiteStoreBuilder).expect("every case of the suite passes");
+#[tokio::test]
+async fn store_passes_the_openraft_test_suite() {
+    Suite::test_all(SuiteStoreBuilder)
+        .await
+        .expect("every case of the suite passes");
 }

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
+use openraft::{RaftLogReader, RaftSnapshotBuilder};
 use raft_store::Store;
 use raft_store::codec::EntryRecord;
 use raft_store::env::Fs;
@@ -16,6 +16,7 @@ use raft_store::types::{LogEntry, LogId, Vote};
 use crate::world::{
     DATA_DIR, SimHost, append_entries, create_tenants_payload, log_id, read_all_entries,
     run_simulated_process, sample_entry, scale_test_count, state_digest, terms_and_indexes,
+    truncate_from,
 };
 
 /// The data that a correct store must have, and may have.
@@ -82,7 +83,7 @@ async fn apply_and_check_digests(
         let index = entry.log_id.index;
         let applied = store
             .machine
-            .apply([entry])
+            .apply_entries([entry])
             .await
             .expect("the entry can be applied");
         assert_eq!(applied.len(), 1, "one answer for each entry");
@@ -128,7 +129,12 @@ async fn check_after_start(store: &mut Store, model: &mut ExpectedStoreModel) {
             "entry {index} was never handed over as {record:?}"
         );
     }
-    let vote = store.log.read_vote().await.expect("it is in memory");
+    let vote = store
+        .log
+        .reader()
+        .read_vote()
+        .await
+        .expect("it is in memory");
     assert!(
         [model.vote, model.vote_requested].contains(&vote),
         "the vote is {vote:?}, acknowledged was {:?}",
@@ -205,7 +211,7 @@ async fn run_random_operation(store: &mut Store, model: &mut ExpectedStoreModel,
                 let id = record.id.into();
                 // Entries from here on may or may not survive.
                 model.acknowledged.split_off(&since);
-                store.log.truncate(id).await.expect("the log is sound");
+                truncate_from(store, id).await.expect("the log is sound");
                 model.term += 1;
             }
         }

@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use openraft::storage::RaftLogStorage;
+use openraft::RaftLogReader;
 use raft_store::env::Fs;
 use raft_store::types::Vote;
 use raft_store::{OpenError, WalError};
 
 use crate::world::{
     SimHost, advance_time, append_entries, log_id, read_all_entries, run_simulated_process,
-    sample_entry, save_vote, terms_and_indexes,
+    sample_entry, save_vote, terms_and_indexes, truncate_from,
 };
 
 const DISK_BLOCK_BYTES: usize = 512;
@@ -44,7 +44,12 @@ fn try_recovery(host: &SimHost) -> RecoveryOutcome {
                     entries, expected,
                     "the log has a correct prefix of what was written"
                 );
-                let vote = store.log.read_vote().await.expect("the vote is in memory");
+                let vote = store
+                    .log
+                    .reader()
+                    .read_vote()
+                    .await
+                    .expect("the vote is in memory");
                 RecoveryOutcome::Entries(entries.len() as u64, vote)
             }
             Err(OpenError::Log {
@@ -196,7 +201,7 @@ fn valid_writes_after_a_torn_write_are_permanently_discarded() {
         let before = wal_group_offsets(&host).1;
         // A truncation is not synced by itself, so two groups are not marked as synced.
         for index in [6, 5] {
-            let truncated = store.log.truncate(log_id(3, index)).await;
+            let truncated = truncate_from(&mut store, log_id(3, index)).await;
             truncated.expect("the log is sound");
             advance_time(Duration::from_millis(10)).await;
         }
@@ -242,8 +247,13 @@ fn vote_survives_the_loss_of_one_copy_but_not_both() {
     let vote_file = Path::new("/node/data/wal/vote");
     let vote_of = |host: &SimHost| {
         run_simulated_process(async {
-            let mut store = host.open().expect("the vote is there once more");
-            store.log.read_vote().await.expect("the vote is in memory")
+            let store = host.open().expect("the vote is there once more");
+            store
+                .log
+                .reader()
+                .read_vote()
+                .await
+                .expect("the vote is in memory")
         })
     };
     let bytes = host.read_file(vote_file);

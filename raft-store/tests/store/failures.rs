@@ -197,12 +197,11 @@ fn sync_that_takes_nine_seconds_is_not_fatal() {
 fn undecodable_entry_stops_the_node_instead_of_being_skipped() {
     let host = SimHost::new(5);
     run_simulated_process(async {
-        let mut store = host.open().expect("a new directory opens");
+        let store = host.open().expect("a new directory opens");
         let mut unknown = sample_entry(1, 1);
         let payload = raft_store::types::Payload::from_bytes(vec![1, 99, 0].into());
         unknown.payload = openraft::EntryPayload::Normal(payload);
-        let result =
-            openraft::storage::RaftStateMachine::apply(&mut store.machine, [unknown]).await;
+        let result = store.machine.apply_entries([unknown]).await;
         result.expect_err("version 99 is not known");
         assert!(matches!(
             store.control.failure(),

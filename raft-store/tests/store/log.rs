@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use openraft::RaftLogReader;
-use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
+use openraft::storage::{IOFlushed, RaftLogStorage, RaftLogStorageExt};
 use raft_store::codec::EntryRecord;
+use raft_store::env::sim::Latency;
 use raft_store::types::Vote;
 
 use crate::world::{
     SimHost, advance_time, append_and_apply, append_entries, log_id, read_all_entries,
-    run_simulated_process, sample_entry, save_vote, terms_and_indexes,
+    run_simulated_process, sample_entry, save_vote, terms_and_indexes, truncate_from,
 };
 
 #[test]
@@ -21,9 +22,7 @@ fn written_entries_survive_a_restart() {
         append_and_apply(&mut store, (1..=5).map(|index| sample_entry(2, index))).await;
         assert!(store.control.checkpoint().await);
         append_entries(&mut store, (6..=9).map(|index| sample_entry(2, index))).await;
-        store
-            .log
-            .truncate(log_id(2, 7))
+        truncate_from(&mut store, log_id(2, 7))
             .await
             .expect("the log is sound");
         append_entries(&mut store, [sample_entry(4, 7)]).await;
@@ -50,7 +49,12 @@ fn written_entries_survive_a_restart() {
             EntryRecord::from(sample_entry(4, 7))
         );
         assert_eq!(
-            store.log.read_vote().await.expect("it is in memory"),
+            store
+                .log
+                .reader()
+                .read_vote()
+                .await
+                .expect("it is in memory"),
             Some(Vote::new(4, 1))
         );
         assert_eq!(
@@ -103,6 +107,7 @@ fn replication_reads_at_most_a_mebibyte_but_at_least_one_entry() {
         for (start, end, expected) in cases {
             let read = store
                 .log
+                .reader()
                 .limited_get_log_entries(start, end)
                 .await
                 .expect("the log can be read");
@@ -215,7 +220,9 @@ fn purge_deletes_segments_but_keeps_their_metadata() {
             .expect("the log is sound");
         // The state must cover the purge, or the next start would fail.
         let entries = read_all_entries(&mut store).await;
-        openraft::storage::RaftStateMachine::apply(&mut store.machine, entries)
+        store
+            .machine
+            .apply_entries(entries)
             .await
             .expect("they can be applied");
         assert!(store.control.checkpoint().await);
@@ -241,7 +248,12 @@ fn purge_deletes_segments_but_keeps_their_metadata() {
             Some(&(5, 71))
         );
         assert_eq!(
-            store.log.read_vote().await.expect("it is in memory"),
+            store
+                .log
+                .reader()
+                .read_vote()
+                .await
+                .expect("it is in memory"),
             Some(Vote::new(5, 1))
         );
     });
@@ -259,5 +271,33 @@ fn append_at_an_existing_index_is_an_error() {
             terms_and_indexes(&read_all_entries(&mut store).await),
             [(1, 1), (1, 2), (1, 3)]
         );
+    });
+}
+
+#[test]
+fn entry_is_readable_at_once_but_applied_only_after_its_sync() {
+    let host = SimHost::new(9);
+    run_simulated_process(async {
+        let mut store = host.open().expect("a new directory opens");
+        // The synced entries that it replaces have higher ids, which must not count for it.
+        append_entries(&mut store, (1..=3).map(|index| sample_entry(5, index))).await;
+        let sync = Duration::from_secs(2);
+        host.disk.set_latency(Latency {
+            write: (Duration::ZERO, Duration::ZERO),
+            sync: (sync, sync),
+        });
+        let truncated = truncate_from(&mut store, log_id(5, 1)).await;
+        truncated.expect("the log is sound");
+        let appended = store.log.append([sample_entry(4, 1)], IOFlushed::noop());
+        appended.await.expect("the log is sound");
+        let entries = read_all_entries(&mut store).await;
+        assert_eq!(terms_and_indexes(&entries), [(4, 1)]);
+
+        let (applied, ()) = tokio::join!(store.machine.apply_entries(entries), async {
+            advance_time(sync / 2).await;
+            assert_eq!(store.applied.last(), None);
+        });
+        applied.expect("it can be applied");
+        assert_eq!(store.applied.last(), Some(log_id(4, 1)));
     });
 }

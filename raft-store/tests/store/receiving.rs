@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use raft_store::env::sim::{Latency, SimRng};
-use raft_store::types::{Snapshot, StorageError};
+use raft_store::types::Snapshot;
 use raft_store::{OpenError, SnapshotError, Store};
 
 use crate::world::{
@@ -18,7 +18,7 @@ async fn receive_and_install(
     store: &mut Store,
     snapshot: &Snapshot,
     bytes: &[u8],
-) -> Result<(), StorageError> {
+) -> std::io::Result<()> {
     let file = deliver_snapshot_bytes(store, bytes);
     let received = store.control.snapshot_receive(snapshot.meta.clone(), file);
     let file = received.await.expect("the snapshot is sound");
@@ -29,11 +29,11 @@ async fn install_and_purge(
     store: &mut Store,
     snapshot: &Snapshot,
     file: raft_store::SnapshotFile,
-) -> Result<(), StorageError> {
+) -> std::io::Result<()> {
     let last = snapshot.meta.last_log_id.expect("it covers entries");
     let Store { log, machine, .. } = store;
     let (installed, purged) = tokio::join!(
-        machine.install_snapshot(&snapshot.meta, Box::new(file)),
+        machine.install_snapshot(&snapshot.meta, file),
         log.purge(last)
     );
     installed.and(purged)
@@ -50,7 +50,7 @@ fn set_fixed_disk_latency(host: &SimHost) {
 
 /// Crashes after each millisecond of the installation that `begin` starts.
 fn crash_at_each_install_ms(
-    begin: &impl AsyncFn(&mut Store, &Snapshot, &[u8]) -> Result<(), StorageError>,
+    begin: &impl AsyncFn(&mut Store, &Snapshot, &[u8]) -> std::io::Result<()>,
 ) {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let mut seen = [0, 0];
@@ -316,7 +316,7 @@ fn corrupt_snapshot_is_rebuilt_after_a_receiver_rejects_it() {
         store.control.snapshot_recheck().await;
         let current = store.machine.get_current_snapshot().await;
         let current = current.expect("no error").expect("there is another");
-        assert_ne!(current.meta.snapshot_id, built.meta.snapshot_id);
+        assert_ne!(current.snapshot.path(), built.snapshot.path());
         current.snapshot.verify().expect("it is sound");
         let aside = |(path, _): &(std::path::PathBuf, u64)| {
             path.extension().is_some_and(|ending| ending == "damaged")

@@ -67,10 +67,15 @@ fn vote_recovered_after_a_failed_sync_is_made_durable() {
         host.disk.kill();
         let read = || {
             run_simulated_process(async {
-                let mut store = host
+                let store = host
                     .open()
                     .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
-                store.log.read_vote().await.expect("it is in memory")
+                store
+                    .log
+                    .reader()
+                    .read_vote()
+                    .await
+                    .expect("it is in memory")
             })
         };
         let before = read();
@@ -117,8 +122,13 @@ fn corrupt_copy_of_the_vote_is_repaired_at_startup() {
             .damage(file, offset, 0x01)
             .expect("the byte is there");
         let vote = run_simulated_process(async {
-            let mut store = host.open().expect("one copy is sound");
-            store.log.read_vote().await.expect("it is in memory")
+            let store = host.open().expect("one copy is sound");
+            store
+                .log
+                .reader()
+                .read_vote()
+                .await
+                .expect("it is in memory")
         });
         assert_eq!(vote, Some(Vote::new(2, 1)));
         host.disk.kill();
@@ -249,13 +259,13 @@ fn non_consecutive_entry_is_rejected() {
             .purge(log_id(1, 3))
             .await
             .expect("the log is sound");
-        let read = store.log.limited_get_log_entries(3, 6).await;
+        let read = store.log.reader().limited_get_log_entries(3, 6).await;
         assert_eq!(
             terms_and_indexes(&read.expect("no error")),
             [],
             "3 is purged"
         );
-        let read = store.log.limited_get_log_entries(4, 6).await;
+        let read = store.log.reader().limited_get_log_entries(4, 6).await;
         assert_eq!(
             terms_and_indexes(&read.expect("no error")),
             [(1, 4), (1, 5)]

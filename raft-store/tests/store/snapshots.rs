@@ -131,12 +131,8 @@ fn crash_after_snapshot_install_does_not_restore_conflicting_entries() {
 fn abandoned_incoming_snapshot_leaves_no_files() {
     let host = SimHost::new(3);
     run_simulated_process(async {
-        let mut store = host.open().expect("a new directory opens");
-        let received = store
-            .machine
-            .begin_receiving_snapshot()
-            .await
-            .expect("the disk is sound");
+        let store = host.open().expect("a new directory opens");
+        let received = store.control.snapshot_create().expect("the disk is sound");
         received
             .write_at(0, b"half a snapshot")
             .expect("the disk is sound");

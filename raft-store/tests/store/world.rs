@@ -10,11 +10,12 @@ use allocator::command::{Command, Entry, Envelope, Quota, Stamp, TenantSpec};
 use allocator::name::Name;
 use allocator::rules;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
-use openraft::{CommittedLeaderId, EntryPayload, RaftLogReader, RaftSnapshotBuilder};
+use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder};
 use raft_store::checkpoint::MemoryBackend;
 use raft_store::env::sim::{SimEnv, SimFs};
 use raft_store::env::{Env, Fs};
-use raft_store::types::{LogEntry, LogId, Payload, Snapshot, StorageError, Vote};
+use raft_store::types::CommittedLeaderId;
+use raft_store::types::{LogEntry, LogId, Payload, Snapshot, Vote};
 use raft_store::{OpenError, SnapshotFile, Store, StoreOptions, open};
 
 /// Where the store is.
@@ -117,7 +118,7 @@ pub(crate) fn run_simulated_process<R>(process: impl Future<Output = R>) -> R {
 }
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(CommittedLeaderId::new(term, 1), index)
+    LogId::new(CommittedLeaderId { term, node_id: 1 }, index)
 }
 
 /// The commands of an entry that makes tenants of these names.
@@ -198,9 +199,16 @@ pub(crate) async fn append_and_apply(
         .expect("the log is sound");
     store
         .machine
-        .apply(entries)
+        .apply_entries(entries)
         .await
         .expect("the entries can be applied");
+}
+
+/// Removes the entries from `first` on.
+pub(crate) async fn truncate_from(store: &mut Store, first: LogId) -> std::io::Result<()> {
+    let before = first.index.checked_sub(1);
+    let last = before.map(|index| LogId::new(first.leader_id, index));
+    store.log.truncate_after(last).await
 }
 
 pub(crate) async fn save_vote(store: &mut Store, term: u64) {
@@ -214,6 +222,7 @@ pub(crate) async fn save_vote(store: &mut Store, term: u64) {
 pub(crate) async fn read_all_entries(store: &mut Store) -> Vec<LogEntry> {
     store
         .log
+        .reader()
         .try_get_log_entries(..)
         .await
         .expect("the log can be read")
@@ -282,11 +291,11 @@ pub(crate) async fn install_unverified_snapshot(
     store: &mut Store,
     snapshot: &Snapshot,
     bytes: &[u8],
-) -> Result<(), StorageError> {
+) -> std::io::Result<()> {
     let received = deliver_snapshot_bytes(store, bytes);
     store
         .machine
-        .install_snapshot(&snapshot.meta, Box::new(received))
+        .install_snapshot(&snapshot.meta, received)
         .await
 }
 

@@ -1,6 +1,8 @@
 //! A small seeded random number generator for the simulation, which gives the same sequence on every platform.
 
-use rand_core::{RngCore, impls};
+use std::convert::Infallible;
+
+use rand_core::{TryRng, utils};
 
 /// The generator `SplitMix64` (Steele, Lea, Flood 2014).
 #[derive(Debug, Clone)]
@@ -32,21 +34,18 @@ impl SimRng {
     }
 }
 
-impl RngCore for SimRng {
-    fn next_u32(&mut self) -> u32 {
-        (self.draw() >> 32) as u32
+impl TryRng for SimRng {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok((self.draw() >> 32) as u32)
     }
 
-    fn next_u64(&mut self) -> u64 {
-        self.draw()
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.draw())
     }
 
-    fn fill_bytes(&mut self, dest: &mut [u8]) {
-        impls::fill_bytes_via_next(self, dest);
-    }
-
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), rand_core::Error> {
-        self.fill_bytes(dest);
-        Ok(())
+    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), Infallible> {
+        utils::fill_bytes_via_next_word(dest, || self.try_next_u64())
     }
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
-use raft_store::types::{LogEntry, LogId, Snapshot, StorageError, Vote};
+use raft_store::types::{LogEntry, LogId, Snapshot, TypeConfig, Vote};
 use raft_store::{OpenError, SnapshotError, SnapshotFile, Store, StoreFailure, StoreOptions, open};
 use thiserror::Error;
 
 use super::model::ExpectedStoreModel;
 use super::points::FaultInjector;
-use crate::world::{SimHost, advance_time, create_tenants_entry, log_id};
+use crate::world::{SimHost, advance_time, create_tenants_entry, log_id, truncate_from};
 
 /// The outcome of a script.
 pub(super) type ScriptResult = Result<(), ScriptError>;
@@ -21,10 +21,10 @@ pub(super) enum ScriptError {
     #[error("the store is not opened: {0}")]
     Open(#[from] OpenError),
     #[error("the store has stopped: {0}")]
-    Storage(Box<StorageError>),
+    Storage(#[from] openraft::StorageError<TypeConfig>),
     #[error("a snapshot is refused: {0}")]
     Snapshot(#[from] SnapshotError),
-    #[error("a file cannot be made: {0}")]
+    #[error("the store has failed: {0}")]
     Io(#[from] std::io::Error),
     #[error("no checkpoint is taken")]
     Checkpoint,
@@ -32,12 +32,6 @@ pub(super) enum ScriptError {
     Identity(#[from] raft_store::IdentityError),
     #[error("the power is off")]
     PoweredOff,
-}
-
-impl From<StorageError> for ScriptError {
-    fn from(error: StorageError) -> Self {
-        Self::Storage(Box::new(error))
-    }
 }
 
 /// A snapshot of another node.
@@ -135,7 +129,7 @@ impl<'a> SimProcess<'a> {
         let applied = store.applied.last().map_or(0, |id| id.index);
         let committed = model.previously_applied_after(applied);
         if !committed.is_empty() {
-            store.machine.apply(committed).await?;
+            store.machine.apply_entries(committed).await?;
         }
         Ok(())
     }
@@ -190,7 +184,13 @@ impl<'a> SimProcess<'a> {
     pub(super) async fn truncate(&mut self, from: &LogEntry) -> ScriptResult {
         let (store, model) = self.store_and_model();
         model.record_truncate_request(from.log_id.index);
-        Ok(store.log.truncate(from.log_id).await?)
+        Ok(truncate_from(store, from.log_id).await?)
+    }
+
+    /// Saves a commit index again, which is written without a sync.
+    pub(super) async fn save_committed(&mut self, id: LogId) -> ScriptResult {
+        let (store, _) = self.store_and_model();
+        Ok(store.log.save_committed(Some(id)).await?)
     }
 
     /// Entries that were appended are committed, and applied.
@@ -199,7 +199,7 @@ impl<'a> SimProcess<'a> {
         let last = entries.last().expect("there is something to apply").log_id;
         model.record_apply_request(last);
         store.log.save_committed(Some(last)).await?;
-        store.machine.apply(entries.to_vec()).await?;
+        store.machine.apply_entries(entries.to_vec()).await?;
         model.check_applied(store, last.index);
         Ok(())
     }
@@ -291,7 +291,7 @@ impl<'a> SimProcess<'a> {
         let last = log_id(1, foreign.last_index());
         let Store { log, machine, .. } = store;
         let (installed, purged) = tokio::join!(
-            machine.install_snapshot(&foreign.snapshot.meta, Box::new(file)),
+            machine.install_snapshot(&foreign.snapshot.meta, file),
             log.purge(last)
         );
         installed?;

@@ -201,7 +201,12 @@ impl ExpectedStoreModel {
     /// Checks the store after a start, and replays the state. Whatever it contains then counts as acknowledged.
     pub(super) async fn check_after_start(&mut self, host: &SimHost, store: &mut Store) {
         let purged = self.check_log(store).await;
-        let vote = store.log.read_vote().await.expect("it is in memory");
+        let vote = store
+            .log
+            .reader()
+            .read_vote()
+            .await
+            .expect("it is in memory");
         assert!(
             vote == self.vote || vote.is_some_and(|vote| self.votes_requested.contains(&vote)),
             "the vote is {vote:?}; {:?} was acknowledged and {:?} asked for",
@@ -223,7 +228,7 @@ impl ExpectedStoreModel {
             "{purged} is purged, asked was for {}",
             self.purged_max
         );
-        let entries = store.log.try_get_log_entries(..).await;
+        let entries = store.log.reader().try_get_log_entries(..).await;
         let entries = entries.expect("the log can be read");
         let mut before = state.last_purged_log_id;
         for entry in &entries {
@@ -293,13 +298,13 @@ impl ExpectedStoreModel {
         );
         // The caller may now purge the log up to there.
         self.checkpoint = applied;
-        let entries = store.log.try_get_log_entries(..).await;
+        let entries = store.log.reader().try_get_log_entries(..).await;
         let rest = entries.expect("the log can be read").into_iter();
         for entry in
             rest.filter(|entry| (applied + 1..=self.applied_max).contains(&entry.log_id.index))
         {
             let index = entry.log_id.index;
-            let result = store.machine.apply([entry]).await;
+            let result = store.machine.apply_entries([entry]).await;
             result.expect("the entry can be applied");
             assert_eq!(
                 &current_store_state(store),

@@ -291,11 +291,15 @@ fn purge_is_crash_safe() {
             .await?;
         process.checkpoint().await?;
         process.purge(log_id(1, 14)).await?;
-        for _ in 0..16 {
-            // No caller waits. One of them starts a segment, and the previous one must not be deleted yet.
-            process.truncate(&sample_entry(1, 15)).await?;
+        for _ in 0..4 {
+            // Some of these groups arrive during the purge's sync. Each starts a segment although no caller waits for it, and
+            // the previous one must not be deleted yet.
             advance_time(Duration::from_millis(4)).await;
+            for _ in 0..600 {
+                process.save_committed(log_id(1, 14)).await?;
+            }
         }
+        advance_time(Duration::from_millis(60)).await;
         process.label_step("rest");
         advance_time(Duration::from_secs(3)).await;
         Ok(())
@@ -326,14 +330,14 @@ fn purge_is_crash_safe() {
             rotate without a sync: sync applied store by background: checkpoints stop
             rotate without a sync: note in applied store by background: checkpoints stop
             rotate without a sync: sync segment by log-writer: the log stops
-            rotate without a sync: create segment by log-keeper: goes on; if full, checkpoints stop
-            rotate without a sync: allocate segment by log-keeper: goes on; if full, checkpoints stop
-            rotate without a sync: sync segment by log-keeper: goes on
-            rotate without a sync: sync entries of log by log-keeper: goes on
+            rotate without a sync: create segment by log-writer: the log stops
+            rotate without a sync: allocate segment by log-writer: the log stops
+            rotate without a sync: sync entries of log by log-writer: the log stops
             rotate without a sync: remove segment by log-keeper: goes on
+            rotate without a sync: sync entries of log by log-keeper: goes on
             rest: sync segment by log-writer: the log stops
-            rest: create segment by log-keeper: goes on
-            rest: allocate segment by log-keeper: goes on
+            rest: create segment by log-keeper: goes on; if full, goes on or the log stops
+            rest: allocate segment by log-keeper: goes on; if full, goes on or the log stops
             rest: sync segment by log-keeper: goes on
             rest: sync entries of log by log-keeper: goes on
             rest: remove segment by log-keeper: goes on

@@ -17,7 +17,9 @@ fn membership_entry(index: u64) -> LogEntry {
     let members = BTreeMap::from([(1, Member::default()), (2, Member::default())]);
     LogEntry {
         log_id: log_id(1, index),
-        payload: EntryPayload::Membership(Membership::new(vec![BTreeSet::from([1, 2])], members)),
+        payload: EntryPayload::Membership(
+            Membership::new(vec![BTreeSet::from([1, 2])], members).expect("the voters are members"),
+        ),
     }
 }
 

@@ -83,6 +83,21 @@ impl StoreFailureChannel {
         });
     }
 
+    /// Does some work of the named core. If it panics, publishes that as a failure and returns `None`.
+    pub(crate) fn catch_panic<T>(&self, core: &'static str, work: impl FnOnce() -> T) -> Option<T> {
+        let panic = match catch_unwind(AssertUnwindSafe(work)) {
+            Ok(result) => return Some(result),
+            Err(panic) => panic,
+        };
+        let reason = panic
+            .downcast_ref::<String>()
+            .cloned()
+            .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
+            .unwrap_or_else(|| "no message".to_owned());
+        self.publish(StoreFailure::Bug { core, reason });
+        None
+    }
+
     /// The first failure, if any.
     pub(crate) fn first(&self) -> Option<StoreFailure> {
         self.0.borrow().clone()
@@ -114,20 +129,7 @@ impl<C: Core> PanicReportingCore<C> {
 impl<C: Core> Core for PanicReportingCore<C> {
     fn step(&mut self) -> Next {
         // After a panic the core is never stepped again, so that its state does not matter.
-        match catch_unwind(AssertUnwindSafe(|| self.core.step())) {
-            Ok(next) => next,
-            Err(panic) => {
-                let reason = panic
-                    .downcast_ref::<String>()
-                    .cloned()
-                    .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-                    .unwrap_or_else(|| "no message".to_owned());
-                self.failures.publish(StoreFailure::Bug {
-                    core: self.name,
-                    reason,
-                });
-                Next::Stop
-            }
-        }
+        let next = self.failures.catch_panic(self.name, || self.core.step());
+        next.unwrap_or(Next::Stop)
     }
 }

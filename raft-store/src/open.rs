@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use crate::applied::{AppliedState, ApplyWorker, LoadedState};
+use crate::applied::{AppliedState, ApplyWorker, EntryApplier, LoadedState};
 use crate::background::{BackgroundDependencies, BackgroundOptions, BackgroundWorker};
 use crate::backup::PendingRestore;
 use crate::checkpoint::{
@@ -212,14 +212,12 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     let wakeup = Wakeup::new();
     let (background, background_inbox) = inbox(wakeup.clone());
     let apply_wakeup = Wakeup::new();
-    let (requests, apply_inbox) = inbox(apply_wakeup.clone());
-    let apply_core = ApplyWorker::new(
-        apply_inbox,
+    let applier = EntryApplier::new(
         Arc::clone(&applied),
-        failures.clone(),
         wakeup.clone(),
         background_options.checkpoint_bytes,
     );
+    let (apply_core, apply) = ApplyWorker::new(applier, failures.clone(), apply_wakeup.clone());
     let background_core = BackgroundWorker::new(BackgroundDependencies {
         env: Arc::clone(env),
         options: background_options,
@@ -251,7 +249,7 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     let machine = Machine {
         applied: Arc::clone(&applied),
         log: log.shared(),
-        apply: requests,
+        apply,
         background,
         snapshots,
     };

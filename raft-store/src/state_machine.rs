@@ -1,4 +1,4 @@
-//! Implements openraft's `RaftStateMachine` by passing each call to the store's worker threads and awaiting the result.
+//! Implements openraft's `RaftStateMachine` by passing each call to one of the store's workers and awaiting the result.
 //!
 //! Invariant: an entry is applied only after this node's log has synced it. openraft would apply a committed entry
 //! earlier, but then a checkpoint could get ahead of the log, which [`crate::open`] takes for a lost end of the log.
@@ -12,7 +12,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::oneshot;
 
-use crate::applied::{AppliedState, ApplyRequest};
+use crate::applied::{AppliedState, ApplyHandle};
 use crate::background::BackgroundRequest;
 use crate::env::InboxSender;
 use crate::errors::format_error_chain;
@@ -27,7 +27,7 @@ use crate::wal::SharedLogState;
 pub struct Machine {
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) log: Arc<SharedLogState>,
-    pub(crate) apply: InboxSender<ApplyRequest>,
+    pub(crate) apply: ApplyHandle,
     pub(crate) background: InboxSender<BackgroundRequest>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
 }
@@ -53,9 +53,7 @@ impl Machine {
         if let Some(last) = entries.last() {
             self.log.wait_until_synced(last.log_id).await?;
         }
-        let (done, result) = oneshot::channel();
-        self.apply.send(ApplyRequest { entries, done });
-        await_worker(result, "the applying thread").await
+        await_worker(self.apply.submit(entries), "the applying thread").await
     }
 }
 

@@ -1,177 +1,112 @@
-//! The worker that applies committed log entries to the state.
+//! The worker that applies committed log entries to the state, and the handle that passes them to it.
 //!
-//! It has its own thread, so that a large entry blocks neither the Raft runtime nor the HTTP runtime.
+//! The worker has its own thread, so that a large entry blocks neither the Raft runtime nor the HTTP runtime. A small entry of
+//! claims takes less time than waking that thread, so the handle applies it inline. The worker continues where the handle stops.
 
 use std::sync::Arc;
 use std::vec;
 
-use allocator::answer::{Answer, Outcome};
-use allocator::command::{Entry, Position};
-use allocator::planted_bugs::{Bug, planted};
 use openraft::EntryPayload;
-use parking_lot::RwLockWriteGuard;
-use thiserror::Error;
 use tokio::sync::oneshot;
 
-use super::{AppliedState, COMMANDS_PER_LOCK_MAX};
-use crate::codec::DecodeError;
-use crate::env::{Core, Inbox, Next, Wakeup};
+use super::applier::{ApplyError, DecodedEntry, EntryApplier, PartlyAppliedEntry, decode_entry};
+use crate::env::{Core, Inbox, InboxSender, Next, Wakeup, inbox};
 use crate::failure::{StoreFailure, StoreFailureChannel};
-use crate::observer::LockUse;
-use crate::types::{Applied, LogEntry, LogId, Membership, StoredMembership};
+use crate::types::{Applied, LogEntry};
 
-/// An entry that cannot be applied. It is never skipped, because the node would diverge.
-#[derive(Debug, Error)]
-#[error("entry {index} cannot be applied")]
-pub(crate) struct ApplyError {
-    pub(crate) index: u64,
-    #[source]
-    pub(crate) source: DecodeError,
-}
+/// The largest entry that is decoded inline.
+const INLINE_ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// Entries to apply, in order, and where their results go.
-#[derive(Debug)]
-pub(crate) struct ApplyRequest {
-    pub(crate) entries: Vec<LogEntry>,
-    pub(crate) done: oneshot::Sender<Result<Vec<Applied>, ApplyError>>,
+type ApplyResult = Result<Vec<Applied>, ApplyError>;
+
+/// Submits entries. Await each result before you submit more.
+#[derive(Debug, Clone)]
+pub(crate) struct ApplyHandle {
+    worker: InboxSender<ApplyRequest>,
+    applier: Arc<EntryApplier>,
+    failures: StoreFailureChannel,
 }
 
 /// Applies incoming entries, one slice of commands at a time.
 pub(crate) struct ApplyWorker {
     inbox: Inbox<ApplyRequest>,
-    applied: Arc<AppliedState>,
+    applier: Arc<EntryApplier>,
     failures: StoreFailureChannel,
-    /// Wakes the checkpointer when enough bytes have been applied.
-    checkpoint: Wakeup,
-    checkpoint_bytes: u64,
-    /// The bytes applied since the checkpointer was last woken.
-    bytes_since_wake: u64,
-    active_request: Option<ActiveApplyRequest>,
+    active_request: Option<ApplyRequest>,
 }
 
-struct ActiveApplyRequest {
-    entries: vec::IntoIter<LogEntry>,
+/// Entries to apply, in order, and where their results go.
+struct ApplyRequest {
+    /// It precedes `entries`.
     partial_entry: Option<PartlyAppliedEntry>,
+    entries: vec::IntoIter<LogEntry>,
     results: Vec<Applied>,
-    done: oneshot::Sender<Result<Vec<Applied>, ApplyError>>,
+    done: oneshot::Sender<ApplyResult>,
 }
 
-pub(super) struct PartlyAppliedEntry {
-    pub(super) id: LogId,
-    pub(super) entry: Entry,
-    /// Encoded size.
-    bytes: u64,
-    answers: Vec<Answer>,
-}
+impl ApplyHandle {
+    /// Starts to apply entries. The receiver is closed without a result if applying has stopped.
+    pub(crate) fn submit(&self, mut entries: Vec<LogEntry>) -> oneshot::Receiver<ApplyResult> {
+        let (done, result) = oneshot::channel();
+        let mut partial_entry = self.decode_sole_small_entry(&entries);
+        if let Some(open) = &mut partial_entry {
+            let apply = || self.applier.apply_slice_inline(open);
+            let Some(applied) = self.failures.catch_panic("apply", apply) else {
+                return result;
+            };
+            if let Some(applied) = applied {
+                drop(done.send(Ok(vec![applied])));
+                return result;
+            }
+            entries.clear();
+        }
+        self.worker.send(ApplyRequest {
+            partial_entry,
+            results: Vec::with_capacity(entries.len()),
+            entries: entries.into_iter(),
+            done,
+        });
+        result
+    }
 
-/// A decoded entry.
-pub(super) enum DecodedEntry {
-    Commands(PartlyAppliedEntry),
-    Membership(LogId, Membership),
-    Blank(LogId),
+    /// Several entries are a backlog, and go to the worker. So does everything after a failure, which may have stopped it.
+    fn decode_sole_small_entry(&self, entries: &[LogEntry]) -> Option<PartlyAppliedEntry> {
+        let [entry] = entries else { return None };
+        let EntryPayload::Normal(payload) = &entry.payload else {
+            return None;
+        };
+        if payload.bytes().len() > INLINE_ENTRY_BYTES_MAX || self.failures.first().is_some() {
+            return None;
+        }
+        // The worker reports an entry that cannot be decoded.
+        PartlyAppliedEntry::decode(entry.log_id, payload).ok()
+    }
 }
 
 impl ApplyWorker {
+    /// The worker, which `wakeup` wakes, and its handle.
     pub(crate) fn new(
-        inbox: Inbox<ApplyRequest>,
-        applied: Arc<AppliedState>,
+        applier: EntryApplier,
         failures: StoreFailureChannel,
-        checkpoint: Wakeup,
-        checkpoint_bytes: u64,
-    ) -> Self {
-        Self {
-            inbox,
-            applied,
-            failures,
-            checkpoint,
-            checkpoint_bytes,
-            bytes_since_wake: 0,
-            active_request: None,
-        }
-    }
-
-    fn pop_next_request(&mut self) -> Option<ActiveApplyRequest> {
-        let request = self.inbox.pop()?;
-        Some(ActiveApplyRequest {
-            results: Vec::with_capacity(request.entries.len()),
-            entries: request.entries.into_iter(),
-            partial_entry: None,
-            done: request.done,
-        })
-    }
-
-    /// Applies one slice of the current entry. Returns the resulting revision once the entry is complete.
-    fn apply_command_slice(&mut self, open: &mut PartlyAppliedEntry) -> Option<u64> {
-        let asked = self.applied.env.monotonic();
-        let mut inner = self.applied.inner.write();
-        let since = self.applied.report_lock_time(LockUse::ApplyWaited, asked);
-        let first = open.answers.len();
-        if first == 0 {
-            inner.mid_entry = true;
-            inner.mid_command = true;
-            inner
-                .state
-                .entry_begin(log_id_to_position(open.id), &open.entry.stamp);
-            inner.mid_command = false;
-        }
-        let last = (first + COMMANDS_PER_LOCK_MAX).min(open.entry.commands.len());
-        for envelope in &open.entry.commands[first..last] {
-            inner.mid_command = true;
-            let is_last_of_many = first + 1 < open.entry.commands.len()
-                && open.answers.len() + 1 == open.entry.commands.len();
-            if planted(Bug::AppliedTwice) && self.applied.applied_bytes() == 0 {
-                inner.state.command_apply(envelope);
-            }
-            let mut answer = if is_last_of_many && planted(Bug::LastCommandSkipped) {
-                inner.state.dry_run(envelope)
-            } else {
-                inner.state.command_apply(envelope)
-            };
-            inner.mid_command = false;
-            if !self.applied.keeps_answers_for_entry(open.id) {
-                answer.result = Ok(Outcome::Done);
-            }
-            open.answers.push(answer);
-        }
-        let mut ended = None;
-        if open.answers.len() == open.entry.commands.len() {
-            inner.mid_command = true;
-            inner.state.entry_end();
-            inner.mid_command = false;
-            ended = Some(self.applied.finish_entry(&mut inner, open.id, open.bytes));
-        }
-        RwLockWriteGuard::unlock_fair(inner);
-        self.applied.report_lock_time(LockUse::ApplyHeld, since);
-        ended
-    }
-
-    fn apply_non_command_entry(&self, step: &DecodedEntry) -> Applied {
-        let mut inner = self.applied.inner.write();
-        let id = match step {
-            DecodedEntry::Membership(id, membership) => {
-                inner.membership = StoredMembership::new(Some(*id), membership.clone());
-                *id
-            }
-            DecodedEntry::Blank(id) => *id,
-            DecodedEntry::Commands(open) => open.id,
+        wakeup: Wakeup,
+    ) -> (Self, ApplyHandle) {
+        let (sender, inbox) = inbox(wakeup);
+        let applier = Arc::new(applier);
+        let handle = ApplyHandle {
+            worker: sender,
+            applier: Arc::clone(&applier),
+            failures: failures.clone(),
         };
-        let revision = self.applied.finish_entry(&mut inner, id, 0);
-        Applied {
-            index: id.index,
-            revision,
-            answers: Vec::new(),
-        }
+        let worker = Self {
+            inbox,
+            applier,
+            failures,
+            active_request: None,
+        };
+        (worker, handle)
     }
 
-    fn count_toward_checkpoint(&mut self, bytes: u64) {
-        self.bytes_since_wake += bytes;
-        if self.bytes_since_wake >= self.checkpoint_bytes {
-            self.bytes_since_wake = 0;
-            self.checkpoint.wake();
-        }
-    }
-
-    fn fail(&mut self, work: ActiveApplyRequest, error: ApplyError) -> Next {
+    fn fail(&mut self, work: ApplyRequest, error: ApplyError) -> Next {
         let reason = error.source.to_string();
         self.failures.publish(StoreFailure::Apply {
             index: error.index,
@@ -185,11 +120,7 @@ impl ApplyWorker {
 
 impl Core for ApplyWorker {
     fn step(&mut self) -> Next {
-        let Some(mut work) = self
-            .active_request
-            .take()
-            .or_else(|| self.pop_next_request())
-        else {
+        let Some(mut work) = self.active_request.take().or_else(|| self.inbox.pop()) else {
             return if self.inbox.is_closed() {
                 Next::Stop
             } else {
@@ -197,15 +128,9 @@ impl Core for ApplyWorker {
             };
         };
         if let Some(mut open) = work.partial_entry.take() {
-            if let Some(revision) = self.apply_command_slice(&mut open) {
-                self.count_toward_checkpoint(open.bytes);
-                work.results.push(Applied {
-                    index: open.id.index,
-                    revision,
-                    answers: open.answers,
-                });
-            } else {
-                work.partial_entry = Some(open);
+            match self.applier.apply_slice(&mut open) {
+                Some(applied) => work.results.push(applied),
+                None => work.partial_entry = Some(open),
             }
         } else {
             match work.entries.next().map(decode_entry).transpose() {
@@ -217,43 +142,12 @@ impl Core for ApplyWorker {
                 }
                 Ok(Some(DecodedEntry::Commands(open))) => work.partial_entry = Some(open),
                 Ok(Some(step)) => {
-                    let result = self.apply_non_command_entry(&step);
+                    let result = self.applier.apply_non_command_entry(&step);
                     work.results.push(result);
                 }
             }
         }
         self.active_request = Some(work);
         Next::Again
-    }
-}
-
-pub(super) fn decode_entry(entry: LogEntry) -> Result<DecodedEntry, ApplyError> {
-    let id = entry.log_id;
-    match entry.payload {
-        EntryPayload::Blank => Ok(DecodedEntry::Blank(id)),
-        EntryPayload::Membership(membership) => Ok(DecodedEntry::Membership(id, membership)),
-        EntryPayload::Normal(payload) => {
-            let entry = payload.decode().map_err(|source| ApplyError {
-                index: id.index,
-                source,
-            })?;
-            let answers = Vec::with_capacity(entry.commands.len());
-            let bytes = payload.bytes().len() as u64;
-            Ok(DecodedEntry::Commands(PartlyAppliedEntry {
-                id,
-                entry,
-                bytes,
-                answers,
-            }))
-        }
-    }
-}
-
-/// Converts a log id to the allocator's position type.
-pub(super) fn log_id_to_position(id: LogId) -> Position {
-    Position {
-        term: id.leader_id.term,
-        node: id.leader_id.node_id,
-        index: id.index,
     }
 }

@@ -7,6 +7,7 @@
 //! 3. Snapshots are taken only at the end of an entry.
 //! 4. The published (index, revision) is never ahead of the state that [`AppliedState::read`] returns.
 
+mod applier;
 mod core;
 mod digests;
 mod replay;
@@ -23,7 +24,8 @@ use allocator::snapshot::Snapshot;
 use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 
-pub(crate) use self::core::{ApplyRequest, ApplyWorker};
+pub(crate) use self::applier::EntryApplier;
+pub(crate) use self::core::{ApplyHandle, ApplyWorker};
 pub use self::digests::{DigestAnswer, DigestMark};
 pub(crate) use self::replay::RebuiltState;
 use crate::env::Env;

@@ -1,7 +1,7 @@
 //! Builds a second state next to the live one, by loading a snapshot and replaying the log up to the same entry.
 
 use super::LoadedState;
-use super::core::{ApplyError, DecodedEntry, decode_entry, log_id_to_position};
+use super::applier::{ApplyError, DecodedEntry, decode_entry, log_id_to_position};
 use super::digests::{DigestMark, DigestRing};
 use crate::types::{LogEntry, LogId, StoredMembership};
 

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use allocator::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
+use allocator::name::Name;
+use futures::FutureExt;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use raft_store::DigestAnswer;
 use raft_store::types::{LogEntry, Member, Membership, StoredMembership};
 
 use crate::world::{
-    SimHost, append_and_apply, append_entries, create_tenants_payload, log_id,
-    run_simulated_process, sample_entry, state_digest,
+    SimHost, append_and_apply, append_entries, create_tenant, create_tenants_payload, log_entry,
+    log_id, run_simulated_process, sample_entry, state_digest,
 };
 
 fn entry_with_many_commands(index: u64, commands: u64) -> LogEntry {
@@ -255,4 +258,73 @@ fn results_are_kept_only_for_entries_proposed_since_startup() {
         assert_eq!(applied[0].answers[0].result, done);
         assert_ne!(applied[1].answers[0].result, done);
     });
+}
+
+#[test]
+fn small_entries_of_claims_are_applied_inline_with_the_results_of_the_worker() {
+    let name = |text: &str| Name::new(text).expect("a name");
+    let cidrs = vec![PoolCidr {
+        cidr: "10.0.0.0/16".parse().expect("a CIDR"),
+        subnet: None,
+        gateway: None,
+    }];
+    let pool = PoolSpec::new(
+        name("t"),
+        name("p"),
+        PoolSource::Root { space: None, cidrs },
+    );
+    let setup = log_entry(
+        1,
+        1,
+        [create_tenant("t"), Command::PoolCreate(Box::new(pool))],
+    );
+    let claims = |index: u64, count: u64| {
+        let claim = |number| {
+            let pool = PoolRef {
+                tenant: None,
+                name: name("p"),
+            };
+            let spec = ClaimSpec::new(name("t"), name(&format!("c{index}-{number}")), pool);
+            Command::ClaimCreate(Box::new(spec))
+        };
+        log_entry(1, index, (0..count).map(claim))
+    };
+    // Each entry, whether a reader holds the lock, and how many of its commands are applied inline.
+    let cases = [
+        (setup, false, 0),
+        (claims(2, 3), false, 3),
+        (claims(3, 3), true, 0),
+        (claims(4, 300), false, 256),
+        (claims(5, 1_000), false, 0),
+        (claims(6, 1), false, 1),
+    ];
+    let by_worker = run_simulated_process(async {
+        let store = SimHost::new(1).open().expect("a new directory opens");
+        let entries = cases.iter().map(|(entry, ..)| entry.clone());
+        let results = store.machine.apply_entries(entries).await;
+        (results.expect("they can be applied"), state_digest(&store))
+    });
+    let one_by_one = run_simulated_process(async {
+        let store = SimHost::new(1).open().expect("a new directory opens");
+        let revision = || store.applied.read(allocator::State::revision);
+        let mut results = Vec::new();
+        for (entry, is_locked, inline) in cases {
+            let (index, before) = (entry.log_id.index, revision());
+            let mut applying = store.machine.apply_entries([entry]).boxed();
+            let mut poll = || (&mut applying).now_or_never();
+            let at_once = if is_locked {
+                store.applied.read(|_| poll())
+            } else {
+                poll()
+            };
+            assert_eq!(revision() - before, inline, "entry {index}");
+            let result = match at_once {
+                Some(result) => result,
+                None => applying.await,
+            };
+            results.extend(result.expect("it can be applied"));
+        }
+        (results, state_digest(&store))
+    });
+    assert_eq!(one_by_one, by_worker);
 }

@@ -22,10 +22,10 @@ const GATEWAY_BUGS: [Bug; 2] = [Bug::GatewayFreeInChild, Bug::FormerGatewayForgo
 const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndless];
 /// The bugs that the simulation detects, each with the first seed to try and the expected message.
 const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len()] = [
-    (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
+    (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
     (Bug::VoteNotSynced, 1, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),
-    (Bug::AppliedTwice, 12, "the same state at the same index"),
+    (Bug::AppliedTwice, 15, "the same state at the same index"),
     (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
     (
         Bug::EndedATickEarly,
@@ -37,12 +37,12 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
         1,
         "the log's clock is not ahead of time",
     ),
-    (Bug::LeaseForgotten, 1, "the applying thread has stopped"),
+    (Bug::LeaseForgotten, 4, "the applying thread has stopped"),
     (Bug::CheckpointSplit, 8, "the same state at the same index"),
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
     (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),
-    (Bug::HeartbeatNotAwaited, 1, "reads reach what they must"),
+    (Bug::HeartbeatNotAwaited, 5, "reads reach what they must"),
     (
         Bug::TimeCountedTwice,
         7,

@@ -248,6 +248,7 @@ fn build_replica_options(settings: &Settings, shares: Shares) -> ReplicaOptions 
         },
         queue_commands_max: QUEUED_COMMANDS_MAX,
         placement: Placement::OwnThread,
+        allow_log_reversion: true,
         state_check_interval: settings.state_check_interval,
     }
 }

@@ -395,6 +395,7 @@ fn replica_options(scenario: &Scenario, machine: &SimulatedHost) -> ReplicaOptio
         timers: Timers::Fast,
         queue_commands_max: QUEUE_COMMANDS_MAX,
         placement: Placement::Caller,
+        allow_log_reversion: false,
         state_check_interval: None,
     }
 }

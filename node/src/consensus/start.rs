@@ -21,12 +21,13 @@ impl Consensus {
     pub(crate) async fn start(
         node_id: u64,
         timers: Timers,
+        allow_log_reversion: bool,
         peers: Arc<PeerLinkRegistry>,
         log: raft_store::LogStore,
         machine: raft_store::Machine,
         store: raft_store::StoreControl,
     ) -> Result<(Consensus, impl Future<Output = ()> + Send + 'static), RaftStopped> {
-        let config = build_raft_config(timers)?;
+        let config = build_raft_config(timers, allow_log_reversion)?;
         let snapshots_in_flight = Arc::default();
         let disk = DiskStallDetector {
             syncs: log.sync_monitor(),
@@ -60,7 +61,7 @@ impl Consensus {
     }
 }
 
-fn build_raft_config(timers: Timers) -> Result<Config, RaftStopped> {
+fn build_raft_config(timers: Timers, allow_log_reversion: bool) -> Result<Config, RaftStopped> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let (election_min, election_max) = timers.election();
     Config {
@@ -75,8 +76,7 @@ fn build_raft_config(timers: Timers) -> Result<Config, RaftStopped> {
         enable_pre_vote: Some(true),
         // That would be an election without a pre-vote.
         enable_leader_restore: Some(false),
-        // A follower whose disk was rolled back gets the lost entries again. Otherwise the same append would fail forever.
-        allow_log_reversion: Some(true),
+        allow_log_reversion: Some(allow_log_reversion),
         ..Config::default()
     }
     .validate()

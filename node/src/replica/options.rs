@@ -25,6 +25,9 @@ pub struct ReplicaOptions {
     pub queue_commands_max: usize,
     /// Where Raft and the peers run.
     pub placement: Placement,
+    /// Whether a leader resends entries that a follower acknowledged and then lost, as after a rollback of its disk. Otherwise
+    /// that loss fails a debug assertion of openraft, on which the simulation relies.
+    pub allow_log_reversion: bool,
     /// Overrides the interval of the state checks, which is a minute.
     pub state_check_interval: Option<Duration>,
 }

@@ -139,6 +139,7 @@ async fn start_replica(
     let started = Consensus::start(
         options.node_id,
         options.timers,
+        options.allow_log_reversion,
         Arc::clone(&peers),
         store.log,
         store.machine,

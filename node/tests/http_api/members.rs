@@ -37,6 +37,7 @@ async fn adding_a_second_member_returns_advice_to_update_the_member_list() {
             timers: Timers::Fast,
             queue_commands_max: 16,
             placement: Placement::Caller,
+            allow_log_reversion: false,
             state_check_interval: None,
         };
         let joins = Replica::start(Arc::new(RealEnv::new()), Arc::new(TokioNet), options)

@@ -47,6 +47,7 @@ impl TestServer {
             timers: Timers::Fast,
             queue_commands_max: 1_024,
             placement: Placement::OwnThread,
+            allow_log_reversion: false,
             state_check_interval: None,
         };
         let replica = Replica::start(env.clone(), Arc::new(TokioNet), options).await?;

@@ -194,6 +194,7 @@ impl TestCluster {
             timers: Timers::Fast,
             queue_commands_max: 4_096,
             placement: Placement::OwnThread,
+            allow_log_reversion: false,
             state_check_interval: None,
         }
     }

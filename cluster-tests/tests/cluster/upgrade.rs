@@ -97,6 +97,11 @@ async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<
             cluster.start(leader)?;
             cluster.wait_ready(leader).await?;
         }
+        wait::until("node 1 refuses the upgrade", WAIT_TIMEOUT, || async {
+            let upgrade = block_in_place(|| terminal.run("t", "cluster upgrade --yes")).ok()?;
+            (upgrade.code == 5).then_some(())
+        })
+        .await?;
         let ledger = load.end().await?.ledger;
         ledger.check(&tenant.claims(&mut cluster.connection(1)).await?)?;
         cluster.require_same_digest().await?;

@@ -104,14 +104,14 @@ async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Resu
     if !destroy.is_confirmed() && io::stdin().is_terminal() {
         // Check that the cluster would accept it before prompting.
         let trial = context.writer(DryRun { dry_run: true });
-        let newest = newest_known_state_version(&trial.cluster_upgrade().await?.body);
+        let newest = upgrade_target_version(&trial.cluster_upgrade().await?.body)?;
         let what = format!(
             "state version {newest} will be activated; afterwards no node can go back to an older release"
         );
         confirm(&what, &newest.to_string(), before == Some(newest)).await?;
     }
     let cluster = context.writer(dry_run).cluster_upgrade().await?.body;
-    let newest = newest_known_state_version(&cluster);
+    let newest = upgrade_target_version(&cluster)?;
     output::note(&if before == Some(newest) {
         format!("state version {newest} is already active")
     } else if dry_run.dry_run {
@@ -122,10 +122,20 @@ async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Resu
     print_cluster_status(context, &cluster)
 }
 
-fn newest_known_state_version(cluster: &Cluster) -> u32 {
-    let members = cluster.members.iter();
-    let known = members.filter_map(|member| member.knows_state_version);
-    known.max().or(cluster.state_version).unwrap_or_default()
+/// The newest state version that a member supports. Fails if the responding node is older, because that node reports success
+/// once its own newest version is active.
+fn upgrade_target_version(cluster: &Cluster) -> Result<u32, CliError> {
+    let members = || cluster.members.iter();
+    let known = members().filter_map(|member| member.knows_state_version);
+    let newest = known.max().or(cluster.state_version).unwrap_or_default();
+    let responder = members().find(|member| member.id == cluster.node);
+    match responder.and_then(|member| member.knows_state_version) {
+        Some(version) if version < newest => Err(CliError::Partial(format!(
+            "state version {newest} cannot be activated: node {} supports only version {version}; upgrade its binary first",
+            cluster.node
+        ))),
+        _ => Ok(newest),
+    }
 }
 
 /// The polling interval while a state is being rebuilt.

@@ -70,7 +70,9 @@ pub(crate) enum DialError {
 
 /// The peer ended the TLS handshake as a node without certificates does.
 #[derive(Debug, Error)]
-#[error("the peer does not speak TLS, and this node requires it; {TLS_MIGRATION_HINT}")]
+#[error(
+    "the peer does not speak TLS, which this node requires, or it is down behind a proxy; {TLS_MIGRATION_HINT}"
+)]
 pub(super) struct PeerWithoutTls;
 
 /// Where a connection leads.

@@ -102,7 +102,7 @@ fn cluster_warnings(cluster: &Cluster) -> Vec<String> {
         ));
         if !misconfigured {
             advice.push(
-                "Start the members that do not answer. If they have new addresses, name those in --cluster. If their disks are lost, follow \"A majority has lost its disks\" in docs/guides/backup.md."
+                "Start the members that do not answer. If they are running, this node may be cut off: ask one of them. If they have new addresses, name those in --cluster. If their disks are lost, follow \"A majority has lost its disks\" in docs/guides/backup.md."
                     .to_owned(),
             );
         }

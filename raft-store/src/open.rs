@@ -212,12 +212,13 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     let wakeup = Wakeup::new();
     let (background, background_inbox) = inbox(wakeup.clone());
     let apply_wakeup = Wakeup::new();
-    let applier = EntryApplier::new(
+    let entry_applier = EntryApplier::new(
         Arc::clone(&applied),
         wakeup.clone(),
         background_options.checkpoint_bytes,
     );
-    let (apply_core, apply) = ApplyWorker::new(applier, failures.clone(), apply_wakeup.clone());
+    let (apply_core, apply) =
+        ApplyWorker::new(entry_applier, failures.clone(), apply_wakeup.clone());
     let background_core = BackgroundWorker::new(BackgroundDependencies {
         env: Arc::clone(env),
         options: background_options,

@@ -311,11 +311,11 @@ fn small_entries_of_claims_are_applied_inline_with_the_results_of_the_worker() {
         for (entry, is_locked, inline) in cases {
             let (index, before) = (entry.log_id.index, revision());
             let mut applying = store.machine.apply_entries([entry]).boxed();
-            let mut poll = || (&mut applying).now_or_never();
+            let mut try_finish = || (&mut applying).now_or_never();
             let at_once = if is_locked {
-                store.applied.read(|_| poll())
+                store.applied.read(|_| try_finish())
             } else {
-                poll()
+                try_finish()
             };
             assert_eq!(revision() - before, inline, "entry {index}");
             let result = match at_once {

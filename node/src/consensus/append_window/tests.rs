@@ -208,7 +208,9 @@ fn results_never_exceed_what_a_random_follower_acknowledged() {
                     follower_last = follower_last.max(previous + append.entries.len() as u64);
                     Some(AppendReply::Success)
                 };
-                drop(reply.zip(verdict).map(|(reply, it)| reply.send(it)));
+                if let Some((reply, verdict)) = reply.zip(verdict) {
+                    reply.send(verdict).ok();
+                }
             }
             for outcome in stream.poll() {
                 assert!(!outcome.starts_with("conflict"), "seed {seed}: {outcome}");

@@ -22,12 +22,19 @@ impl StoreObserver for StoreMetricsObserver {
     }
 
     fn state_lock_timed(&self, what: LockUse, took: Duration) {
-        let what = match what {
-            LockUse::ReadHeld => "read_held",
-            LockUse::ApplyHeld => "apply_held",
-            LockUse::ApplyWaited => "apply_waited",
+        // Only literals make a static key, which is not allocated and hashed for each entry.
+        let histogram = match what {
+            LockUse::ReadHeld => {
+                metrics::histogram!("ipam_state_lock_seconds", "use" => "read_held")
+            }
+            LockUse::ApplyHeld => {
+                metrics::histogram!("ipam_state_lock_seconds", "use" => "apply_held")
+            }
+            LockUse::ApplyWaited => {
+                metrics::histogram!("ipam_state_lock_seconds", "use" => "apply_waited")
+            }
         };
-        metrics::histogram!("ipam_state_lock_seconds", "use" => what).record(took.as_secs_f64());
+        histogram.record(took.as_secs_f64());
     }
 
     fn checkpoints_blocked(&self, wait: bool) {

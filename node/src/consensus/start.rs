@@ -67,6 +67,8 @@ fn build_raft_config(timers: Timers, allow_log_reversion: bool) -> Result<Config
     Config {
         cluster_name: "ipam".to_owned(),
         heartbeat_interval: millis(timers.heartbeat()),
+        // A follower that has acknowledged so recent an append gets no heartbeat. Those for linearizable reads are always sent.
+        heartbeat_min_interval: Some(millis(timers.heartbeat() / 5)),
         election_timeout_min: millis(election_min),
         election_timeout_max: millis(election_max),
         install_snapshot_timeout: millis(SNAPSHOT_INSTALL_TIMEOUT),

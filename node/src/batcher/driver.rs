@@ -471,15 +471,17 @@ impl BatcherDriver {
                 return fail_all_commands(landed.commands, error);
             }
         };
-        metrics::histogram!("ipam_raft_commit_latency_seconds")
-            .record(landed.proposed_at.elapsed().as_secs_f64());
+        let now = Instant::now();
+        let latency = now - landed.proposed_at;
+        metrics::histogram!("ipam_raft_commit_latency_seconds").record(latency.as_secs_f64());
         assert!(
             applied.answers.len() == landed.commands.len(),
             "an entry has one answer for each of its commands"
         );
-        self.intake
-            .lock_queue()
-            .record_responses(Instant::now(), landed.commands.len());
+        let mut queue = self.intake.lock_queue();
+        queue.record_commit_latency(now, latency);
+        queue.record_responses(now, landed.commands.len());
+        drop(queue);
         for (done, answer) in landed.commands.into_iter().zip(applied.answers) {
             match done {
                 Some(done) => {

@@ -8,6 +8,8 @@
 //!    network is slow, and waiting costs more than an extra entry. Further entries, up to [`WINDOW_SLOTS`], follow only at that
 //!    pace, which keeps a distant quorum busy without flooding a near one.
 //! 4. After results are sent, waiting commands are briefly held for those clients' next requests: see [`ReturningClients`].
+//! 5. After a quick commit, a slow entry means busy CPUs rather than a slow disk or network. An extra entry would only add to their
+//!    work, so the next one waits for [`NEAR_QUORUM_PIPELINE_DELAY`] instead.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -32,6 +34,12 @@ const PIPELINE_COMMANDS_MIN: usize = 128;
 pub(crate) const PIPELINE_DELAY: Duration = Duration::from_millis(3);
 /// How long it waits for a small one.
 const SMALL_ENTRY_PIPELINE_DELAY: Duration = Duration::from_millis(1);
+/// How long it waits for either while the quorum is near.
+const NEAR_QUORUM_PIPELINE_DELAY: Duration = Duration::from_millis(6);
+/// A quicker commit shows that the quorum is near. Pipelining gains little then, because a timer of 1 ms can take this long.
+const QUICK_COMMIT_LATENCY: Duration = Duration::from_millis(2);
+/// How long the quorum counts as near after a quick commit.
+const NEAR_QUORUM_DURATION: Duration = Duration::from_secs(1);
 
 /// The size of an entry, which indicates the load. After a small one the nodes have time to spare, so the next may follow sooner.
 #[derive(Debug, Clone, Copy)]
@@ -85,6 +93,8 @@ pub(crate) struct BatchQueue<T> {
     slots_taken: usize,
     /// When another entry may follow them.
     next_entry_at: Option<Instant>,
+    /// See invariant 5.
+    quorum_near_until: Option<Instant>,
     returning_clients: ReturningClients,
     /// No item's deadline is before this; `None` when nothing waits.
     first_deadline: Option<Instant>,
@@ -98,6 +108,7 @@ impl<T> BatchQueue<T> {
             entries: VecDeque::new(),
             slots_taken: 0,
             next_entry_at: None,
+            quorum_near_until: None,
             returning_clients: ReturningClients::default(),
             first_deadline: None,
         }
@@ -188,7 +199,19 @@ impl<T> BatchQueue<T> {
         let size = EntrySize::of(batch);
         self.entries.push_back(size);
         self.slots_taken += size.window_slots();
-        self.next_entry_at = Some(now + size.pipeline_delay());
+        let delay = if self.quorum_near_until.is_some_and(|until| now < until) {
+            NEAR_QUORUM_PIPELINE_DELAY
+        } else {
+            size.pipeline_delay()
+        };
+        self.next_entry_at = Some(now + delay);
+    }
+
+    /// Records how long an entry took from its proposal until it was applied.
+    pub(crate) fn record_commit_latency(&mut self, now: Instant, latency: Duration) {
+        if latency < QUICK_COMMIT_LATENCY {
+            self.quorum_near_until = Some(now + NEAR_QUORUM_DURATION);
+        }
     }
 
     /// Records that an entry has completed. It counts as the oldest, which it is unless it failed.
@@ -375,7 +398,7 @@ mod tests {
     fn wait_for_returning_clients_times_out() {
         let now = Instant::now();
         let mut queue = queue_with_sizes(&[1]);
-        queue.record_responses(now, 10);
+        queue.record_responses(now, 5);
         let until = now + BATCH_DELAY_BASE;
         assert_eq!(queue.next_entry_ready_at(now), Some(until));
         assert_eq!(take_next_batch_len(&mut queue, until), Some(1));
@@ -428,6 +451,30 @@ mod tests {
             assert_eq!(queue.next_entry_ready_at(now), None, "the window is full");
             queue.finish_entry();
             assert!(queue.can_propose_entry(now + Duration::from_millis(100)));
+        }
+    }
+
+    #[test]
+    fn entries_are_pipelined_later_for_a_second_after_a_quick_commit() {
+        // The latencies of commits in µs, the time since then in ms, and the wait for a small entry in ms.
+        for (latencies, since, expected) in [
+            ([1_999, 9_000], 0, 6),
+            ([9_000, 1_999], 999, 6),
+            ([1_999, 1_999], 1_000, 1),
+            ([2_000, 30_000], 0, 1),
+        ] {
+            let (mut queue, committed_at) = (queue_with_sizes(&[1]), Instant::now());
+            for latency in latencies {
+                queue.record_commit_latency(committed_at, Duration::from_micros(latency));
+            }
+            let now = committed_at + Duration::from_millis(since);
+            assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
+            push_commands(&mut queue, now, 1);
+            assert_eq!(
+                queue.next_entry_ready_at(now),
+                Some(now + Duration::from_millis(expected)),
+                "{latencies:?}, {since} ms ago"
+            );
         }
     }
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The wait for up to ten returning clients. It is also the resolution of timers.
+/// The wait for up to five returning clients. It is also the resolution of timers.
 pub(super) const BATCH_DELAY_BASE: Duration = Duration::from_millis(1);
 
 /// Responses are sent one after another, so more clients take longer to return.
 fn batch_delay_max(answered: usize) -> Duration {
     let answered = u32::try_from(answered).unwrap_or(u32::MAX);
-    BATCH_DELAY_BASE * answered.clamp(10, 40) / 10
+    BATCH_DELAY_BASE * answered.clamp(5, 40) / 5
 }
 
 /// The group sizes for which all clients can return in time. Smaller groups need no wait, and prove nothing: the requests may be
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn batch_delay_grows_with_the_number_of_clients_up_to_a_limit() {
-        for (answered, micros) in [(3, 1_000), (10, 1_000), (25, 2_500), (1_000, 4_000)] {
+        for (answered, micros) in [(3, 1_000), (5, 1_000), (25, 5_000), (1_000, 8_000)] {
             let (mut returns, now) = (ReturningClients::default(), Instant::now());
             returns.record_responses(now, answered);
             let waited = returns.batch_ready_at(now, 1) - now;

@@ -50,6 +50,7 @@ def ansible(tenant, tmp_path):
     return Ansible(tenant, tmp_path)
 
 
+@pytest.mark.smoke
 def test_check_mode_changes_nothing_and_a_second_run_reports_no_change(ansible, tenant):
     tenant.request("POST", "claims", {"name": "old", "pool": "lan"})
     tenant.request("POST", "claims", {"name": "kept", "pool": "lan", "labels": {"a": "1", "b": "2"}})
@@ -229,6 +230,7 @@ def test_the_inventory_has_every_single_address_and_keeps_text_as_text(ansible, 
 
 
 @pytest.mark.parametrize("kind", ["pool", "claim"])
+@pytest.mark.smoke
 def test_a_module_has_a_documented_option_for_every_field_of_the_api(kind, ansible, monkeypatch):
     monkeypatch.syspath_prepend(ansible.directory)
     module = runpy.run_path(str(ROOT / f"integrations/ansible/plugins/modules/{kind}.py"))

@@ -18,6 +18,7 @@ def ranges(tenant: Tenant) -> list[str]:
     return sorted(one for pool in tenant.request("GET", "pools")["items"] for one in pool.get("dhcpRanges", []))
 
 
+@pytest.mark.smoke
 def test_ranges_routers_and_fixed_hosts_change_in_place(tofu: Workspace, tenant: Tenant) -> None:
     router = claim("router", pool=IN_OFFICE, cidr="10.90.0.1/32", router=True)
     host = {"pool": IN_OFFICE, "cidr": "10.90.0.101/32"}

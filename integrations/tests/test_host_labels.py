@@ -60,6 +60,7 @@ def test_terraform_refuses_invalid_values_and_warns_of_repeated_ones(tofu: Works
     assert f"{MAC} is already used in 10.0.0.0/16 by old" in output
 
 
+@pytest.mark.smoke
 def test_ansible_parses_names_and_macs_as_ipamctl_does(tenant: Tenant, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(Ansible(tenant, tmp_path).directory)
     host = importlib.import_module("ansible_collections.ipamd.ipam.plugins.module_utils.host")

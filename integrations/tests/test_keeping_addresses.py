@@ -21,6 +21,7 @@ def generations(tenant):
     return {one["name"]: one["status"]["generation"] for one in tenant.request("GET", "claims")["items"]}
 
 
+@pytest.mark.smoke
 def test_tofu_test_leaves_the_live_objects(tofu, tenant):
     tofu.apply(block("pool", "office", **OFFICE), DB, claim("web"))
     # Not even a plan of a replacement, which is never applied, lets the test take the claim.

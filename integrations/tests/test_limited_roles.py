@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from workspace import block, claim
 
 
@@ -12,6 +13,7 @@ def limit(tenant, role, pool):
     Path(tenant.environment["IPAMCTL_TOKEN_FILE"]).write_text(token)
 
 
+@pytest.mark.smoke
 def test_a_replacement_that_the_role_forbids_fails_before_its_destroy(tenant, tofu):
     for name, cidr in [("ours", "10.0.1.0/24"), ("theirs", "10.0.2.0/24")]:
         tenant.request("POST", "pools", {"name": name, "parent": "lan", "cidr": cidr})

@@ -10,6 +10,7 @@ from conftest import ROOT
 
 
 @pytest.mark.parametrize("page", ["docs/guides/terraform.md", "docs/guides/ansible.md"])
+@pytest.mark.smoke
 def test_the_commands_of_a_page_print_what_it_shows(page, tenant, release, tmp_path):
     (tmp_path / "release").symlink_to(release)
     (tmp_path / "bin").mkdir()

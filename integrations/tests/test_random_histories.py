@@ -397,6 +397,7 @@ class History:
 
 
 @pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
+@pytest.mark.smoke
 def test_no_configured_claim_loses_its_block(tofu, tenant, seed):
     history = History(tofu, tenant, seed)
     try:

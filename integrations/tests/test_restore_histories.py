@@ -99,6 +99,7 @@ class History:
 
 
 @pytest.mark.parametrize("seed", range(FIRST, LAST + 1))
+@pytest.mark.smoke
 def test_nothing_in_use_is_given_away_after_a_restore(tmp_path, seed):
     site = Site(Node(tmp_path), seed)
     try:
@@ -111,6 +112,7 @@ def test_nothing_in_use_is_given_away_after_a_restore(tmp_path, seed):
     assert not site.record.violations, f"seed {seed}"
 
 
+@pytest.mark.smoke
 def test_the_record_notices_a_second_user_and_a_new_address():
     record, subnet = Record(), ip_network("10.0.0.0/28")
     record.use_subnet("pool", subnet)

@@ -7,6 +7,7 @@ import pytest
 from workspace import BEFORE_DESTROY, Workspace, block, claim
 
 
+@pytest.mark.smoke
 def test_a_replacement_never_frees_the_block_in_the_state(tofu):
     tofu.apply(claim("plain"), claim("early", BEFORE_DESTROY), claim("fresh", BEFORE_DESTROY, name=None, name_prefix="vm-"))
     before = dict(tofu.instances("claim"))
@@ -25,6 +26,7 @@ def test_a_replacement_never_frees_the_block_in_the_state(tofu):
     assert tofu.claims()["early"] == tofu.tenant.claims()["early"] == before["early"]["cidr"]
 
 
+@pytest.mark.smoke
 def test_two_resources_never_share_a_name(tofu, tenant, tmp_path):
     both = claim("web"), claim("copy", name="web")
     assert "Duplicate name" in tofu.write(*both).run("apply", status=1)
@@ -102,6 +104,7 @@ def test_a_replacement_that_cannot_succeed_releases_nothing(tofu, tenant):
     assert "skip_grace_on_destroy" in tofu.run("destroy", status=1)
 
 
+@pytest.mark.smoke
 def test_an_import_is_followed_by_an_empty_plan(tofu, tenant):
     tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
     tenant.request("POST", "pools", {"name": "v6", "cidrs": ["2001:db8::/32"], "exclude": ["2001:db8::/64"]})
@@ -334,6 +337,7 @@ def test_a_refusal_is_reported_at_its_attribute(tofu, tenant, command, cases):
     assert tenant.claims() == {}
 
 
+@pytest.mark.smoke
 def test_the_token_is_in_neither_the_state_nor_the_log(tofu, tenant):
     del tofu.environment["IPAMCTL_TOKEN_FILE"]
     tofu.provider["token"] = tenant.token

@@ -36,6 +36,7 @@ def import_claim(tofu, tenant):
     tofu.write(claim("db")).run("import", "ipamd_claim.db", "db")
 
 
+@pytest.mark.smoke
 def test_a_new_claim_does_not_take_one_that_is_renamed_later(tofu, tenant):
     tofu.apply(claim("old", name="db"))
     held = tenant.claims()["db"]

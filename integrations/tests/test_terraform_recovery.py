@@ -101,6 +101,7 @@ def test_a_pool_that_the_backup_lacks_is_not_created_again(tofu, tenant, cluster
     recover(tofu)
 
 
+@pytest.mark.smoke
 def test_claims_that_the_backup_lacks_stay_in_the_state(tofu, tenant, cluster):
     tofu.apply(claim("old"))
     cluster.back_up()

@@ -54,6 +54,7 @@ def resources(tenant, team):
     ]
 
 
+@pytest.mark.smoke
 def test_the_previous_provider_works_after_an_upgrade_and_its_state_plans_no_change(tofu, tenant, released):
     tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
     tofu.use_provider(released)

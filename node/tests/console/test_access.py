@@ -3,6 +3,7 @@
 import csv
 import re
 
+import pytest
 from playwright.sync_api import expect
 from steps import cell, expect_cell, fill, follow, press, search, selection
 
@@ -30,6 +31,7 @@ def tour(page, tenant, block):
         yield route
 
 
+@pytest.mark.smoke
 def test_the_token_is_checked_and_kept_for_the_tab_only(cluster, context):
     assert f"{cluster.urls[1]}/ui/" in cluster.guide
     page = context.new_page()
@@ -95,6 +97,7 @@ def test_an_administrator_creates_and_revokes_a_token_and_a_binding(visit, clust
     expect(row).to_have_count(0)
 
 
+@pytest.mark.smoke
 def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, tenant):
     cluster.request("POST", "tenants", {"name": "secret-tenant"})
     cluster.request("PATCH", f"tenants/{tenant}/pools/lan", {"sharedWith": ["secret-tenant"]})
@@ -123,6 +126,7 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
         expect(table).not_to_contain_text(tenant)
 
 
+@pytest.mark.smoke
 def test_markup_stays_text_in_every_view_and_formulas_stay_text_in_csv(visit, cluster, tenant):
     text = {"description": MARKUP, "labels": {"<i>": MARKUP}}
     cluster.request("PATCH", f"tenants/{tenant}", text)

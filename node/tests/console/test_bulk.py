@@ -69,6 +69,7 @@ def test_an_edit_sets_clears_and_keeps_fields_and_its_commands_do_the_same(visit
 
 
 @pytest.mark.parametrize("action", ["Edit", "Release"])
+@pytest.mark.smoke
 def test_only_claims_that_are_still_as_they_were_selected_are_written(visit, cluster, tenant, seed, claims, action):
     def interfere(changed, recreated, renamed):
         path = f"tenants/{tenant}/claims"

@@ -63,6 +63,7 @@ def test_a_host_is_recorded_edited_renamed_and_released_as_one(visit: Visit, ten
     expect(dialog).to_contain_text("The host gets 10.1.0.2 and fd00:1::20.")
 
 
+@pytest.mark.smoke
 def test_a_host_gets_both_addresses_or_neither(visit: Visit, cluster: Cluster, tenant: str, claims: Claims) -> None:
     page = visit(f"{tenant}/pools/office", "user")
     dialog = page.get_by_role("dialog")

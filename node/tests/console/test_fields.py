@@ -106,6 +106,7 @@ def stored(document: dict, table: dict) -> dict:
     }
 
 
+@pytest.mark.smoke
 def test_the_edit_forms_have_the_editable_fields_of_the_api(visit: Visit, cluster: Cluster, tenant: str) -> None:
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "web", "pool": "lan"})
     page = visit(f"{tenant}/pools/lan?select=10.0.0.0/24", "operator")

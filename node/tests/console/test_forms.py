@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from playwright.sync_api import expect
 from steps import cell, expect_cell, fill, follow, press, selection
 
@@ -14,6 +15,7 @@ def choose(page, action):
     page.get_by_role("menuitem", name=action, exact=True).click()
 
 
+@pytest.mark.smoke
 def test_a_claim_by_click_appears_in_a_second_window_and_is_released(visit, tenant):
     first, second = visit(f"{tenant}/pools/lan", "user"), visit(f"{tenant}/pools/lan", "viewer", node=2)
     expect_cell(second, "10.0.5.0/24", "free")
@@ -49,6 +51,7 @@ def test_refusals_appear_at_their_field_and_change_nothing(visit, cluster, tenan
     expect(selection(page)).to_contain_text(re.compile(r"10\.0\.1\.0/26.*Reserved.*new"))
 
 
+@pytest.mark.smoke
 def test_a_release_leaves_a_newer_generation_alone(visit, cluster, tenant):
     claims = f"tenants/{tenant}/claims"
     cluster.request("POST", claims, {"name": "web", "pool": "lan"})

@@ -4,6 +4,7 @@ import re
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
+import pytest
 from playwright.sync_api import expect
 from steps import fill, follow, navigate, press, search, selection
 
@@ -113,6 +114,7 @@ def test_a_day_shows_only_its_own_values_and_says_which_are_unknown(visit, tenan
     expect(page.get_by_role("main")).to_contain_text("restored from a backup")
 
 
+@pytest.mark.smoke
 def test_the_change_log_of_a_pool_is_live_and_outlives_the_pool(visit, cluster, tenant):
     lan = f"tenants/{tenant}/pools/lan"
     page = visit(f"{tenant}/pools/lan?tab=changes", "viewer")

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from cluster import Cluster
 from playwright.sync_api import Page, expect
 from steps import expect_cell, fill, follow, press, search, selection
@@ -14,6 +15,7 @@ MAC = "02:00:5e:aa:00:01"
 Visit = Callable[..., Page]
 
 
+@pytest.mark.smoke
 def test_the_console_parses_names_and_macs_as_ipamctl_does(visit: Visit, tenant: str) -> None:
     page = visit(tenant)
     script = "async ([parser, text]) => (await import('/ui/lib/host.js'))[parser](text)"
@@ -24,6 +26,7 @@ def test_the_console_parses_names_and_macs_as_ipamctl_does(visit: Visit, tenant:
             assert rule in page.evaluate(script, [parser, text])["problem"], text
 
 
+@pytest.mark.smoke
 def test_a_host_is_checked_stored_shown_and_found(visit: Visit, cluster: Cluster, tenant: str) -> None:
     cluster.request("POST", f"tenants/{tenant}/pools", {"name": "hosts", "cidrs": ["10.1.0.0/24"], "parameters": {"vlan": "77"}})
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "old", "pool": "hosts", "labels": {"mac": "02005EAA0001"}})

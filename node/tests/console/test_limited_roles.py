@@ -30,6 +30,7 @@ def offered(page, route, title):
     return set(page.locator(".page-head .actions button").all_text_contents())
 
 
+@pytest.mark.smoke
 def test_a_colleague_gets_one_subnet(visit, cluster, context, site):
     page = visit(f"{site}/pools/lab")
     press(page, "More")

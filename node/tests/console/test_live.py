@@ -3,6 +3,7 @@
 import re
 import subprocess
 
+import pytest
 from playwright.sync_api import expect
 from steps import cell, expect_cell, fill, follow, press, selection
 
@@ -25,6 +26,7 @@ def test_ten_tabs_stay_live_on_an_open_cluster_over_http_1(context):
             dev.terminate()
 
 
+@pytest.mark.smoke
 def test_the_console_goes_on_after_the_leader_is_killed(visit, cluster, tenant):
     leader = cluster.request("GET", "cluster")["leader"]
     follower, third = (node for node in cluster.urls if node != leader)

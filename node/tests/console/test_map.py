@@ -4,6 +4,7 @@ import ipaddress
 import random
 import re
 
+import pytest
 from playwright.sync_api import expect
 from steps import cell, expect_cell, expect_view, follow, navigate, search, selection
 
@@ -20,6 +21,7 @@ def test_search_shows_the_holder_of_an_address_and_its_earlier_holders(visit):
     expect(page.get_by_role("table")).to_contain_text("printer-2f")
 
 
+@pytest.mark.smoke
 def test_clicks_zoom_from_a_slash_8_to_an_address_and_the_back_button_returns(visit):
     page = visit("acme-corp/pools/corp", "viewer")
     for cidr in ["10.20.0.0/16", "10.20.3.0/24", "10.20.3.42/32"]:
@@ -60,6 +62,7 @@ def test_ipv6_pools_with_several_cidrs_and_partial_octets(visit):
     expect(page.get_by_role("row")).to_have_count(4)
 
 
+@pytest.mark.smoke
 def test_address_arithmetic_agrees_with_python(visit):
     generator = random.Random(1)
     groups = [[generator.choice([0, 0, 1, 0xA00, 0xDB8]) for _ in range(8)] for _ in range(300)]

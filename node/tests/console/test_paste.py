@@ -49,6 +49,7 @@ def page(visit, cluster, tenant):
     return visit(f"{tenant}/pools/hosts", "user")
 
 
+@pytest.mark.smoke
 def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
     cluster.request("POST", f"tenants/{tenant}/pools", {"name": "inner", "parent": "hosts", "cidr": "10.1.2.0/24"})
     for name, cidr in ("same", "10.1.1.1"), ("old", "10.1.1.2"), ("moved", "10.1.1.3"):

@@ -160,6 +160,7 @@ def test_other_tables_are_refused_with_a_pointer_to_the_import(comparison):
             press(dialog, "Cancel")
 
 
+@pytest.mark.smoke
 def test_the_console_has_the_word_lists_of_the_import():
     def lists(text):
         return set(re.findall(r'"([^\W_A-Z]+(?: [^\W_A-Z]+){3,})"', text))

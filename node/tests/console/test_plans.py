@@ -1,5 +1,6 @@
 """Resizing, splitting and merging pools, with their previews."""
 
+import pytest
 from playwright.sync_api import expect
 from steps import expect_cell, fill, press
 from test_forms import choose
@@ -14,6 +15,7 @@ def office(cluster, tenant):
     return claim
 
 
+@pytest.mark.smoke
 def test_a_resize_draws_its_preview_and_applies_only_what_it_showed(visit, cluster, tenant):
     office(cluster, tenant)
     page = visit(f"{tenant}/pools/office", "operator")

@@ -55,6 +55,7 @@ def test_the_map_the_inspector_and_the_settings_show_typed_facts(visit: Callable
         expect(page.get_by_role("main")).to_contain_text(words)
 
 
+@pytest.mark.smoke
 def test_edits_keep_ranges_routers_and_managers(visit: Callable[..., Page], cluster: Cluster, tenant: str, office: str) -> None:
     before = cluster.request("GET", f"tenants/{office}")
     page = visit(f"{office}?select=10.3.0.1/32")

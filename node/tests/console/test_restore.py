@@ -28,6 +28,7 @@ def hosts(api):
     }
 
 
+@pytest.mark.smoke
 def test_undo_brings_back_nine_of_ten_hosts_and_names_the_new_holder_of_the_tenth(visit, tenant, api):
     before = add_hosts(api, 10)
     page = visit(f"{tenant}/pools/lan?tab=claims", "user")

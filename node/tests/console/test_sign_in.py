@@ -103,6 +103,7 @@ def test_somebody_without_a_binding_sees_their_groups_as_text(context, site):
     expect(page.get_by_role("alert")).to_contain_text("SubjectomarJWT claimpreferred_usernameGroups<b>operators</b>")
 
 
+@pytest.mark.smoke
 def test_a_forged_state_a_replayed_code_and_another_site_are_refused(context, site, binding):
     requests = []
     context.on("request", lambda request: requests.append(request))

@@ -76,6 +76,7 @@ def test_a_full_subnet_comes_first_and_divided_sites_are_not_full(visit, cluster
 
 
 @pytest.mark.usefixtures("site")
+@pytest.mark.smoke
 def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
     page = visit(tenant, "viewer")
     follow(page, "Subnets")

@@ -2,6 +2,7 @@
 
 import csv
 
+import pytest
 from playwright.sync_api import expect
 from steps import fill, follow, press
 
@@ -35,6 +36,7 @@ def test_tables_page_filter_and_download_all_rows(visit, cluster, tenant):
     expect(rows.first).to_contain_text("c1149")
 
 
+@pytest.mark.smoke
 def test_chosen_columns_are_in_the_url_remembered_and_downloaded(visit, cluster, tenant):
     labels = {"dns-name": "web.example.org", "mac": "02:00:5e:10:00:01", "rack": "r1", "env": "prod"}
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "web", "pool": "lan", "labels": labels})

@@ -42,10 +42,10 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
     (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),
-    (Bug::HeartbeatNotAwaited, 5, "reads reach what they must"),
+    (Bug::HeartbeatNotAwaited, 6, "reads reach what they must"),
     (
         Bug::TimeCountedTwice,
-        7,
+        20,
         "the log's clock is not ahead of time",
     ),
     (Bug::ForwardedTwice, 3, "linearizable_names"),

@@ -82,16 +82,11 @@ END
     done
 }
 
-# install_from_conda_forge DIRECTORY PROGRAM:PACKAGE...: installs into the directory, and adds it to PATH.
+# install_from_conda_forge DIRECTORY PACKAGE=VERSION...: installs into the directory, and puts it first in PATH, so that a
+# check has the same result whichever version the host has.
 install_from_conda_forge() {
-    local prefix=$1
-    shift
-    local -a missing
-    mapfile -t missing < <(missing_programs "$@")
-    if ((${#missing[@]} > 0)); then
-        micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${missing[@]##*:}" || true
-        # conda-forge's tsc finds its files through CONDA_PREFIX.
-        export CONDA_PREFIX=$prefix PATH=$PATH:$prefix/bin
-    fi
-    require_programs "$@"
+    require_programs micromamba
+    micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
+    # conda-forge's tsc finds its files through CONDA_PREFIX.
+    export CONDA_PREFIX=$1 PATH=$1/bin:$PATH
 }

@@ -56,7 +56,7 @@ install_programs() {
         DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
     fi
     [[ -x $tools/bin/helm ]] ||
-        micromamba create -y -q -p "$tools" --override-channels -c conda-forge kubernetes-{server,node,client}=1.34 etcd coredns kubernetes-helm >/dev/null
+        micromamba create -y -q -p "$tools" --override-channels -c conda-forge kubernetes-{server,node,client}=1.34 etcd coredns kubernetes-helm=4.2 >/dev/null
 }
 
 ca() { # NAME

@@ -5,7 +5,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 from steps import fill, follow, press
-from test_paste import paste_hosts
+from test_paste import paste, paste_hosts
 
 
 @pytest.fixture
@@ -54,8 +54,9 @@ def test_an_edit_sets_clears_and_keeps_fields_and_its_commands_do_the_same(visit
     expect_status(page, "Preview: 3 ready.")
     assert claims()["a"]["description"] == "old"
     commands = dialog.locator(".command").text_content()
-    press(dialog, "Save 3 claims")
+    dialog.get_by_label("Owner").press("Enter")
     expect_status(page, "Result: 3 saved.")
+    expect(dialog.get_by_role("button", name="Close")).to_be_focused()
 
     def fields(claim):
         return claim["owner"], claim.get("description"), claim["labels"]
@@ -188,3 +189,11 @@ def test_selecting_all_applies_the_filter_that_was_just_typed(visit, tenant, see
     press(page, "Select all that match")
     expect(box(page, "db-1")).to_have_count(0)
     expect(page.get_by_text("2 selected")).to_be_visible()
+
+
+def test_enter_in_a_field_does_not_add_pasted_rows(visit, tenant):
+    dialog = paste(visit(f"{tenant}/pools/lan", "user"), [["IP", "Name", "Shelf"], ["10.0.0.1", "a", "top"]])
+    dialog.get_by_label("Import Shelf as").select_option("label")
+    expect_status(dialog.page, "1 to add")
+    dialog.get_by_label("Label key for Shelf").press("Enter")
+    expect_status(dialog.page, "This is a dry run.")

@@ -1,18 +1,18 @@
-// A dialog that makes one change to many claims. It previews each row with a dry run, writes only the rows that passed,
+// Makes one change to many claims. It previews each row with a dry run, writes only the rows that passed,
 // and keeps a result for each. Rows are independent: a refusal does not stop the others, but a failure of the node does.
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Snapshot} from "../pages/claim-rows.js" */
 /** @import {Request} from "../state/api.js" */
+/** @import {PreviewSpec} from "./rows.js" */
 
 import { h, patch } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { sequence, throttle } from "../lib/tasks.js";
 import { PARALLEL_REQUESTS } from "../pages/claim-rows.js";
 import { decode, isTemporary, open, problemOf } from "../state/api.js";
-import { changed } from "../state/live.js";
-import { badge, button, table, toast } from "../widgets/parts.js";
+import { badge, button, table } from "../widgets/parts.js";
+import { openPreview } from "./rows.js";
 
 /** @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target A released claim has no revision. */
 /** @typedef {"unknown" | "refused" | "unsent" | "ready" | "done" | "same" | "unchecked"} State */
@@ -46,9 +46,6 @@ import { badge, button, table, toast } from "../widgets/parts.js";
  * @property {() => Plan | undefined} plan Reads the fields. Undefined while they ask for nothing. May throw a `refusal`.
  */
 
-const CHECK_DELAY_MS = 300;
-const DRAW_PAUSE_MS = 100;
-
 /**
  * @param {Target[]} claims
  * @param {BulkSpec} spec
@@ -65,29 +62,12 @@ export function openBulkDialog(claims, spec, onSettled) {
     same: ["No change", "neutral"],
     unchecked: ["Not checked", "neutral"],
   };
-  const fields = h("fieldset", {}, spec.fields);
-  const [rows, commands, actions] = [h("div"), h("div"), h("div", { class: "actions" })];
-  const outcome = h("div", { role: "status" });
-  const form = h(
-    "form",
-    { class: "form", novalidate: true, onsubmit },
-    fields,
-    rows,
-    commands,
-    h("footer", {}, outcome, actions),
-  );
-  const heading = [h("h2", {}, spec.title), h("p", { class: "muted" }, spec.introduction)];
-  const dialog = h("dialog", { class: "bulk", "aria-label": spec.title }, heading, form);
-  const begin = sequence();
-  const drawSoon = throttle(draw, DRAW_PAUSE_MS);
+  const commands = h("div");
   /** @type {Job[]} */
   let jobs = [];
   /** @type {Plan | undefined} */
   let plan;
-  /** @type {"checking" | "previewed" | "writing" | "written"} */
-  let phase = "checking";
   let failure = "";
-  let timer = 0;
   /** @type {(() => void) | undefined} */
   let undo;
 
@@ -100,53 +80,52 @@ export function openBulkDialog(claims, spec, onSettled) {
     return `${present.map((state) => `${count(having(state).length)} ${states[state][0].toLowerCase()}`).join(", ")}.`;
   }
 
-  function draw() {
-    const isBusy = phase === "checking" || phase === "writing";
+  /** @type {PreviewSpec["view"]} */
+  function view(phase, { check, send, stop, leave }) {
+    const isBusy = phase === "checking" || phase === "sending";
     const cells = (isBusy ? jobs : order.flatMap((state) => having(state))).map(({ claim, state, detail }) => [
       [h("strong", {}, claim.name), h("small", { class: "address" }, ip.short(claim.cidr))],
       plan?.changes(claim),
       plan && [badge(...states[state]), detail && h("small", {}, detail)],
     ]);
-    patch(rows, table("Claims to change", ["Claim", "Change", "Result"], cells));
+    const rows = table("Claims to change", ["Claim", "Change", "Result"], cells);
     const tone = failure ? "bad" : having("refused", "unknown", "unsent").length > 0 ? "warning" : isBusy ? "neutral" : "good";
-    const lead = { checking: "Checking:", previewed: "Preview:", writing: "Working:", written: "Result:" }[phase];
-    const advice = phase === "written" && having("unknown", "unsent").length > 0 && " It is safe to try again.";
-    patch(outcome, (failure || plan) && h("p", { class: `callout ${tone}` }, failure || [`${lead} ${summary()}`, advice]));
+    const lead = { checking: "Checking:", checked: "Preview:", sending: "Working:", sent: "Result:" }[phase];
+    const advice = phase === "sent" && having("unknown", "unsent").length > 0 && " It is safe to try again.";
+    const status = (failure || plan) && h("p", { class: `callout ${tone}` }, failure || [`${lead} ${summary()}`, advice]);
     const due = having("ready", "unknown", "unsent").length;
-    const isRetry = phase === "written" || (plan && failure);
-    const label = isRetry ? "Try again" : `${spec.submit} ${plural(phase === "previewed" && plan ? due : jobs.length, "claim")}`;
+    const isRetry = phase === "sent" || (plan && failure);
+    const label = isRetry ? "Try again" : `${spec.submit} ${plural(phase === "checked" && plan ? due : jobs.length, "claim")}`;
     const style = spec.danger ? "primary danger" : "primary";
-    const submit = h("button", { type: "submit", class: style, disabled: isBusy || !(isRetry || due) }, label);
-    const leave =
-      phase === "writing" ? button("Stop", begin) : button(phase === "written" ? "Close" : "Cancel", () => dialog.close());
+    const onclick = () => plan && (failure ? check() : send());
+    const submit = h("button", { type: "submit", class: style, disabled: isBusy || !(isRetry || due), onclick }, label);
     const undoButton = button("Undo…", () => {
       dialog.close();
       undo?.();
     });
-    patch(actions, leave, phase === "written" && undo && undoButton, (phase !== "written" || due > 0) && submit);
+    const first = phase === "sending" ? button("Stop", stop) : leave;
+    const actions = phase === "sent" ? [first, undo && undoButton, due > 0 && submit] : [first, submit];
+    return { rows, footnote: commands, status, actions };
   }
 
   /**
-   * Works on a few jobs at a time, until all have had their turn, `work` returns false, or `begin` is called again.
+   * Works on a few jobs at a time, until all have had their turn, or `work` or `isLatest` returns false.
    * @param {Job[]} queue
+   * @param {Parameters<PreviewSpec["check"]>} round
    * @param {(job: Job) => Promise<boolean>} work
    */
-  async function each(queue, work) {
-    const isLatest = begin();
+  async function each(queue, [isLatest, onProgress], work) {
     const worker = async () => {
       for (let job = queue.shift(); job && isLatest(); job = queue.shift()) {
         if (!(await work(job))) queue.length = 0;
-        drawSoon();
+        onProgress();
       }
     };
     await Promise.all(Array.from({ length: PARALLEL_REQUESTS }, worker));
     return isLatest();
   }
 
-  /** @param {number} delayMs */
-  function preview(delayMs) {
-    begin();
-    clearTimeout(timer);
+  function reset() {
     jobs = claims.map((claim) => ({ claim, state: "unchecked" }));
     [plan, failure] = [undefined, ""];
     try {
@@ -154,16 +133,14 @@ export function openBulkDialog(claims, spec, onSettled) {
     } catch (error) {
       failure = problemOf(error).detail;
     }
-    phase = plan ? "checking" : "previewed";
-    if (plan) timer = setTimeout(check, delayMs, plan);
     patch(commands);
-    drawSoon();
+    return Boolean(plan);
   }
 
-  /** @param {Plan} plan */
-  async function check(plan) {
+  /** @type {(plan: Plan, round: Parameters<PreviewSpec["check"]>) => Promise<void>} */
+  async function dryRun(plan, round) {
     let outage = "";
-    const isLatest = await each([...jobs], async (job) => {
+    const isLatest = await each([...jobs], round, async (job) => {
       try {
         let isSame = plan.changes(job.claim).length === 0;
         await plan.run({ ...job }, async (request) => {
@@ -180,7 +157,7 @@ export function openBulkDialog(claims, spec, onSettled) {
       return !outage;
     });
     if (!isLatest) return;
-    [phase, failure] = ["previewed", outage];
+    failure = outage;
     const lines = having("ready").flatMap((job) => plan.commands(job.claim));
     const script = h("div", { class: "command" }, h("code", {}, lines.join("\n")));
     const caveat = h("small", {}, "These commands do not check whether somebody has edited a claim since you selected it.");
@@ -188,7 +165,6 @@ export function openBulkDialog(claims, spec, onSettled) {
       commands,
       lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, claims[0]?.revision && caveat),
     );
-    draw();
   }
 
   /**
@@ -219,41 +195,24 @@ export function openBulkDialog(claims, spec, onSettled) {
     return true;
   }
 
-  /** @param {SubmitEvent} event */
-  async function onsubmit(event) {
-    event.preventDefault();
-    const previewed = plan;
-    if (!previewed || phase === "checking" || phase === "writing") return;
-    if (failure) return preview(0);
-    phase = "writing";
-    fields.disabled = true;
-    patch(commands);
-    draw();
-    await each(having("ready", "unknown", "unsent"), (job) => write(previewed, job));
-    for (const job of having("ready")) job.state = "unsent";
-    phase = "written";
-    const written = having("done", "unknown").map(({ claim }) => claim);
-    if (written.length > 0) undo = spec.offerUndo?.(written);
-    draw();
-    rows.firstElementChild?.scrollTo(0, 0);
-    actions.querySelector("button")?.focus();
-    // The browser's Back button closes the dialog.
-    if (!dialog.open) toast(`Stopped: ${summary()}`);
-    onSettled(having("done", "same", "refused"));
-    changed();
-  }
-
-  form.addEventListener("input", () => preview(CHECK_DELAY_MS));
-  dialog.addEventListener("cancel", (event) => phase === "writing" && event.preventDefault());
-  dialog.addEventListener("close", () => {
-    begin();
-    clearTimeout(timer);
-    dialog.remove();
+  const dialog = openPreview(spec.title, spec.introduction, {
+    kind: "bulk",
+    inputs: spec.fields,
+    view,
+    reset,
+    check: async (...round) => plan && dryRun(plan, round),
+    async send(...round) {
+      patch(commands);
+      await each(having("ready", "unknown", "unsent"), round, (job) => write(/** @type {Plan} */ (plan), job));
+      for (const job of having("ready")) job.state = "unsent";
+      const written = having("done", "unknown").map(({ claim }) => claim);
+      if (written.length > 0) undo = spec.offerUndo?.(written);
+      dialog.querySelector(".table")?.scrollTo(0, 0);
+      onSettled(having("done", "same", "refused"));
+      return `Stopped: ${summary()}`;
+    },
   });
-  preview(0);
-  document.body.append(dialog);
-  dialog.showModal();
   // A stray Enter must not confirm a release.
-  if (spec.danger) actions.querySelector("button")?.focus();
+  if (spec.danger) dialog.querySelector("button")?.focus();
   return dialog;
 }

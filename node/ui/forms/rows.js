@@ -1,15 +1,28 @@
-// A dialog that creates many objects. It shows a dry run of every row, creates exactly what it showed, and then shows
-// each row's result.
+// The dialog that shows a dry run of every row, writes exactly what it showed, and then shows each row's result.
+// `openRowsDialog` uses it to create objects, and bulk.js to change claims.
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Problem} from "../types.js" */
 
 import { h, patch } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
-import { sequence } from "../lib/tasks.js";
+import { sequence, sleep, throttle } from "../lib/tasks.js";
 import { decode, isTemporary, open, problemOf, tenantPath } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { badge, button, table, toast } from "../widgets/parts.js";
+
+/** @typedef {"checking" | "checked" | "sending" | "sent"} Phase */
+/** @typedef {{check: () => void, send: () => void, stop: () => void, draw: () => void, leave: HTMLElement}} Controls */
+
+/**
+ * @typedef {object} PreviewSpec
+ * @property {"add" | "bulk"} kind Its CSS class.
+ * @property {Content} inputs An `input` event in them starts a new dry run.
+ * @property {() => boolean} [reset] Discards the last dry run. Returns whether the inputs need a new one.
+ * @property {(isLatest: () => boolean, onProgress: () => void) => Promise<void>} check
+ * @property {(isLatest: () => boolean, onProgress: () => void) => Promise<string>} send Returns the toast for a closed dialog.
+ * @property {(phase: Phase, controls: Controls) => Record<"rows" | "footnote" | "status" | "actions", Content>} view
+ */
 
 /**
  * @typedef {object} Row
@@ -33,6 +46,7 @@ import { badge, button, table, toast } from "../widgets/parts.js";
 /** @typedef {{status: number, body?: any, problem?: Problem, abridged?: boolean}} BatchResult */
 
 const CHECK_DELAY_MS = 250;
+const DRAW_PAUSE_MS = 100;
 const STATES = /** @type {const} */ ({
   new: ["To add", "info"],
   added: ["Added", "good"],
@@ -48,21 +62,84 @@ const STATES = /** @type {const} */ ({
 /**
  * @param {string} title
  * @param {Content} introduction
- * @param {RowsSpec} spec
+ * @param {PreviewSpec} spec
  */
-export function openRowsDialog(title, introduction, spec) {
+export function openPreview(title, introduction, spec) {
   const inputs = h("fieldset", {}, spec.inputs);
   const [results, footnote, actions] = [h("div"), h("div"), h("div", { class: "actions" })];
   const status = h("div", { role: "status" });
   const head = h("div", {}, h("h2", {}, title), h("p", { class: "muted" }, introduction));
-  const body = h("div", { class: "rows-body" }, head, inputs, results, footnote);
-  const dialog = h("dialog", { class: "rows", "aria-label": title }, body, h("footer", {}, status, actions));
-  const begin = sequence();
+  const parts = [h("div", { class: "rows-body" }, head, inputs, results, footnote), h("footer", {}, status, actions)];
+  // Enter in a field clicks the view's submit button, if it has one.
+  const form = h("form", { class: "form contents", novalidate: true, onsubmit: (event) => event.preventDefault() }, parts);
+  const dialog = h("dialog", { class: `rows ${spec.kind}`, "aria-label": title }, form);
+  const [begin, drawSoon] = [sequence(), throttle(draw, DRAW_PAUSE_MS)];
+  /** @type {Phase} */
+  let phase = "checked";
+
+  function draw() {
+    const hadFocus = actions.contains(document.activeElement);
+    const leave = button(phase === "sent" ? "Close" : "Cancel", () => dialog.close());
+    const view = spec.view(phase, { check, send, stop: begin, draw, leave });
+    // A change of claims cannot be edited once it is sent, because their revisions are then out of date.
+    inputs.disabled = phase === "sending" || (phase === "sent" && spec.kind === "bulk");
+    results.ariaBusy = String(phase === "checking" || phase === "sending");
+    patch(results, view.rows);
+    patch(footnote, view.footnote);
+    patch(status, view.status);
+    patch(actions, view.actions);
+    if ((hadFocus || phase === "sent") && !dialog.contains(document.activeElement)) actions.querySelector("button")?.focus();
+  }
+
+  /** Discards the dry run on screen at once, so that it cannot be applied to newer input. */
+  async function check(delayMs = 0) {
+    const isLatest = begin();
+    phase = spec.reset?.() === false ? "checked" : "checking";
+    // Redrawing every claim at each key press would slow down typing.
+    if (spec.kind === "bulk") drawSoon();
+    else draw();
+    await sleep(delayMs);
+    if (isLatest() && phase === "checking") await spec.check(isLatest, drawSoon);
+    if (!isLatest()) return;
+    phase = "checked";
+    draw();
+  }
+
+  async function send() {
+    if (phase === "checking" || phase === "sending") return;
+    phase = "sending";
+    draw();
+    const summary = await spec.send(begin(), drawSoon);
+    phase = "sent";
+    draw();
+    changed();
+    // The browser's Back button closes the dialog.
+    if (!dialog.open) toast(summary);
+  }
+
+  inputs.addEventListener("input", () => check(CHECK_DELAY_MS));
+  dialog.addEventListener("cancel", (event) => phase === "sending" && event.preventDefault());
+  dialog.addEventListener("close", () => {
+    begin();
+    dialog.remove();
+  });
+  // Claims are selected beforehand, but rows to add have yet to be entered.
+  if (spec.kind === "bulk") check();
+  else draw();
+  document.body.append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
+/**
+ * @param {string} title
+ * @param {Content} introduction
+ * @param {RowsSpec} spec
+ */
+export function openRowsDialog(title, introduction, spec) {
   /** @type {Row[]} */
   let rows = [];
-  /** @type {"checking" | "checked" | "sending" | "sent"} */
-  let phase = "checked";
-  let [timer, failure, onlyProblems] = [0, "", false];
+  let [failure, onlyProblems] = ["", false];
   const pending = () => rows.filter(({ state }) => state === "new" || state === "unknown");
 
   function summary() {
@@ -73,16 +150,16 @@ export function openRowsDialog(title, introduction, spec) {
     return `${plural(new Set(rows.map(({ number }) => number)).size, "row")}: ${counts.join(", ")}.`;
   }
 
-  function render() {
+  /** @type {PreviewSpec["view"]} */
+  function view(phase, { check, send, draw, leave }) {
     const isBusy = phase === "checking" || phase === "sending";
     const isInDoubt = rows.some(({ state }) => state === "unknown");
     const problems = rows.filter(({ state }) => !["new", "added", "unchanged", "skipped"].includes(state));
     const notable = problems.length > 0 ? problems : rows.filter(({ state }) => state === "skipped");
     const canFilter = notable.length > 0 && notable.length < rows.length;
-    const hadFocus = actions.contains(document.activeElement);
     const toggle = () => {
       onlyProblems = !onlyProblems;
-      render();
+      draw();
     };
     const filter = h(
       "button",
@@ -93,13 +170,8 @@ export function openRowsDialog(title, introduction, spec) {
     const label = isInDoubt ? "Try again" : `Add ${pending().length > 0 ? plural(pending().length, spec.noun) : `${spec.noun}s`}`;
     const unclear = rows.find(({ state }) => state === "unclear");
     const isOff = isBusy || pending().length === 0 || Boolean(unclear);
-    inputs.disabled = phase === "sending";
-    results.ariaBusy = String(isBusy);
-    patch(results, rows.length > 0 && rowsTable(spec, canFilter && onlyProblems ? notable : rows));
-    patch(footnote, spec.footnote(pending()));
-    patch(
-      status,
-      failure && h("p", { class: "callout bad" }, failure),
+    const status = [
+      !isBusy && failure && h("p", { class: "callout bad" }, failure),
       !isBusy &&
         unclear &&
         h("p", { class: "callout bad" }, `Row ${unclear.number}: ${unclear.detail} Correct it, or use ipamctl import.`),
@@ -109,49 +181,28 @@ export function openRowsDialog(title, introduction, spec) {
           h("strong", {}, summary()),
           h("small", {}, phase === "sent" ? advice : unclear ? "Nothing is added while a row is unclear." : "This is a dry run."),
         ],
-    );
-    patch(
-      actions,
+    ];
+    const actions = [
       (phase !== "sent" || !isOff) && h("button", { type: "button", class: "primary", disabled: isOff, onclick: send }, label),
-      phase !== "sending" && button(phase === "sent" ? "Close" : "Cancel", () => dialog.close()),
+      phase !== "sending" && leave,
       !isBusy && !isInDoubt && (failure || (phase === "sent" && problems.length > 0)) && button("Check again", check),
       canFilter && filter,
-    );
-    if ((hadFocus || phase === "sent") && !dialog.contains(document.activeElement)) actions.querySelector("button")?.focus();
+    ];
+    const shown = canFilter && onlyProblems ? notable : rows;
+    return { rows: rows.length > 0 && rowsTable(spec, shown), footnote: spec.footnote(pending()), status, actions };
   }
 
-  /** Discards the dry run on screen at once, so that it cannot be applied to newer input. */
-  function check() {
-    const isLatest = begin();
-    [phase, failure] = ["checking", ""];
-    render();
-    clearTimeout(timer);
-    timer = setTimeout(async () => {
+  return openPreview(title, introduction, {
+    kind: "add",
+    inputs: spec.inputs,
+    view,
+    async check(isLatest) {
       const found = await spec.check(isLatest).catch(problemOf);
       if (!isLatest()) return;
       [rows, failure] = Array.isArray(found) ? [found.sort((one, other) => one.number - other.number), ""] : [[], explain(found)];
-      phase = "checked";
-      render();
-    }, CHECK_DELAY_MS);
-  }
-
-  async function send() {
-    phase = "sending";
-    render();
-    await spec.apply(pending());
-    phase = "sent";
-    render();
-    changed();
-    if (!dialog.open) toast(summary());
-  }
-
-  inputs.addEventListener("input", check);
-  dialog.addEventListener("cancel", (event) => phase === "sending" && event.preventDefault());
-  dialog.addEventListener("close", () => dialog.remove());
-  render();
-  document.body.append(dialog);
-  dialog.showModal();
-  return dialog;
+    },
+    send: () => spec.apply(pending()).then(summary),
+  });
 }
 
 /**

@@ -156,7 +156,7 @@ pub(crate) struct HttpFetcher {
 
 impl fmt::Debug for HttpFetcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Fetcher").finish_non_exhaustive()
+        f.debug_struct("HttpFetcher").finish_non_exhaustive()
     }
 }
 

@@ -97,6 +97,11 @@ impl Eq for SimulationTrace {}
 
 impl fmt::Debug for SimulationTrace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Trace({} events, {:016x})", self.len(), self.hash())
+        write!(
+            f,
+            "SimulationTrace({} events, {:016x})",
+            self.len(),
+            self.hash()
+        )
     }
 }

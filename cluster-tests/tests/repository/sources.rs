@@ -1,4 +1,4 @@
-//! Lists the Rust source files of the workspace, and checks their length.
+//! Lists the Rust source files of the workspace, and checks their length and their `Debug` implementations.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,11 +7,7 @@ const SOURCE_FILE_LINES_MAX: usize = 600;
 
 #[test]
 fn no_source_file_exceeds_600_lines() {
-    let parts = ["src", "tests", "benches", "examples"];
-    let directories = crate_directories().into_iter();
-    let directories = directories.flat_map(|directory| parts.map(|part| directory.join(part)));
-    let files: Vec<_> = directories.flat_map(|path| rust_files(&path)).collect();
-    assert!(files.len() > 20, "too few source files: {files:?}");
+    let files = workspace_rust_files();
     let line_count = |file: &PathBuf| {
         let text = fs::read_to_string(file).expect("a source file");
         text.lines().count()
@@ -25,6 +21,36 @@ fn no_source_file_exceeds_600_lines() {
         long.is_empty(),
         "longer than {SOURCE_FILE_LINES_MAX} lines: {long:#?}"
     );
+}
+
+/// A rename does not reach a name in a string.
+#[test]
+fn debug_implementations_print_the_name_of_their_type() {
+    let first_word = |text: &str| -> String {
+        text.chars()
+            .take_while(char::is_ascii_alphanumeric)
+            .collect()
+    };
+    for file in workspace_rust_files() {
+        let text = fs::read_to_string(&file).expect("a source file");
+        // In two parts, so that this file does not match.
+        for rest in text.split(concat!("Debug", " for ")).skip(1) {
+            let body = rest.split_once("}\n").map_or(rest, |(body, _)| body);
+            let printed = first_word(body.split('"').nth(1).unwrap_or_default());
+            if printed.starts_with(char::is_uppercase) {
+                assert_eq!(printed, first_word(rest), "{}", file.display());
+            }
+        }
+    }
+}
+
+fn workspace_rust_files() -> Vec<PathBuf> {
+    let parts = ["src", "tests", "benches", "examples"];
+    let directories = crate_directories().into_iter();
+    let directories = directories.flat_map(|directory| parts.map(|part| directory.join(part)));
+    let files: Vec<_> = directories.flat_map(|path| rust_files(&path)).collect();
+    assert!(files.len() > 20, "too few source files: {files:?}");
+    files
 }
 
 pub(crate) fn workspace_root() -> &'static Path {

@@ -71,7 +71,8 @@ pub(crate) struct BatcherDriverDependencies {
 
 impl fmt::Debug for BatcherDriverDependencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DriverParts").finish_non_exhaustive()
+        f.debug_struct("BatcherDriverDependencies")
+            .finish_non_exhaustive()
     }
 }
 

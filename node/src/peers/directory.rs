@@ -41,7 +41,7 @@ const NON_MEMBER_LINK_TTL: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for PeerLinkRegistry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Directory")
+        f.debug_struct("PeerLinkRegistry")
             .field("links", &self.links.lock().len())
             .finish_non_exhaustive()
     }

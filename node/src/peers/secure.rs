@@ -99,7 +99,7 @@ struct TlsPeerListener {
 
 impl std::fmt::Debug for TlsPeerListener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SecureListener")
+        f.debug_struct("TlsPeerListener")
             .field("tcp", &self.tcp)
             .finish_non_exhaustive()
     }

@@ -141,7 +141,7 @@ struct StoreKeepAlive {
 
 impl fmt::Debug for ReplicaInner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Replica")
+        f.debug_struct("ReplicaInner")
             .field("node", &self.local.node_id())
             .finish_non_exhaustive()
     }

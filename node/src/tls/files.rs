@@ -33,7 +33,7 @@ pub(super) struct TlsFileContents {
 
 impl fmt::Debug for TlsFileContents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Contents").finish_non_exhaustive()
+        f.debug_struct("TlsFileContents").finish_non_exhaustive()
     }
 }
 

@@ -90,7 +90,7 @@ impl Wakeup {
 
 impl fmt::Debug for Wakeup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bell").finish_non_exhaustive()
+        f.debug_struct("Wakeup").finish_non_exhaustive()
     }
 }
 
@@ -152,7 +152,7 @@ impl<T> Clone for InboxSender<T> {
 
 impl<T> fmt::Debug for InboxSender<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Post").finish_non_exhaustive()
+        f.debug_struct("InboxSender").finish_non_exhaustive()
     }
 }
 

@@ -326,7 +326,7 @@ impl SnapshotDirectory {
 
 impl fmt::Debug for SnapshotDirectory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Snapshots")
+        f.debug_struct("SnapshotDirectory")
             .field("dir", &self.dir)
             .finish_non_exhaustive()
     }

@@ -114,7 +114,7 @@ impl Drop for TempFileGuard {
 
 impl fmt::Debug for TempFileGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Temporary")
+        f.debug_struct("TempFileGuard")
             .field("path", &self.path)
             .finish_non_exhaustive()
     }

@@ -346,7 +346,7 @@ struct FaultInjectingFile {
 
 impl fmt::Debug for FaultInjectingFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PointsFile")
+        f.debug_struct("FaultInjectingFile")
             .field("path", &self.path)
             .finish_non_exhaustive()
     }

@@ -90,7 +90,7 @@ pub struct AppliedState {
     /// The state's version, for readers that need no lock and tolerate a slight delay.
     version: AtomicU32,
     /// Access control is on.
-    is_closed: AtomicBool,
+    has_access_control: AtomicBool,
     access_lost: AtomicU64,
     applied_bytes: AtomicU64,
     replacement_count: AtomicU64,
@@ -131,7 +131,7 @@ impl AppliedState {
         let digests = DigestRing::starting_at_revision(state.revision(), digest_mark);
         Arc::new(Self {
             version: AtomicU32::new(state.version()),
-            is_closed: AtomicBool::new(state.access_since().is_some()),
+            has_access_control: AtomicBool::new(state.access_since().is_some()),
             access_lost: AtomicU64::new(0),
             inner: RwLock::new(AppliedStateInner {
                 state,
@@ -231,8 +231,8 @@ impl AppliedState {
     }
 
     /// Whether access control is enabled on this node. It is never disabled again.
-    pub fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::Acquire)
+    pub fn has_access_control(&self) -> bool {
+        self.has_access_control.load(Ordering::Acquire)
     }
 
     /// A value that changes whenever a privilege may have been lost on this node.
@@ -242,8 +242,9 @@ impl AppliedState {
 
     fn publish_version_and_access(&self, state: &State) {
         self.version.store(state.version(), Ordering::Release);
-        let is_closed = state.access_since().is_some();
-        self.is_closed.store(is_closed, Ordering::Release);
+        let has_access_control = state.access_since().is_some();
+        self.has_access_control
+            .store(has_access_control, Ordering::Release);
         self.access_lost
             .store(state.access_lost(), Ordering::Release);
     }

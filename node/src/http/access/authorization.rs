@@ -33,7 +33,11 @@ impl RequestAuthorization {
     /// # Errors
     /// `unauthenticated` if it was revoked; `tenant_not_found` if its role ended with its tenant.
     pub(in crate::http) fn revalidate(&self, applied: &AppliedState) -> Result<(), Problem> {
-        let Some(identity) = self.identity.as_ref().filter(|_| applied.is_closed()) else {
+        let Some(identity) = self
+            .identity
+            .as_ref()
+            .filter(|_| applied.has_access_control())
+        else {
             return Ok(());
         };
         let shown = self.credential.as_ref().map(|credential| credential.id);

@@ -143,7 +143,7 @@ impl BootstrapToken {
         let mark = async {
             loop {
                 sleep(BOOTSTRAP_TOKEN_POLL_INTERVAL).await;
-                if replica.applied().is_closed()
+                if replica.applied().has_access_control()
                     && !has_secured_marker(dir)
                     && let Err(error) = fs::write(dir.join(SECURED_MARKER_FILE), "on\n")
                 {
@@ -157,7 +157,7 @@ impl BootstrapToken {
     async fn enable_access_control(&self, replica: &Replica, hash: TokenHash) {
         let applied = replica.applied();
         // A cluster restored without its tokens keeps access control on, and waits for this token.
-        let has_begun = || applied.is_closed() && !applied.read(State::awaits_first_token);
+        let has_begun = || applied.has_access_control() && !applied.read(State::awaits_first_token);
         if has_begun() {
             tracing::info!("access control is on already; the bootstrap token is ignored");
             return;

@@ -33,7 +33,9 @@ pub(in crate::http) fn last_admin_warning(
             after = Some(page.next?);
         }
     };
-    if !applied.is_closed() || !is_admin(&removed.spec) || another(CredentialKind::Token).is_some()
+    if !applied.has_access_control()
+        || !is_admin(&removed.spec)
+        || another(CredentialKind::Token).is_some()
     {
         return None;
     }

@@ -157,7 +157,7 @@ impl AccessControl {
 
     /// Whether anonymous requests are accepted.
     pub(super) fn allows_anonymous(&self) -> bool {
-        !self.replica.applied().is_closed()
+        !self.replica.applied().has_access_control()
     }
 
     /// Whether the cluster was restored without its tokens, and the bootstrap token is not created yet.

@@ -40,7 +40,7 @@ pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path
         let current = replica
             .read_ready(Consistency::Linearizable, RAFT_REQUEST_TIMEOUT)
             .await;
-        if current.is_err() || !replica.applied().is_closed() {
+        if current.is_err() || !replica.applied().has_access_control() {
             has_waited = true;
             continue;
         }

@@ -35,7 +35,7 @@ impl WatchAuth {
     /// Whether the watch is still authorized.
     pub(crate) fn is_valid(&mut self, applied: &AppliedState) -> bool {
         if self.admitted.credential.is_none() {
-            return !applied.is_closed();
+            return !applied.has_access_control();
         }
         let epoch = Some(applied.access_epoch());
         if self.checked_epoch != epoch {

@@ -8,6 +8,7 @@ mod endpoints;
 mod error;
 mod operations;
 mod options;
+mod pager;
 mod request;
 mod retry;
 mod stream;
@@ -23,8 +24,9 @@ use call::SharedClientState;
 pub use api::proxy::{InvalidProxy, Proxy};
 pub use backup::Backup;
 pub use error::{Error, InvalidOptions};
-pub use operations::{Filter, FreeBlocks};
+pub use operations::FreeBlocks;
 pub use options::{Consistency, Options};
+pub use pager::{Filter, Pager};
 pub use tls::Trust;
 pub use watch::Watch;
 

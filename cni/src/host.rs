@@ -8,8 +8,8 @@ use std::time::Duration;
 use allocator::name::Name;
 
 use api::requests::{Batch, BatchOperation, ClaimRelease};
-use api::views::{self, Claim, List, TenantRecovery};
-use client::{Answer, Client, Consistency, Filter, Options, Trust};
+use api::views::{self, Claim, TenantRecovery};
+use client::{Client, Consistency, Filter, Options, Pager, Trust};
 
 use crate::call::Attachment;
 use crate::config::ConnectionConfig;
@@ -133,10 +133,8 @@ impl HostNetworkContext {
     /// All claims that match a filter.
     pub(crate) async fn list_claims(&self, filter: Filter) -> Result<Vec<Claim>, client::Error> {
         let client = self.client.with_consistency(Consistency::Linearizable);
-        fetch_all_pages(filter, async |filter| {
-            client.claim_list(&self.tenant, filter).await
-        })
-        .await
+        let list = async |filter| client.claim_list(&self.tenant, &filter).await;
+        Pager::new(filter).collect(list).await
     }
 
     /// The claims under this host's name in this network, including those of other hosts with the same name.
@@ -228,23 +226,6 @@ impl HostNetworkContext {
             .release_claims(&claims.iter().collect::<Vec<_>>())
             .await?;
         Ok(refusals.into_iter().flatten().next())
-    }
-}
-
-/// All items of a list.
-pub(crate) async fn fetch_all_pages<T>(
-    filter: Filter,
-    page: impl AsyncFn(&Filter) -> Result<Answer<List<T>>, client::Error>,
-) -> Result<Vec<T>, client::Error> {
-    let mut filter = filter.limit(1_000);
-    let mut items = Vec::new();
-    loop {
-        let page = page(&filter).await?.body;
-        items.extend(page.items);
-        match page.next_page_token {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(items),
-        }
     }
 }
 

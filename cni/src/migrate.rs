@@ -14,7 +14,7 @@ use api::Problem;
 use api::fields::{ClaimPurpose, PoolRef};
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease, PoolCreate};
 use api::views::{Claim, Pool};
-use client::{Consistency, Filter};
+use client::{Consistency, Filter, Pager};
 use serde_json::{Value, json};
 
 use crate::allocate::failed_batch_operation;
@@ -23,7 +23,7 @@ use crate::config::CniConfig;
 use crate::config::addresses::AddressConfig;
 use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{build_client, fetch_all_pages};
+use crate::host::build_client;
 use crate::range_pools::{
     self, MOVED_TO_SPACE_LABEL, NODE_SLICES_LABEL, NetworkPoolProvisioner,
     whole_marker_pool_exclusion,
@@ -132,8 +132,8 @@ async fn warn_of_unmigrated_pools(
     pools: &NetworkPoolProvisioner<'_>,
     shared: &str,
 ) -> Result<(), CniError> {
-    let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
-    let mut all = fetch_all_pages(Filter::new(), list).await?;
+    let list = async |filter| pools.client.pool_list(pools.tenant, &filter).await;
+    let mut all = Pager::new(Filter::new()).collect(list).await?;
     all.retain(|pool| pool.parent.is_none());
     let inside = all
         .iter()
@@ -263,10 +263,8 @@ async fn move_claims(
     from: &str,
 ) -> Result<usize, CniError> {
     let mut conflicts = 0;
-    let claims = fetch_all_pages(filter, async |filter| {
-        pools.client.claim_list(pools.tenant, filter).await
-    })
-    .await?;
+    let list = async |filter| pools.client.claim_list(pools.tenant, &filter).await;
+    let claims = Pager::new(filter).collect(list).await?;
     for claim in &claims {
         if let Some(problem) = move_claim(pools, targets, claim).await? {
             conflicts += 1;
@@ -369,8 +367,8 @@ async fn copy_exclusions(
     old: &Pool,
 ) -> Result<(), CniError> {
     let filter = Filter::new().by("pool", old.name.as_str());
-    let list = async |filter: &Filter| pools.client.allocation_list(pools.tenant, filter).await;
-    for one in fetch_all_pages(filter, list).await? {
+    let list = async |filter| pools.client.allocation_list(pools.tenant, &filter).await;
+    for one in Pager::new(filter).collect(list).await? {
         let reason = one.reason.unwrap_or_default();
         let is_derived = one
             .reserved_as
@@ -508,8 +506,9 @@ async fn list_pools_in_space(
     pools: &NetworkPoolProvisioner<'_>,
     space: &str,
 ) -> Result<Vec<Pool>, CniError> {
-    let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
-    Ok(fetch_all_pages(Filter::new().by("space", space), list).await?)
+    let list = async |filter| pools.client.pool_list(pools.tenant, &filter).await;
+    let filter = Filter::new().by("space", space);
+    Ok(Pager::new(filter).collect(list).await?)
 }
 
 async fn patch_pool(

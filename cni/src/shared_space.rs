@@ -17,10 +17,9 @@ use allocator::view::{Phase, Purpose};
 use api::fields::{Exclusion, Labels, PoolCidr, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Allocation, Pool};
-use client::{Consistency, Filter};
+use client::{Consistency, Filter, Pager};
 
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::fetch_all_pages;
 use crate::identity::truncated_sha256_hex;
 use crate::range_pools::{
     NetworkPoolProvisioner, has_node_slices, migration_target_space, network_space_name,
@@ -306,10 +305,8 @@ async fn list_pools(
     filter: Filter,
 ) -> Result<Vec<Pool>, client::Error> {
     let client = pools.client.with_consistency(Consistency::Linearizable);
-    fetch_all_pages(filter, async |filter| {
-        client.pool_list(pools.tenant, filter).await
-    })
-    .await
+    let list = async |filter| client.pool_list(pools.tenant, &filter).await;
+    Pager::new(filter).collect(list).await
 }
 
 /// Whether the plugin created the allocation for a pod that still has it.

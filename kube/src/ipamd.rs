@@ -8,7 +8,7 @@ use allocator::prefix::Prefix;
 use anyhow::{Result, anyhow};
 use api::problem::Code;
 use api::views::{Claim, Pool};
-use client::{Client, Consistency, Filter, Options, Trust};
+use client::{Client, Consistency, Filter, Options, Pager, Trust};
 
 use crate::files::read_trimmed_file;
 
@@ -120,16 +120,12 @@ pub(crate) async fn list_node_blocks(
     tenant: &Name,
     filter: Filter,
 ) -> Result<Vec<Pool>> {
-    let (mut pools, mut filter) = (Vec::new(), filter.limit(1_000));
-    loop {
-        let page = client.pool_list(tenant, &filter).await?.body;
+    let (mut pools, mut pager) = (Vec::new(), Pager::new(filter));
+    while let Some(page) = pager.next(|it| client.pool_list(tenant, it)).await? {
         let is_block = |pool: &Pool| pool.owner.is_some() && pool.keep_empty_seconds.is_some();
         pools.extend(page.items.into_iter().filter(is_block));
-        match page.next_page_token {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(pools),
-        }
     }
+    Ok(pools)
 }
 
 /// Lists the claims that match, and keeps only what `keep` makes of them.
@@ -139,13 +135,9 @@ pub(crate) async fn list_claims<T>(
     filter: Filter,
     keep: impl Fn(Claim) -> Option<T>,
 ) -> Result<Vec<T>> {
-    let (mut claims, mut filter) = (Vec::new(), filter.limit(1_000));
-    loop {
-        let page = client.claim_list(tenant, &filter).await?.body;
+    let (mut claims, mut pager) = (Vec::new(), Pager::new(filter));
+    while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
         claims.extend(page.items.into_iter().filter_map(&keep));
-        match page.next_page_token {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(claims),
-        }
     }
+    Ok(claims)
 }

@@ -15,6 +15,23 @@ use crate::{Answer, Client, Consistency, Error};
 impl Client {
     /// Claims a block. If the claim has no name, the client generates one, so that the request can be retried until its outcome is
     /// known.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// use api::requests::ClaimCreate;
+    ///
+    /// let request = ClaimCreate {
+    ///     name: Some("web".to_owned()),
+    ///     pool: Some("eu-west".into()),
+    ///     prefix_length: Some(26),
+    ///     ..ClaimCreate::default()
+    /// };
+    /// let claim = client.claim_create(&tenant, &request).await?.body;
+    /// println!("web has {}", claim.status.allocated_cidr);
+    /// # Ok(()) }
+    /// ```
     pub async fn claim_create(
         &self,
         tenant: &Name,
@@ -29,6 +46,21 @@ impl Client {
     }
 
     /// Lists a tenant's claims by name.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// use client::{Filter, Pager};
+    ///
+    /// let mut pager = Pager::new(Filter::new().by("pool", "eu-west"));
+    /// while let Some(page) = pager.next(|filter| client.claim_list(&tenant, filter)).await? {
+    ///     for claim in page.items {
+    ///         println!("{} has {}", claim.name, claim.status.allocated_cidr);
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn claim_list(
         &self,
         tenant: &Name,
@@ -45,6 +77,18 @@ impl Client {
     }
 
     /// Shows a claim.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// match client.claim_show(&tenant, &Name::new("web")?).await {
+    ///     Ok(answer) => println!("web has {}", answer.body.status.allocated_cidr),
+    ///     Err(error) if error.code() == Some("claim_not_found") => println!("web has no block"),
+    ///     Err(error) => return Err(error.into()),
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn claim_show(&self, tenant: &Name, claim: &Name) -> Result<Answer<Claim>, Error> {
         self.read(Request::get(format!("/v1/tenants/{tenant}/claims/{claim}")))
             .await
@@ -135,6 +179,26 @@ impl Client {
     ///
     /// # Errors
     /// [`Error`]. The problem of a refused atomic batch has `failedIndex` and `results`.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// use api::requests::{Batch, BatchOperation, ClaimCreate};
+    ///
+    /// let operations = ["web", "db"].map(|name| BatchOperation {
+    ///     create_claim: Some(ClaimCreate {
+    ///         name: Some(name.to_owned()),
+    ///         pool: Some("eu-west".into()),
+    ///         ..ClaimCreate::default()
+    ///     }),
+    ///     ..BatchOperation::default()
+    /// });
+    /// // Both claims get a block, or neither does.
+    /// let batch = Batch { atomic: true, operations: operations.into() };
+    /// client.batch_apply(&tenant, &batch).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn batch_apply(
         &self,
         tenant: &Name,

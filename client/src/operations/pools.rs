@@ -19,6 +19,22 @@ use crate::{Answer, Client, Error};
 
 impl Client {
     /// Creates a root or child pool. Safe to retry, because an identical existing pool is not an error.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// use api::requests::PoolCreate;
+    ///
+    /// let request = PoolCreate {
+    ///     name: "eu-west".to_owned(),
+    ///     cidrs: vec!["10.0.0.0/16".into()],
+    ///     ..PoolCreate::default()
+    /// };
+    /// let answer = client.pool_create(&tenant, &request).await?;
+    /// println!("created: {}", answer.is_new());
+    /// # Ok(()) }
+    /// ```
     pub async fn pool_create(
         &self,
         tenant: &Name,
@@ -35,6 +51,19 @@ impl Client {
     }
 
     /// Lists a tenant's pools by name.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// use client::{Filter, Pager};
+    ///
+    /// let pools = Pager::new(Filter::new().by("labelSelector", "env=prod"))
+    ///     .collect(async |filter| client.pool_list(&tenant, &filter).await)
+    ///     .await?;
+    /// println!("{} pools", pools.len());
+    /// # Ok(()) }
+    /// ```
     pub async fn pool_list(
         &self,
         tenant: &Name,
@@ -51,12 +80,32 @@ impl Client {
     }
 
     /// Shows a pool.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// let pool = client.pool_show(&tenant, &Name::new("eu-west")?).await?.body;
+    /// println!("{} addresses are available", pool.status.capacity.available);
+    /// # Ok(()) }
+    /// ```
     pub async fn pool_show(&self, tenant: &Name, pool: &Name) -> Result<Answer<Pool>, Error> {
         self.read(Request::get(format!("/v1/tenants/{tenant}/pools/{pool}")))
             .await
     }
 
     /// Edits a pool with a merge patch (RFC 7396). With `if_revision`, only if the pool has that revision.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// let pool = client.pool_show(&tenant, &Name::new("eu-west")?).await?.body;
+    /// // Sets one label and removes another, unless the pool has changed meanwhile.
+    /// let patch = serde_json::json!({ "labels": { "env": "prod", "trial": null } });
+    /// client.pool_edit(&tenant, &pool.name, &patch, Some(pool.status.revision)).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn pool_edit(
         &self,
         tenant: &Name,

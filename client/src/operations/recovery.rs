@@ -22,6 +22,17 @@ impl Client {
     }
 
     /// Shows the last restore, and which of a tenant's hosts have reported since.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// let recovery = client.tenant_recovery_show(&tenant).await?.body;
+    /// for host in recovery.hosts {
+    ///     println!("{} reported {} conflicts", host.node, host.conflict_count);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn tenant_recovery_show(
         &self,
         tenant: &Name,

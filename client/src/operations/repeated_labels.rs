@@ -3,11 +3,10 @@
 use allocator::name::Name;
 use api::fields::{Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
-use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, FoundKind};
 
 use super::Filter;
-use crate::{Client, Error};
+use crate::{Client, Error, Pager};
 
 impl Client {
     /// [`Self::repeated_label_warning`] for the label `mac`.
@@ -48,9 +47,11 @@ impl Client {
         key: &str,
         value: &String,
     ) -> Result<Vec<String>, Error> {
-        let (mut others, mut filter) = (Vec::new(), Filter::new().limit(LIMIT_MAX));
-        loop {
-            let page = self.object_search(Some(tenant), value, &filter).await?.body;
+        let (mut others, mut pager) = (Vec::new(), Pager::new(Filter::new()));
+        while let Some(page) = pager
+            .next(|it| self.object_search(Some(tenant), value, it))
+            .await?
+        {
             for hit in page.items {
                 let subnet = claim.status.subnet.0;
                 if hit.kind == FoundKind::Claim
@@ -68,11 +69,8 @@ impl Client {
                     others.push(hit.name.to_string());
                 }
             }
-            match page.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => return Ok(others),
-            }
         }
+        Ok(others)
     }
 
     /// The space of another tenant's pool may not be readable, so it counts as the same.

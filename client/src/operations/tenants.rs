@@ -23,6 +23,15 @@ impl Client {
     }
 
     /// Shows a tenant.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use allocator::name::Name;
+    /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
+    /// let usage = client.tenant_show(&tenant).await?.body.status.usage;
+    /// println!("{} pools, {} claims", usage.pools, usage.claims);
+    /// # Ok(()) }
+    /// ```
     pub async fn tenant_show(&self, tenant: &Name) -> Result<Answer<Tenant>, Error> {
         self.read(Request::get(format!("/v1/tenants/{tenant}")))
             .await

@@ -3,6 +3,7 @@
 
 mod cascades;
 mod node;
+mod pager;
 mod watch;
 
 use std::time::Duration;

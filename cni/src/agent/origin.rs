@@ -8,7 +8,7 @@ use allocator::prefix::{Address, Prefix};
 use api::fields::{Labels, PoolRef};
 use api::requests::ClaimCreate;
 use api::views::{Claim, Pool};
-use client::Filter;
+use client::{Filter, Pager};
 
 use super::REQUEST_TIMEOUT;
 use super::cache::CachedAttachment;
@@ -16,7 +16,7 @@ use crate::claim_batch::ClaimTarget;
 use crate::config::addresses::{AddressOrigin, NodeBlock};
 use crate::config::subnet::{SubnetPoolSpec, is_range_pool_space};
 use crate::failure::{CniError, CniErrorCode};
-use crate::host::{HostNetworkContext, attachment_from_labels, claim_record, fetch_all_pages};
+use crate::host::{HostNetworkContext, attachment_from_labels, claim_record};
 use crate::log_to_stderr;
 use crate::range_pools::{NetworkPoolProvisioner, network_space_name, pool_contains_address};
 use crate::shared_space::{NOTICE_FOR_SPACE_LABEL, SharedSpace};
@@ -304,8 +304,8 @@ async fn list_pools_containing(
     address: Address,
 ) -> Result<Vec<Pool>, CniError> {
     let filter = Filter::new().by("contains", address.to_string());
-    let list = async |filter: &Filter| host.client.pool_list(&host.tenant, filter).await;
-    match fetch_all_pages(filter, list).await {
+    let list = async |filter| host.client.pool_list(&host.tenant, &filter).await;
+    match Pager::new(filter).collect(list).await {
         Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => {}
         listed => return Ok(listed?),
     }

@@ -9,7 +9,7 @@ use api::plural::counted;
 use api::requests::query::LIMIT_MAX;
 use api::scalar::{Hex128, Time};
 use api::views::{EventPage, EventRestore, Holding, LoggedAllocation};
-use client::{Client, Consistency, Error, Filter};
+use client::{Client, Consistency, Error, Filter, Pager};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
@@ -132,7 +132,7 @@ impl Archiver<'_> {
         let after = format!("{}.{}", after.revision, after.ordinal);
         match self
             .client
-            .event_list(&max_page_size_filter().by("after", after))
+            .event_list(&Filter::new().limit(LIMIT_MAX).by("after", after))
             .await
         {
             Ok(answer) => Ok(answer.body),
@@ -279,9 +279,8 @@ impl Archiver<'_> {
             page.now,
         )?;
         let (begin_seq, gaps) = (self.writer.checkpoint.seq, self.summary.gaps.len());
-        let mut filter = max_page_size_filter();
-        loop {
-            let rows = self.client.history_list(None, &filter).await?.body;
+        let mut pager = Pager::new(Filter::new());
+        while let Some(rows) = pager.next(|it| self.client.history_list(None, it)).await? {
             // Every change that the rows show is archived before them, so an allocation with a row and no event had none.
             page = self.catch_up().await?;
             if self.summary.gaps.len() > gaps {
@@ -294,19 +293,13 @@ impl Archiver<'_> {
             let mut records: Vec<ArchiveRecord> = held
                 .filter_map(|row| snapshot_record(row, page.restores.last()))
                 .collect();
-            let Some(token) = rows.next_page_token else {
+            if pager.is_done() {
                 records.push(ArchiveMarker::SnapshotEnd { begin_seq }.into());
-                self.writer.append(&records, page.now)?;
-                return Ok(page);
-            };
+            }
             self.writer.append(&records, page.now)?;
-            filter = max_page_size_filter().page_token(token);
         }
+        Ok(page)
     }
-}
-
-fn max_page_size_filter() -> Filter {
-    Filter::new().limit(LIMIT_MAX)
 }
 
 fn snapshot_record(row: Holding, restore: Option<&EventRestore>) -> Option<ArchiveRecord> {

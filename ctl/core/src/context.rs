@@ -5,7 +5,7 @@ use std::future::Future;
 use allocator::name::Name;
 use api::requests::query::LIMIT_MAX;
 use api::views::List;
-use client::{Answer, Client, Error, Filter};
+use client::{Answer, Client, Error, Filter, Pager};
 
 use crate::args::{DryRun, Paging};
 use crate::failure::CliError;
@@ -101,22 +101,18 @@ pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
     limit: Option<u64>,
     mut page: impl FnMut(Filter) -> F,
 ) -> Result<(Vec<T>, Option<u64>), CliError> {
-    let mut items = Vec::new();
-    let mut filter = filter;
-    loop {
-        let have = u64::try_from(items.len()).unwrap_or(u64::MAX);
-        let wanted = limit.map_or(LIMIT_MAX, |limit| limit.saturating_sub(have).min(LIMIT_MAX));
-        let answer = page(filter.clone().limit(wanted)).await?;
-        items.extend(answer.body.items);
-        let enough =
-            limit.is_some_and(|limit| u64::try_from(items.len()).is_ok_and(|have| have >= limit));
-        match answer.body.next_page_token {
-            Some(token) if !enough => filter = filter.page_token(token),
-            Some(_) => {
-                output::note(&format!("{} shown; there are more", items.len()));
-                return Ok((items, Some(answer.body.revision)));
-            }
-            None => return Ok((items, Some(answer.body.revision))),
+    let (mut items, mut revision) = (Vec::new(), None);
+    let mut wanted = limit.unwrap_or(u64::MAX);
+    let mut pager = Pager::new(filter.limit(wanted.min(LIMIT_MAX)));
+    while let Some(list) = pager.next(|it| page(it.clone())).await? {
+        wanted = wanted.saturating_sub(list.items.len() as u64);
+        items.extend(list.items);
+        revision = Some(list.revision);
+        if wanted == 0 && !pager.is_done() {
+            output::note(&format!("{} shown; there are more", items.len()));
+            break;
         }
+        pager.set_limit(wanted.min(LIMIT_MAX));
     }
+    Ok((items, revision))
 }

@@ -4,9 +4,8 @@ use std::io::{self, IsTerminal, Write};
 
 use allocator::name::Name;
 use api::plural::counted;
-use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, List};
-use client::{Answer, Error, Filter};
+use client::{Answer, Error, Filter, Pager};
 use ctl_core::args::Format;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
@@ -152,15 +151,12 @@ impl ExportPageSender<'_> {
         filter: Filter,
         mut page: impl AsyncFnMut(&Filter) -> Result<Answer<List<T>>, Error>,
     ) -> Result<(), CliError> {
-        let mut filter = filter.limit(LIMIT_MAX);
-        while !self.to.is_closed() {
-            let list = page(&filter).await?.body;
+        let mut pager = Pager::new(filter);
+        while !self.to.is_closed()
+            && let Some(list) = pager.next(|it| page(it)).await?
+        {
             if !list.items.is_empty() {
                 self.send(list.items).await;
-            }
-            match list.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => break,
             }
         }
         Ok(())

@@ -8,9 +8,8 @@ use allocator::name::Name;
 use allocator::prefix::Address;
 use allocator::view::Purpose;
 use api::fields::ClaimTarget;
-use api::requests::query::LIMIT_MAX;
 use api::views::{Allocation, Claim, Pool};
-use client::{Client, Filter};
+use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use serde_json::{Map, Value, json};
@@ -81,12 +80,10 @@ impl OtherTenantUsage {
         }
         let own_gateways: BTreeSet<(&Name, Address)> =
             pools.iter().flat_map(reserved_pool_gateways).collect();
-        let mut filter = narrow
-            .filter([("pool", export.pool.as_ref().map(Name::to_string))])
-            .limit(LIMIT_MAX);
+        let by_pool = [("pool", export.pool.as_ref().map(Name::to_string))];
+        let mut pager = Pager::new(narrow.filter(by_pool));
         let mut rows = Vec::new();
-        loop {
-            let list = client.allocation_list(tenant, &filter).await?.body;
+        while let Some(list) = pager.next(|it| client.allocation_list(tenant, it)).await? {
             let is_foreign = |one: &&Allocation| match one.reserved_as.as_deref() {
                 Some("Gateway" | "FormerGateway") => {
                     !own_gateways.contains(&(&one.space, one.cidr.0.first()))
@@ -99,10 +96,6 @@ impl OtherTenantUsage {
                     .filter(is_foreign)
                     .map(allocation_to_reservation),
             );
-            match list.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => break,
-            }
         }
         Ok(rows)
     }

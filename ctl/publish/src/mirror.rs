@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use allocator::name::Name;
 use api::problem::Code;
-use api::requests::query::LIMIT_MAX;
 use api::views::{WatchEvent, WatchObject, WatchType};
-use client::{Client, Filter, Watch};
+use client::{Client, Filter, Pager, Watch};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use tokio::time::{Instant, timeout_at};
@@ -206,20 +205,19 @@ impl InventoryMirror {
         self.pools_revision = None;
         self.inventory.hosts.clear();
         self.inventory.claimed.clear();
-        let mut filter = Filter::new().limit(LIMIT_MAX);
-        loop {
-            let page = self.client.claim_list(&self.tenant, &filter).await?.body;
+        let mut pager = Pager::new(Filter::new());
+        while let Some(page) = pager
+            .next(|it| self.client.claim_list(&self.tenant, it))
+            .await?
+        {
             let hosts = page.items.iter().filter_map(InventoryHost::new);
             let entries = hosts.map(|host| (host.claim.clone(), host));
             self.inventory.hosts.extend(entries);
             for claim in &page.items {
                 self.inventory.note_claimed(claim);
             }
-            match page.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => return Ok(()),
-            }
         }
+        Ok(())
     }
 
     /// Returns whether the host changed.

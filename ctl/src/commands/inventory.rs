@@ -10,9 +10,8 @@ use allocator::view::Phase;
 use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
 use api::node_cidrs::node_cidr_cluster;
-use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
-use client::{Client, Filter};
+use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 
@@ -93,9 +92,8 @@ impl Inventory {
         restore_revision: u64,
         is_wanted: impl Fn(Prefix) -> bool,
     ) -> Result<(), CliError> {
-        let mut filter = filter.limit(LIMIT_MAX);
-        loop {
-            let page = client.claim_list(tenant, &filter).await?.body;
+        let mut pager = Pager::new(filter);
+        while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
             for claim in page
                 .items
                 .iter()
@@ -110,11 +108,8 @@ impl Inventory {
                 self.by_address.insert(key, held.name.clone());
                 self.claims.insert(held.name.clone(), held);
             }
-            match page.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => return Ok(()),
-            }
         }
+        Ok(())
     }
 
     /// The claims of a pool that overlap a block.

@@ -2,10 +2,9 @@
 
 use allocator::name::Name;
 use api::plural::counted;
-use api::views::List;
-use client::{Answer, Filter};
+use client::{Filter, Pager};
 use ctl_core::args::ConfirmFlags;
-use ctl_core::context::{Context, collect};
+use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 
 use crate::confirm::confirm;
@@ -24,26 +23,16 @@ pub(super) async fn select_and_confirm(
     done: &str,
     flags: ConfirmFlags,
 ) -> Result<Vec<SelectedClaim>, CliError> {
-    let tenant = context.tenant()?;
-    let filter = Filter::new().by("labelSelector", selector);
-    let page = |filter: Filter| async move {
-        let answer = context.client.claim_list(tenant, &filter).await?;
-        let items = answer.body.items.into_iter().map(|claim| SelectedClaim {
+    let (client, tenant) = (&context.client, context.tenant()?);
+    let mut pager = Pager::new(Filter::new().by("labelSelector", selector));
+    let mut claims = Vec::new();
+    while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
+        claims.extend(page.items.into_iter().map(|claim| SelectedClaim {
             name: claim.name,
             generation: claim.status.generation,
             revision: claim.status.revision,
-        });
-        Ok(Answer {
-            status: answer.status,
-            revision: answer.revision,
-            body: List {
-                items: items.collect(),
-                next_page_token: answer.body.next_page_token,
-                revision: answer.body.revision,
-            },
-        })
-    };
-    let (claims, _) = collect(filter, None, page).await?;
+        }));
+    }
     if !claims.is_empty() {
         let count = claims.len().to_string();
         let what = format!("{} will be {done}", counted(&count, "claim"));

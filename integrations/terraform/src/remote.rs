@@ -2,7 +2,8 @@
 
 use allocator::name::Name;
 use api::problem::Code;
-use client::{Answer, Client, Filter};
+use api::views::List;
+use client::{Answer, Client, Filter, Pager};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -13,10 +14,6 @@ use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::reshape::ReshapeStep;
 use crate::session::{ProviderSession, parse_name_attribute};
-use crate::value::list_items;
-
-/// The largest page of a list.
-const PAGE_ITEMS_MAX: u64 = 1_000;
 
 /// An object in ipamd, which need not exist.
 #[derive(Clone)]
@@ -308,29 +305,23 @@ pub(crate) async fn list_all_pages(
     tenant: &Name,
     filter: Filter,
 ) -> Result<Vec<Value>, ProviderError> {
-    let mut filter = filter.limit(PAGE_ITEMS_MAX);
-    let (client, mut items) = (session.client()?, Vec::new());
-    loop {
-        let page = session.record_reachability(match listing {
-            Listing::Pools => client
-                .pool_list(tenant, &filter)
-                .await
-                .map(response_to_json),
-            Listing::Claims => client
-                .claim_list(tenant, &filter)
-                .await
-                .map(response_to_json),
-            Listing::History => client
-                .history_list(Some(tenant), &filter)
-                .await
-                .map(response_to_json),
-        })?;
-        items.extend(list_items(&page["items"]).cloned());
-        match page["nextPageToken"].as_str() {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(items),
-        }
+    let (client, mut pager, mut items) = (session.client()?, Pager::new(filter), Vec::new());
+    while !pager.is_done() {
+        let page = match listing {
+            Listing::Pools => json_items(pager.next(|it| client.pool_list(tenant, it)).await),
+            Listing::Claims => json_items(pager.next(|it| client.claim_list(tenant, it)).await),
+            Listing::History => {
+                json_items(pager.next(|it| client.history_list(Some(tenant), it)).await)
+            }
+        };
+        items.extend(session.record_reachability(page)?);
     }
+    Ok(items)
+}
+
+fn json_items<T: Serialize, E>(page: Result<Option<List<T>>, E>) -> Result<Vec<Value>, E> {
+    let items = page?.into_iter().flat_map(|page| page.items);
+    Ok(items.map(|item| json!(item)).collect())
 }
 
 /// The body of a response.

@@ -135,7 +135,8 @@ async fn serve_connection(
             if request.uri().path() == "/plugin.GRPCController/Shutdown" {
                 server.shutdown.notify_one();
             }
-            Ok::<_, Infallible>(calls::route_grpc_request(&server.provider, request).await)
+            let call = Box::pin(calls::route_grpc_request(&server.provider, request));
+            Ok::<_, Infallible>(call.await)
         }
     });
     let builder = http2::Builder::new(TokioExecutor::new());

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::Phase;
-use api::requests::query::LIMIT_MAX;
 use api::scalar::Time;
 use api::views::Allocation;
-use client::{Client, Filter};
+use client::{Client, Filter, Pager};
 use ctl_core::failure::CliError;
 use ctl_import::ImportStep;
 
@@ -148,13 +147,9 @@ async fn for_each_allocation(
     filter: Filter,
     mut each: impl FnMut(&Allocation),
 ) -> Result<(), client::Error> {
-    let mut filter = filter.limit(LIMIT_MAX);
-    loop {
-        let page = client.allocation_list(tenant, &filter).await?.body;
+    let mut pager = Pager::new(filter);
+    while let Some(page) = pager.next(|it| client.allocation_list(tenant, it)).await? {
         page.items.iter().for_each(&mut each);
-        match page.next_page_token {
-            Some(token) => filter = filter.page_token(token),
-            None => return Ok(()),
-        }
     }
+    Ok(())
 }

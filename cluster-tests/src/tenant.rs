@@ -36,7 +36,7 @@ impl Allocation {
 /// A tenant, for building its requests.
 #[derive(Debug, Clone)]
 pub struct Tenant {
-    name: String,
+    pub(crate) name: String,
 }
 
 impl Tenant {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cluster_tests::flood::Flood;
+use cluster_tests::load::Load;
 use cluster_tests::requirements::print_uncaptured;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster};
@@ -39,14 +39,9 @@ async fn check_overload(cluster: &TestCluster) -> Result<()> {
     let tenant = Tenant::with_pool(&mut connection, "flood", &pool).await?;
     let before = cluster.leader().await?;
 
-    let flood = Flood {
-        addresses: cluster.addresses(),
-        connections: 3 * 64 * 3,
-        duration: Duration::from_secs(cluster_tests::quick_or_full(2, 5)),
-        tenant,
-        pool: "p".to_owned(),
-    };
-    let stats = flood.run().await?;
+    let duration = Duration::from_secs(cluster_tests::quick_or_full(2, 5));
+    let flood = Load::new(cluster.addresses(), 3 * 64 * 3, &tenant).flood(duration);
+    let stats = flood.end().await?;
 
     ensure!(
         cluster.leader().await? == before,
@@ -69,14 +64,8 @@ async fn a_tenant_is_served_while_another_floods() -> Result<()> {
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/8"] });
     let loud = Tenant::with_pool(&mut connection, "loud", &pool).await?;
     let quiet = Tenant::with_pool(&mut connection, "quiet", &pool).await?;
-    let flood = Flood {
-        addresses: cluster.addresses(),
-        connections: 768,
-        duration: Duration::from_secs(4),
-        tenant: loud,
-        pool: "p".to_owned(),
-    };
-    let flooding = tokio::spawn(async move { flood.run().await });
+    let flood = Load::new(cluster.addresses(), 768, &loud).flood(Duration::from_secs(4));
+    let flooding = tokio::spawn(flood.end());
     let mut claims = 0;
     while !flooding.is_finished() {
         let claim = json!({ "name": format!("c{claims}"), "pool": "p" });

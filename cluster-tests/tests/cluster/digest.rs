@@ -1,11 +1,8 @@
 //! Tests that all nodes have the same state digest at each revision, under load.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
+use cluster_tests::load::{ClientJob, Load};
 use cluster_tests::tenant::Tenant;
 use serde_json::json;
 
@@ -15,26 +12,12 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.64.0.0/16"] });
     let tenant = Tenant::with_pool(&mut connection, "digests", &pool).await?;
-    let clients = ClientLoad {
-        addresses: cluster.addresses(),
-        clients: 16,
-        tenant: tenant.clone(),
-        pool: "p".to_owned(),
-    };
-
-    let finished = Arc::new(AtomicBool::new(false));
-    let load = tokio::spawn({
-        let finished = finished.clone();
-        async move {
-            let worked =
-                run_claim_release_rounds(&clients, cluster_tests::quick_or_full(1, 4)).await;
-            finished.store(true, Ordering::Release);
-            worked
-        }
-    });
+    let clients = Load::new(cluster.addresses(), 16, &tenant);
+    let rounds = cluster_tests::quick_or_full(1, 4);
+    let load = tokio::spawn(run_claim_release_rounds(clients, rounds));
 
     let mut compared = Vec::new();
-    while !finished.load(Ordering::Acquire) {
+    while !load.is_finished() {
         let same = cluster.require_same_digest().await?;
         let digest = same["digest"].as_str().context("a digest")?;
         ensure!(!digest.is_empty(), "{same}");
@@ -46,21 +29,17 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     Ok(())
 }
 
-async fn run_claim_release_rounds(clients: &ClientLoad, rounds: usize) -> Result<()> {
+async fn run_claim_release_rounds(clients: Load, rounds: usize) -> Result<()> {
     for round in 0..rounds {
         let claims: Vec<ClientJob> = (0..1_000)
             .map(|number| ClientJob::Claim(format!("r{round}-{number}")))
             .collect();
-        let releases: Vec<ClientJob> = clients
-            .run_jobs(&claims)
-            .await?
+        let held = clients.jobs(&claims).end().await?.ledger.held;
+        let releases: Vec<ClientJob> = held
             .into_iter()
-            .filter_map(|done| match done {
-                JobResult::Allocated(name, held) => Some(ClientJob::Release(name, held)),
-                JobResult::Released(_) | JobResult::Exhausted(_) => None,
-            })
+            .map(|(name, held)| ClientJob::Release(name, held))
             .collect();
-        clients.run_jobs(&releases).await?;
+        clients.jobs(&releases).end().await?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::ledger::ClaimLedger;
-use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
+use cluster_tests::load::{ClientJob, Load, RunningLoad};
 use cluster_tests::tenant::Tenant;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -28,19 +28,14 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         pool["status"]["capacity"]["total"] == json!(addresses.to_string()),
         "{pool}"
     );
-    let clients = ClientLoad {
-        addresses: cluster.addresses(),
-        clients: CLIENT_COUNT,
-        tenant: tenant.clone(),
-        pool: "p".to_owned(),
-    };
+    let clients = Load::new(cluster.addresses(), CLIENT_COUNT, &tenant);
     let mut ledger = ClaimLedger::default();
 
     // Fill the pool.
     let first: Vec<ClientJob> = (0..addresses)
         .map(|number| ClientJob::Claim(format!("first-{number}")))
         .collect();
-    apply_job_results_to_ledger(&mut ledger, clients.run_jobs(&first).await?);
+    record(&mut ledger, clients.jobs(&first)).await?;
     let blocks: BTreeSet<&str> = ledger
         .held
         .values()
@@ -83,10 +78,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         problem["free"] == "1" && problem["largestFreePrefixLength"] == 32,
         "{problem}"
     );
-    apply_job_results_to_ledger(
-        &mut ledger,
-        clients.run_jobs(&[ClientJob::Claim(name)]).await?,
-    );
+    record(&mut ledger, clients.jobs(&[ClientJob::Claim(name)])).await?;
     ledger.check(&tenant.claims(&mut connection).await?)?;
 
     // Release a random half and refill the pool, killing the leader during both.
@@ -98,32 +90,23 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         .take(addresses / 2)
         .map(|(name, held)| ClientJob::Release(name, held))
         .collect();
-    let worker = tokio::spawn({
-        let clients = clients.clone();
-        async move { clients.run_jobs(&releases).await }
-    });
+    let worker = clients.jobs(&releases);
     let (leader, _) = cluster.leader().await?;
     cluster.kill(leader)?;
-    apply_job_results_to_ledger(
-        &mut ledger,
-        worker
-            .await?
-            .with_context(|| format!("releases, seed {seed}"))?,
-    );
+    record(&mut ledger, worker)
+        .await
+        .with_context(|| format!("releases, seed {seed}"))?;
     cluster.start(leader)?;
     cluster.wait_ready(leader).await?;
 
     let second: Vec<ClientJob> = (0..addresses / 2)
         .map(|number| ClientJob::Claim(format!("second-{number}")))
         .collect();
-    let worker = tokio::spawn({
-        let (clients, second) = (clients.clone(), second.clone());
-        async move { clients.run_jobs(&second).await }
-    });
+    let worker = clients.jobs(&second);
     let (leader, _) = cluster.leader().await?;
     cluster.kill(leader)?;
     cluster.start(leader)?;
-    apply_job_results_to_ledger(&mut ledger, worker.await?.context("refill")?);
+    record(&mut ledger, worker).await.context("refill")?;
     cluster.wait_all_ready().await?;
     ensure!(
         ledger.held.len() == addresses,
@@ -139,8 +122,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         .rev()
         .map(|name| ClientJob::Claim(name.clone()))
         .collect();
-    let mut repeated = ClaimLedger::default();
-    apply_job_results_to_ledger(&mut repeated, clients.run_jobs(&again).await?);
+    let repeated = clients.jobs(&again).end().await?.ledger;
     ensure!(
         repeated.held == ledger.held,
         "repeated claims got other blocks"
@@ -161,17 +143,14 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     Ok(())
 }
 
-fn apply_job_results_to_ledger(ledger: &mut ClaimLedger, done: Vec<JobResult>) {
-    for end in done {
-        match end {
-            JobResult::Allocated(name, held) => {
-                ledger.held.insert(name, held);
-            }
-            JobResult::Released(name) | JobResult::Exhausted(name) => {
-                ledger.held.remove(&name);
-            }
-        }
+/// Waits for the jobs, and applies their results to the ledger.
+async fn record(ledger: &mut ClaimLedger, jobs: RunningLoad) -> Result<()> {
+    let result = jobs.end().await?;
+    ledger.held.extend(result.ledger.held);
+    for name in result.without_address {
+        ledger.held.remove(&name);
     }
+    Ok(())
 }
 
 async fn check_ledger_on_all_nodes(

@@ -1,14 +1,10 @@
 //! Tests of membership changes: growing a cluster, and replacing members that lost their disks.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::http::Connection;
-use cluster_tests::ledger::ClaimLedger;
-use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
-use cluster_tests::steady_load::SteadyLoad;
+use cluster_tests::load::Load;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
 use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster, binary};
@@ -26,32 +22,8 @@ async fn wiped_member_is_rejected_and_replaced_under_load() -> Result<()> {
     let lost = cluster.follower().await?;
     let others: Vec<u64> = cluster.ids().into_iter().filter(|id| *id != lost).collect();
 
-    let stop = Arc::new(AtomicBool::new(false));
-    let load = tokio::spawn({
-        let stop = stop.clone();
-        let clients = ClientLoad {
-            addresses: others.iter().map(|id| cluster.address(*id)).collect(),
-            clients: 4,
-            tenant: tenant.clone(),
-            pool: "p".to_owned(),
-        };
-        async move {
-            let mut ledger = ClaimLedger::default();
-            let mut round = 0;
-            while !stop.load(Ordering::Acquire) {
-                let jobs: Vec<ClientJob> = (0..20)
-                    .map(|number| ClientJob::Claim(format!("r{round}-{number}")))
-                    .collect();
-                for done in clients.run_jobs(&jobs).await? {
-                    if let JobResult::Allocated(name, held) = done {
-                        ledger.held.insert(name, held);
-                    }
-                }
-                round += 1;
-            }
-            anyhow::Ok(ledger)
-        }
-    });
+    let addresses = others.iter().map(|id| cluster.address(*id)).collect();
+    let load = Load::new(addresses, 4, &tenant).continuous();
 
     cluster.kill(lost)?;
     cluster.wipe(lost)?;
@@ -73,8 +45,7 @@ async fn wiped_member_is_rejected_and_replaced_under_load() -> Result<()> {
     cluster.promote(leader, lost).await?;
     cluster.wait_ready(lost).await?;
 
-    stop.store(true, Ordering::Release);
-    let ledger = load.await??;
+    let ledger = load.end().await?.ledger;
     ensure!(!ledger.held.is_empty(), "claims went on");
     for id in cluster.ids() {
         ledger.check(&tenant.claims(&mut cluster.connection(id)).await?)?;
@@ -166,8 +137,8 @@ async fn cluster_grows_from_one_node_to_five_with_cluster_add() -> Result<()> {
     cluster.start(1)?;
     cluster.wait_ready(1).await?;
     let pool = json!({ "name": "p", "cidrs": ["10.96.0.0/16"] });
-    Tenant::with_pool(&mut cluster.connection(1), "members", &pool).await?;
-    let steady = SteadyLoad::begin(&[cluster.address(1)], "members", "p", 50)?;
+    let tenant = Tenant::with_pool(&mut cluster.connection(1), "members", &pool).await?;
+    let steady = Load::new(vec![cluster.address(1)], 10, &tenant).steady(50, None);
     for id in 2..=5 {
         let address = cluster.peer_address(id);
         cluster.start(id)?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use cluster_tests::load::Load;
 use cluster_tests::process::Process;
-use cluster_tests::steady_load::SteadyLoad;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, wait};
 use rustix::process::Signal;
@@ -26,13 +26,13 @@ async fn wait_until_awaiting_stop_turn(cluster: &TestCluster, id: u64) -> Result
 async fn simultaneous_shutdowns_keep_quorum_while_one_node_hangs() -> Result<()> {
     let mut cluster = TestCluster::with_flags(&["--stop-wait-ms", "30000"]).await?;
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/12"] });
-    Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await?;
+    let tenant = Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await?;
     let hung = cluster.follower().await?;
     let others: Vec<u64> = cluster.ids().into_iter().filter(|id| *id != hung).collect();
     cluster.signal(hung, Signal::STOP)?;
     // Wait until the leader considers the node down.
     sleep(Duration::from_secs(4)).await;
-    let steady = SteadyLoad::begin(&cluster.addresses(), "t", "p", 100)?;
+    let steady = Load::new(cluster.addresses(), 10, &tenant).steady(100, None);
     let mut leaving = Vec::new();
     for id in &others {
         let process = cluster.take_process(*id)?;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::access::ADMIN_TOKEN;
+use cluster_tests::load::{Load, LoadResult};
 use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
 use cluster_tests::requirements::print_uncaptured;
-use cluster_tests::steady_load::{LoadResult, SteadyLoad};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::terminal::IpamctlTerminal;
 use cluster_tests::{TestCluster, binary, wait};
@@ -70,7 +70,7 @@ async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<
         let terminal = IpamctlTerminal::new(&cluster)?;
         let pool = json!({ "name": "p", "cidrs": ["10.64.0.0/12"] });
         let tenant = Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await?;
-        let load = SteadyLoad::begin(&cluster.addresses(), "t", "p", CLAIMS_PER_SECOND)?;
+        let load = Load::new(cluster.addresses(), 10, &tenant).steady(CLAIMS_PER_SECOND, None);
         for leader in [2, 1] {
             wait::until("the transfer succeeds", WAIT_TIMEOUT, || async {
                 let transfer = format!("cluster transfer {leader}");
@@ -147,8 +147,7 @@ async fn with_0_3_0_upgrade_reserves_free_gateways_and_keeps_held_ones() -> Resu
     };
     ensure!(take("10.71.0.1")?.code == 0, "0.3.0 has the conflict");
 
-    let load =
-        SteadyLoad::begin_with_token(&cluster.addresses(), "t", "p", CLAIMS_PER_SECOND, None)?;
+    let load = Load::new(cluster.addresses(), 10, &tenant).steady(CLAIMS_PER_SECOND, None);
     replace_node_binaries(&mut cluster, &[1, 2, 3], None).await?;
     wait_for_versions(&cluster, [CURRENT_VERSION; 3]).await?;
     terminal.run_ok("t", "cluster upgrade --yes")?;
@@ -190,8 +189,7 @@ async fn upgrade_under_load(
     let mut clients = ReleasedClients::begin(&released, &cluster, token)?;
     let has_older_state = cluster.status(1).await?["stateVersion"] != allocator::rules::NEWEST;
 
-    let nodes = cluster.addresses();
-    let load = SteadyLoad::begin_with_token(&nodes, "upgrade", "p", CLAIMS_PER_SECOND, token)?;
+    let load = Load::new(cluster.addresses(), 10, &tenant).steady(CLAIMS_PER_SECOND, token);
     for order in orders {
         replace_node_binaries(&mut cluster, order, None).await?;
         replace_node_binaries(&mut cluster, order, old.clone()).await?;
@@ -217,6 +215,7 @@ async fn upgrade_under_load(
     let LoadResult {
         ledger,
         latency_max,
+        ..
     } = load.end().await?;
     ledger.check(&tenant.claims(&mut cluster.connection(3)).await?)?;
     let claims = ledger.held.len();

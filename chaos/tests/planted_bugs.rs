@@ -74,13 +74,9 @@ fn run_simulation_process(seed: u64, planted: Option<Bug>) -> Result<(bool, Stri
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
 fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
-    if !cfg!(debug_assertions) {
-        print_uncaptured(
-            "planted bugs: skipped: this build has none, since it has no debug assertions",
-        );
-        return Ok(());
-    }
+    ensure!(cfg!(debug_assertions), "this test needs debug assertions");
     // Each simulation is a process of its own.
     let pending = Mutex::new(SIMULATION_BUGS.iter().rev());
     let next = || pending.lock().expect("it does not panic").next();

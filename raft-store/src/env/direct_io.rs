@@ -89,19 +89,15 @@ mod tests {
 
     /// Buffered reads see direct writes.
     #[test]
+    #[ignore = "needs a temporary directory with direct I/O in sectors of 512 bytes"]
     fn direct_write_lands_at_the_right_offset() {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(&[1; 8_192], 0).unwrap();
         let mut direct = DirectIo::default();
         for (offset, size) in [(512, 512), (1_024, 4_096), (7_680, 512), (8_192, 1_024)] {
             let bytes: Vec<u8> = (0..=250).cycle().take(size).collect();
-            if !direct.try_write(&file, offset, &bytes).unwrap() {
-                assert!(
-                    matches!(direct, DirectIo::Refused),
-                    "nothing else refuses it"
-                );
-                return;
-            }
+            let is_direct = direct.try_write(&file, offset, &bytes).unwrap();
+            assert!(is_direct, "this test needs direct I/O in TMPDIR");
             let mut read = vec![0; size];
             file.read_exact_at(&mut read, offset).unwrap();
             assert_eq!(read, bytes, "{size} bytes at {offset}");

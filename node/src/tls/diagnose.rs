@@ -10,7 +10,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::Certificate;
 use super::provider::select_crypto_provider;
-use super::x509::{CLIENT_AUTH_OID, CertificateFields, CertificateValidity, SERVER_AUTH_OID};
+use super::x509::{CertificateFields, CertificateValidity};
 
 /// One such reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -68,13 +68,13 @@ pub(super) fn diagnose_chain(
     faults.extend((begins > now).then(|| CertificateProblem::NotYetValid(time(begins))));
     faults.extend(fields.is_ca().then_some(CertificateProblem::IsCa));
     faults.extend(
-        (!fields.allows_key_usage(SERVER_AUTH_OID)).then_some(CertificateProblem::NoServerAuth),
+        (!fields.allows_key_usage(|it| it.server_auth)).then_some(CertificateProblem::NoServerAuth),
     );
     let Some(PeerCertificateChecks { roots, host }) = peers else {
         return faults;
     };
     faults.extend(
-        (!fields.allows_key_usage(CLIENT_AUTH_OID)).then_some(CertificateProblem::NoClientAuth),
+        (!fields.allows_key_usage(|it| it.client_auth)).then_some(CertificateProblem::NoClientAuth),
     );
     // Verification stops at its first error, which would repeat one of those above.
     if faults.is_empty() {

@@ -1,19 +1,7 @@
 //! Parses the fields of an X.509 certificate (RFC 5280 §4.1) that the TLS library does not expose.
 
-#![expect(
-    clippy::redundant_closure_for_method_calls,
-    reason = "the methods of yasna are not general over the lifetime that its callbacks need"
-)]
-
 use rustls::pki_types::CertificateDer;
-use yasna::tags::TAG_UTCTIME;
-use yasna::{ASN1Result, BERReader, Tag};
-
-const COMMON_NAME_OID: &[u64] = &[2, 5, 4, 3];
-const BASIC_CONSTRAINTS_OID: &[u64] = &[2, 5, 29, 19];
-const EXTENDED_KEY_USAGE_OID: &[u64] = &[2, 5, 29, 37];
-pub(super) const SERVER_AUTH_OID: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 1];
-pub(super) const CLIENT_AUTH_OID: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 2];
+use x509_parser::prelude::{ExtendedKeyUsage, FromDer, X509Certificate};
 
 /// A validity period, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,38 +12,31 @@ pub(super) struct CertificateValidity {
 
 /// A parsed certificate.
 #[derive(Debug)]
-pub(super) struct CertificateFields {
-    /// DER of the issuer's name.
-    issuer: Vec<u8>,
-    /// DER of the subject's name.
-    subject: Vec<u8>,
-    validity: CertificateValidity,
-    /// The object identifier and the DER value of each extension.
-    extensions: Vec<(Vec<u64>, Vec<u8>)>,
-}
+pub(super) struct CertificateFields<'a>(X509Certificate<'a>);
 
 impl CertificateValidity {
     /// The periods of a leaf and of the certificates in `chain` that lead from it towards its CA.
     /// Of several for one CA the one that expires last counts; unrelated ones do not.
     pub(super) fn periods_along_chain(chain: &[CertificateDer<'_>]) -> Vec<Self> {
-        let mut path: Vec<CertificateFields> = chain
+        let mut path: Vec<_> = chain
             .first()
             .and_then(CertificateFields::parse)
             .into_iter()
             .collect();
-        let mut others: Vec<CertificateFields> = chain
+        let mut others: Vec<_> = chain
             .iter()
             .skip(1)
             .filter_map(CertificateFields::parse)
             .collect();
         while let Some(last) = path.last() {
-            let issuers = others.extract_if(.., |other| other.subject == last.issuer);
-            let Some(issuer) = issuers.max_by_key(|issuer| issuer.validity.not_after) else {
+            let name = last.0.issuer().as_raw();
+            let issuers = others.extract_if(.., |other| other.0.subject().as_raw() == name);
+            let Some(issuer) = issuers.max_by_key(|issuer| issuer.validity().not_after) else {
                 break;
             };
             path.push(issuer);
         }
-        path.iter().map(|fields| fields.validity).collect()
+        path.iter().map(CertificateFields::validity).collect()
     }
 
     /// That of the certificate of a chain that expires first.
@@ -71,135 +52,54 @@ impl CertificateValidity {
     }
 }
 
-impl CertificateFields {
-    pub(super) fn parse(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let read = yasna::parse_der(certificate, |reader| {
-            reader.read_sequence(|certificate| {
-                let fields = Self::read_tbs_certificate(certificate.next())?;
-                while certificate.read_optional(skip_der_value)?.is_some() {}
-                Ok(fields)
-            })
-        });
-        read.ok()
+impl<'a> CertificateFields<'a> {
+    pub(super) fn parse(certificate: &'a CertificateDer<'_>) -> Option<Self> {
+        let (rest, parsed) = X509Certificate::from_der(certificate).ok()?;
+        rest.is_empty().then_some(Self(parsed))
     }
 
-    fn read_tbs_certificate(signed: BERReader<'_, '_>) -> ASN1Result<Self> {
-        signed.read_sequence(|fields| {
-            fields.read_optional(|version| version.read_tagged(Tag::context(0), skip_der_value))?;
-            // Serial number, signature algorithm.
-            skip_der_value(fields.next())?;
-            skip_der_value(fields.next())?;
-            let issuer = fields.next().read_der()?;
-            let validity = fields.next().read_sequence(|times| {
-                Ok(CertificateValidity {
-                    not_before: read_unix_seconds(times.next())?,
-                    not_after: read_unix_seconds(times.next())?,
-                })
-            })?;
-            let subject = fields.next().read_der()?;
-            let mut extensions = Vec::new();
-            while let Some(field) = fields.read_optional(|field| field.read_tagged_der())? {
-                if field.tag() == Tag::context(3) {
-                    extensions = read_extensions(field.value()).unwrap_or_default();
-                }
-            }
-            Ok(Self {
-                issuer,
-                subject,
-                validity,
-                extensions,
-            })
-        })
-    }
-
-    /// The common name of the subject.
+    /// The last common name of the subject, if its bytes are UTF-8. Its string type does not matter.
     pub(super) fn common_name(&self) -> Option<String> {
-        let mut name = None;
-        let read = yasna::parse_der(&self.subject, |subject| {
-            subject.read_sequence_of(|part| {
-                part.read_set_of(|attribute| {
-                    attribute.read_sequence(|attribute| {
-                        let kind = attribute.next().read_oid()?;
-                        let value = attribute.next().read_tagged_der()?;
-                        if kind.components() == COMMON_NAME_OID {
-                            name = String::from_utf8(value.value().to_vec()).ok();
-                        }
-                        Ok(())
-                    })
-                })
-            })
-        });
-        name.filter(|name| read.is_ok() && !name.is_empty())
+        let name = self.0.subject().iter_common_name().last()?;
+        let name = str::from_utf8(name.as_slice()).ok()?;
+        (!name.is_empty()).then(|| name.to_owned())
     }
 
     /// Whether it may be used for a purpose. Without the extension it may be used for any.
-    pub(super) fn allows_key_usage(&self, purpose: &[u64]) -> bool {
-        self.extension(EXTENDED_KEY_USAGE_OID).is_none_or(|value| {
-            let listed = yasna::parse_der(value, |list| {
-                list.collect_sequence_of(|purpose| purpose.read_oid())
-            });
-            listed.is_ok_and(|listed| listed.iter().any(|one| one.components() == purpose))
-        })
+    pub(super) fn allows_key_usage(&self, has_purpose: fn(&ExtendedKeyUsage<'_>) -> bool) -> bool {
+        let usage = self.0.extended_key_usage();
+        usage.is_ok_and(|usage| usage.is_none_or(|usage| has_purpose(usage.value)))
     }
 
     /// Whether it is that of a CA.
     pub(super) fn is_ca(&self) -> bool {
-        self.extension(BASIC_CONSTRAINTS_OID).is_some_and(|value| {
-            let read = yasna::parse_der(value, |constraints| {
-                constraints.read_sequence(|fields| {
-                    let is_ca = fields.read_optional(|flag| flag.read_bool())?;
-                    while fields.read_optional(skip_der_value)?.is_some() {}
-                    Ok(is_ca)
-                })
-            });
-            read == Ok(Some(true))
-        })
+        self.0.is_ca()
     }
 
-    fn extension(&self, id: &[u64]) -> Option<&[u8]> {
-        let found = self.extensions.iter().find(|(known, _)| known == id);
-        found.map(|(_, value)| value.as_slice())
-    }
-}
-
-fn read_extensions(der: &[u8]) -> ASN1Result<Vec<(Vec<u64>, Vec<u8>)>> {
-    yasna::parse_der(der, |list| {
-        list.collect_sequence_of(|extension| {
-            extension.read_sequence(|fields| {
-                let id = fields.next().read_oid()?.components().clone();
-                fields.read_optional(|critical| critical.read_bool())?;
-                Ok((id, fields.next().read_bytes()?))
-            })
-        })
-    })
-}
-
-fn skip_der_value(value: BERReader<'_, '_>) -> ASN1Result<()> {
-    value.read_der().map(drop)
-}
-
-fn read_unix_seconds(time: BERReader<'_, '_>) -> ASN1Result<i64> {
-    if time.lookahead_tag()? == TAG_UTCTIME {
-        Ok(time.read_utctime()?.datetime().unix_timestamp())
-    } else {
-        Ok(time.read_generalized_time()?.datetime().unix_timestamp())
+    fn validity(&self) -> CertificateValidity {
+        CertificateValidity {
+            not_before: self.0.validity().not_before.timestamp(),
+            not_after: self.0.validity().not_after.timestamp(),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use rcgen::{CustomExtension, DnType, DnValue, ExtendedKeyUsagePurpose};
+
     use super::*;
 
     #[test]
     fn validity_is_parsed_from_utc_time_and_generalized_time() {
         let key = rcgen::KeyPair::generate().unwrap();
-        // Times from 2050 on have another format.
-        for (begins, ends) in [(2026, 2036), (2026, 2060)] {
+        // Times before 1950 and from 2050 on have another format, which ends with 9999.
+        for (begins, ends) in [(2026, 2036), (1950, 2049), (1969, 2050), (1601, 9999)] {
             let mut wanted = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
             wanted.not_before = rcgen::date_time_ymd(begins, 1, 1);
             wanted.not_after = rcgen::date_time_ymd(ends, 1, 1);
             let made = wanted.self_signed(&key).unwrap();
-            let validity = CertificateFields::parse(made.der()).unwrap().validity;
+            let validity = CertificateFields::parse(made.der()).unwrap().validity();
             assert_eq!(validity.not_before, wanted.not_before.unix_timestamp());
             assert_eq!(validity.not_after, wanted.not_after.unix_timestamp());
             assert!(!validity.expires_soon(validity.not_before));
@@ -209,15 +109,41 @@ mod tests {
     }
 
     #[test]
-    fn common_name_is_taken_from_the_subject() {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let mut wanted = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
-        wanted.distinguished_name = rcgen::DistinguishedName::new();
+    fn unusual_serial_numbers_names_and_extensions_are_accepted() {
+        let long_oid = [2, 999, u64::MAX, u64::MAX, u64::MAX, u64::MAX];
+        let mut wanted = rcgen::CertificateParams::default();
+        wanted.serial_number = Some(b"serial number of more than twenty bytes".to_vec().into());
         let name = &mut wanted.distinguished_name;
-        name.push(rcgen::DnType::OrganizationName, "somebody");
-        name.push(rcgen::DnType::CommonName, "node-1");
+        let universal = DnValue::UniversalString("somebody".try_into().unwrap());
+        name.push(DnType::CustomDnType(long_oid.into()), universal);
+        // A second common name, after the default one.
+        name.push(DnType::CustomDnType(vec![2, 5, 4, 3]), "node_1");
+        wanted.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::Other(long_oid.into()),
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        // An unknown extension twice, and malformed certificate policies.
+        wanted.custom_extensions = [&long_oid[..], &long_oid, &[2, 5, 29, 32]]
+            .map(|oid| CustomExtension::from_oid_content(oid, vec![0xff]))
+            .into();
+        let key = rcgen::KeyPair::generate().unwrap();
         let made = wanted.self_signed(&key).unwrap();
-        let name = CertificateFields::parse(made.der()).unwrap().common_name();
-        assert_eq!(name.as_deref(), Some("node-1"));
+        // rcgen cannot write these, and parsing does not check the signature.
+        for (case, from, to) in [
+            ("long serial number", b"serial", b"serial"),
+            ("negative serial number", b"serial", b"\x80erial"),
+            ("padded serial number", b"serial", b"\0\0rial"),
+            ("PrintableString with _", b"\x0c\x06node", b"\x13\x06node"),
+            ("TeletexString", b"\x0c\x06node", b"\x14\x06node"),
+        ] {
+            let mut der = made.der().to_vec();
+            let at = der.windows(from.len()).rposition(|it| it == from).unwrap();
+            der[at..][..to.len()].copy_from_slice(to);
+            let der = CertificateDer::from(der);
+            let fields = CertificateFields::parse(&der).expect(case);
+            assert_eq!(fields.common_name().as_deref(), Some("node_1"), "{case}");
+            assert!(fields.allows_key_usage(|it| it.client_auth), "{case}");
+            assert!(!fields.allows_key_usage(|it| it.server_auth), "{case}");
+        }
     }
 }

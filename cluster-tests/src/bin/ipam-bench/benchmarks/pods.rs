@@ -1,9 +1,10 @@
 //! Benchmark of CNI `ADD` latency for `ipam-cni` and host-local, with one process per pod as in a container runtime.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -30,6 +31,7 @@ pub(crate) async fn benchmark_cni_add(host_local: Option<&Path>) -> Result<Table
     let cluster = TestCluster::three_nodes().await?;
     let tenant = fill::create_tenant_with_pool(&cluster).await?;
     let plugin = CniPlugin::new(&cluster)?;
+    let size = plugin.stripped_size_mib()?;
     let mut verdicts = BudgetTable::new("pods");
     let mut other = host_local.map(HostLocal::new).transpose()?;
     let mut filled = 0;
@@ -74,9 +76,8 @@ pub(crate) async fn benchmark_cni_add(host_local: Option<&Path>) -> Result<Table
         elapsed,
         CONCURRENT_ADDS_BUDGET,
     );
-    let size = f64::from(u32::try_from(std::fs::metadata(&plugin.program)?.len())?) / MEBIBYTE;
     verdicts.add_with_verdict(
-        "size of the program",
+        "size of the stripped program",
         format!("{} MiB", format_decimal(size, 1)),
         format!("{} MiB", format_decimal(PLUGIN_SIZE_MIB_MAX, 0)),
         size <= PLUGIN_SIZE_MIB_MAX,
@@ -111,6 +112,17 @@ impl CniPlugin {
             ipam,
             _state: state,
         })
+    }
+
+    /// The `dist` profile has line tables. `deploy/build-programs` strips them from releases, and keeps the symbols.
+    fn stripped_size_mib(&self) -> Result<f64> {
+        let folder = TempDir::with_prefix("ipam-bench-strip-")?;
+        let copy = folder.path().join("ipam-cni");
+        let mut strip = Command::new("strip");
+        strip.args(["--strip-debug", "-o"]);
+        let status = strip.args([&copy, &self.program]).status();
+        ensure!(status.context("running strip")?.success(), "strip failed");
+        Ok(f64::from(u32::try_from(copy.metadata()?.len())?) / MEBIBYTE)
     }
 
     fn time_add(&self, container: &str) -> Result<Duration> {

@@ -1,6 +1,7 @@
 //! A typed client for ipamd's HTTP API.
 //!
-#![doc = include_str!("../../docs/guides/rust.md")]
+// docs/guides/rust.md, which has another path in the published package.
+#![doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 
 mod backup;
 mod call;

@@ -8,12 +8,6 @@ use serde::de::DeserializeOwned;
 
 /// The version of the previous release.
 pub const PREVIOUS_VERSION: &str = "0.4.0";
-/// The releases whose binaries tests use, with their commits. `.ci/released` has the same list.
-const RELEASE_COMMITS: [(&str, &str); 3] = [
-    ("0.2.0", "d53fd60"),
-    ("0.3.0", "e362d70"),
-    (PREVIOUS_VERSION, "320dfa1"),
-];
 
 /// The binaries of a release.
 #[derive(Debug, Clone)]
@@ -22,23 +16,14 @@ pub struct ReleasedBinaries {
 }
 
 impl ReleasedBinaries {
-    /// Finds the binaries of a version in the directories that `.ci/released` uses.
+    /// Asks `.ci/released` where the binaries of a version are.
     pub fn find(version: &str) -> Result<Self> {
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let known = RELEASE_COMMITS.iter().find(|(known, _)| *known == version);
-        let (_, commit) = known.with_context(|| format!("{version} is no release"))?;
-        let built = std::env::var_os("IPAM_TESTS_RELEASED")
-            .map_or_else(|| workspace.join("target/released"), PathBuf::from);
-        let directories = [
-            workspace.join("../shared/released").join(commit),
-            built.join(version),
-        ];
-        let mut candidates = directories.into_iter().map(|directory| Self { directory });
-        let found = candidates.find(|released| {
-            let binaries = [released.ipamd(), released.ipamctl(), released.ipam_cni()];
-            binaries.iter().all(|binary| binary.is_file())
-        });
-        found.with_context(|| format!("this test needs the binaries of {version}: build them with `.ci/released {version}`"))
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.ci/released");
+        let found = Command::new(script).args(["--no-build", version]).output();
+        let found = found.context("cannot run .ci/released")?;
+        ensure!(found.status.success(), String::from_utf8(found.stderr)?);
+        let directory = String::from_utf8(found.stdout)?.trim_end().into();
+        Ok(Self { directory })
     }
 
     /// Its daemon.

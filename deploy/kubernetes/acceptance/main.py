@@ -37,10 +37,8 @@ from reader import Reader
 
 HERE = Path(__file__).resolve().parent
 WORKSPACE = HERE.parents[2]
-BUILT = Path(os.environ.get("IPAM_TESTS_RELEASED") or WORKSPACE / "target" / "released")
-# Where the tests of the workspace look for the programs of the release before, too.
-RELEASED = [WORKSPACE.parent / "shared" / "released" / "320dfa1", BUILT / "0.4.0"]
-BEFORE = next(filter(Path.exists, RELEASED), RELEASED[-1])
+# Without these binaries, the cases that upgrade are skipped.
+BEFORE = kube.attempt(WORKSPACE / ".ci/released", "--no-build").stdout.strip() or WORKSPACE / "target" / "released"
 
 # Each suite has a cluster of its own: the flags of up.sh, the class, the cases that always run, and the others.
 SUITES = {

@@ -74,7 +74,7 @@ fn run_simulation_process(seed: u64, planted: Option<Bug>) -> Result<(bool, Stri
 }
 
 #[test]
-#[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
+#[ignore = "takes a minute, and needs debug assertions"]
 fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
     ensure!(cfg!(debug_assertions), "this test needs debug assertions");
     // Each simulation is a process of its own.

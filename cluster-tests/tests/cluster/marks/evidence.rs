@@ -302,9 +302,9 @@ async fn older_terraform_state_replaces_no_newer_claim() -> Result<()> {
 /// Whatever the sightings are, the backup's claims stay as they are. A pool opens exactly if no MAC address differs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_sightings_change_no_claim_and_leave_no_address_free() -> Result<()> {
-    const CASES: u8 = 40;
+    let cases: u8 = cluster_tests::quick_or_full(12, 40);
     let (_lost, mut terminal) = start(&["tenant create t"]).await?;
-    let plan = (0..CASES).map(|case| {
+    let plan = (0..cases).map(|case| {
         let net = format!("10.3.{case}");
         format!(
             "- {{name: p{case}, cidrs: [{net}.0/28], gateway: first, exclude: [{net}.2], dhcpRanges: [{net}.12-{net}.14]}}\n\
@@ -317,9 +317,9 @@ async fn random_sightings_change_no_claim_and_leave_no_address_free() -> Result<
     terminal.run_ok("t", &format!("apply -f plan.yaml; {BACKUP}"))?;
     let mut claims = terminal.tenant_contents("t").await?;
     claims.retain(|line| line.contains("\"allocatedCIDR\":"));
-    assert_eq!(claims.len(), 3 * usize::from(CASES));
+    assert_eq!(claims.len(), 3 * usize::from(cases));
     let _restored = restore(&mut terminal).await?;
-    for case in 0..CASES {
+    for case in 0..cases {
         let mut random = StdRng::seed_from_u64(case.into());
         let (mut files, mut seen, mut is_conflict) = (Vec::new(), BTreeMap::new(), false);
         for index in 0..6 {

@@ -11,8 +11,6 @@ use rand::{Rng, SeedableRng};
 
 use super::{shown, start};
 
-const CASES: u8 = 115;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
     /// `<a>` becomes a fixed host.
@@ -64,7 +62,9 @@ const FILES: [(Form, &str); 23] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_files_leave_no_host_leasable() -> Result<()> {
     let (_lost, mut terminal) = start(&["tenant create t"]).await?;
-    let pools = (0..CASES).map(|case| {
+    // Each file alone, and then with one or with up to four others.
+    let cases = u8::try_from(FILES.len())? * cluster_tests::quick_or_full(2, 5);
+    let pools = (0..cases).map(|case| {
         let net = format!("10.3.{case}");
         format!(
             "- {{name: p{case}, cidrs: [{net}.0/24], dhcpRanges: [{net}.100-{net}.109]}}\n\
@@ -73,10 +73,10 @@ async fn random_files_leave_no_host_leasable() -> Result<()> {
     });
     terminal.write("plan.yaml", &pools.collect::<Vec<_>>().concat())?;
     terminal.run_ok("t", "apply -f plan.yaml; cluster backup backup")?;
-    (0..CASES).try_for_each(|case| check_case(&terminal, "import", case))?;
+    (0..cases).try_for_each(|case| check_case(&terminal, "import", case))?;
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
-    (0..CASES).try_for_each(|case| check_case(&terminal, "cluster recover", case))
+    (0..cases).try_for_each(|case| check_case(&terminal, "cluster recover", case))
 }
 
 fn check_case(terminal: &IpamctlTerminal, command: &str, case: u8) -> Result<()> {

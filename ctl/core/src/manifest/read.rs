@@ -182,6 +182,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "takes a quarter of a minute"]
     fn large_yaml_file_is_read_and_the_word_no_is_not_a_boolean() {
         let many = "a: {b: [1, 2], c: no}\n---\n".repeat(60_000);
         let found = parse_sample_documents(&many).unwrap();

@@ -131,6 +131,8 @@ class Chart:
         nightly_backup("before")
         before = self._claims()
         ipamctl("--tenant=default", "claim", "create", "late", "--pool=hosts")
+        # Like a claim that was created by hand.
+        kubectl("label", "persistentvolumeclaim", "data-ipamd-0", "app.kubernetes.io/name-")
         self._follow("docs/guides/backup.md", "On Kubernetes", 5)
         expect(self._claims(), before, "the restored claims")
         wait("all hosts have reported", lambda: "has not reported" not in ipamctl("cluster", "recover", "--status"), PATIENCE, 2)

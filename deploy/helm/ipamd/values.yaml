@@ -88,6 +88,7 @@ aggregatedApi:
 podNetwork:
   enabled: false
   # The IPv4 addresses of all pods, such as 10.244.0.0/16. It can grow later.
+  # It must not contain the address of another CNI's bridge or tunnel.
   cidr: ""
   # Their IPv6 addresses, such as fd00:10:244::/56. Set one range or both.
   cidr6: ""

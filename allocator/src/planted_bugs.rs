@@ -3,6 +3,18 @@
 //! They are compiled only with the `planted-bugs` feature and debug assertions, so never into a release build, and each
 //! is off until it is selected. In every other build [`planted`] is the constant `false`.
 
+use core::sync::atomic::Ordering::SeqCst;
+use core::sync::atomic::{AtomicU32, AtomicUsize};
+
+const HAS_PLANTED_BUGS: bool = cfg!(all(feature = "planted-bugs", debug_assertions));
+
+/// The index of the enabled bug; out of range if there is none.
+static ENABLED_BUG_INDEX: AtomicUsize = AtomicUsize::new(usize::MAX);
+/// The index of the versioned rule that takes its other branch; out of range if there is none.
+static SWITCHED_RULE_INDEX: AtomicUsize = AtomicUsize::new(usize::MAX);
+/// The state version in which it does so.
+static SWITCHED_RULE_VERSION: AtomicU32 = AtomicU32::new(0);
+
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $bug:ident => $name:literal,)+) => {
         /// A bug that can be planted.
@@ -75,36 +87,27 @@ bugs! {
 }
 
 /// Whether a bug is in effect.
-#[cfg(all(feature = "planted-bugs", debug_assertions))]
+#[inline]
 pub fn planted(bug: Bug) -> bool {
-    Bug::ALL.get(chosen::ENABLED_BUG_INDEX.load(chosen::ATOMIC_ORDERING)) == Some(&bug)
-}
-
-/// Whether a bug is in effect: never, in this build.
-#[cfg(not(all(feature = "planted-bugs", debug_assertions)))]
-pub const fn planted(_bug: Bug) -> bool {
-    false
+    HAS_PLANTED_BUGS && Bug::ALL.get(ENABLED_BUG_INDEX.load(SeqCst)) == Some(&bug)
 }
 
 /// Enables one bug, or none, in the whole process. Returns whether this build has planted bugs.
-#[cfg(all(feature = "planted-bugs", debug_assertions))]
 pub fn choose(bug: Option<Bug>) -> bool {
     let position = Bug::ALL.iter().position(|known| Some(*known) == bug);
-    chosen::ENABLED_BUG_INDEX.store(position.unwrap_or(usize::MAX), chosen::ATOMIC_ORDERING);
-    true
+    ENABLED_BUG_INDEX.store(position.unwrap_or(usize::MAX), SeqCst);
+    SWITCHED_RULE_INDEX.store(usize::MAX, SeqCst);
+    HAS_PLANTED_BUGS
 }
 
-/// Does nothing and returns `false`, since this build has no planted bugs.
-#[cfg(not(all(feature = "planted-bugs", debug_assertions)))]
-pub const fn choose(_bug: Option<Bug>) -> bool {
-    false
+pub(crate) fn switch_rule(index: usize, version: u32) {
+    SWITCHED_RULE_INDEX.store(index, SeqCst);
+    SWITCHED_RULE_VERSION.store(version, SeqCst);
 }
 
-#[cfg(all(feature = "planted-bugs", debug_assertions))]
-mod chosen {
-    use core::sync::atomic::{AtomicUsize, Ordering};
-
-    /// The index of the enabled bug; out of range if there is none.
-    pub(super) static ENABLED_BUG_INDEX: AtomicUsize = AtomicUsize::new(usize::MAX);
-    pub(super) const ATOMIC_ORDERING: Ordering = Ordering::SeqCst;
+#[inline]
+pub(crate) fn is_rule_switched(index: usize, version: u32) -> bool {
+    HAS_PLANTED_BUGS
+        && SWITCHED_RULE_INDEX.load(SeqCst) == index
+        && SWITCHED_RULE_VERSION.load(SeqCst) == version
 }

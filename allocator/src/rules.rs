@@ -16,6 +16,7 @@
 //! [`crate::versioned`]. To add a command, return its version from [`Command::since`]. A version can be extended until
 //! a binary that knows it is released.
 
+use crate::planted_bugs;
 use crate::types::{
     ClaimChange, ClaimEdit, ClaimSpec, Command, Conditional, Gateway, Operation, PoolChange,
     PoolSource, PoolSpec,
@@ -26,106 +27,110 @@ pub use crate::versioned::FIRST;
 /// The newest version that this binary knows.
 pub const NEWEST: u32 = 6;
 
-/// A rule that was introduced after the first version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum VersionedRule {
+macro_rules! rules {
+    ($($(#[doc = $doc:literal])+ $rule:ident => $version:literal,)+) => {
+        /// A rule that was introduced after the first version.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum VersionedRule {
+            $($(#[doc = $doc])+ $rule,)+
+        }
+
+        impl VersionedRule {
+            /// All of them.
+            pub const ALL: &[Self] = &[$(Self::$rule),+];
+
+            /// The version that introduced it.
+            pub const fn since_version(self) -> u32 {
+                match self {
+                    $(Self::$rule => $version,)+
+                }
+            }
+        }
+    };
+}
+
+rules! {
     /// A retried claim is compared with the existing one only in the fields that the request sets. Before, all fields
     /// were compared with the original request, so omitting one was a difference too.
-    RetryIgnoresOmittedFields,
+    RetryIgnoresOmittedFields => 2,
     /// Editing a pool does not move its gateways, and former gateway, network and broadcast addresses become
     /// exclusions. Before, gateways were recomputed and the former ones were freed.
-    EditKeepsGateways,
+    EditKeepsGateways => 2,
     /// The rejection of an atomic batch describes the state before it. Before, it described the effects of its earlier
     /// operations, which were rolled back.
-    RejectionShowsPreBatchState,
+    RejectionShowsPreBatchState => 2,
     /// The role `node` may set only the fields in `state::access::node_role`, and may name a pool that is shared with its tenant.
     /// Before, it could set any field, `sharedWith` included, and reached shared pools only by selector.
-    NodeRoleFieldAllowlist,
+    NodeRoleFieldAllowlist => 4,
     /// A recovery token is accepted once. Before, a second copy of its file revived it after its revocation.
-    RecoveryTokenOnce,
+    RecoveryTokenOnce => 4,
     /// Wall time that ran ahead is set back, and the history is redated. Before, it stood still until the clocks caught up,
     /// and a wrong date purged tokens that had not expired.
-    WallTimeIsCorrected,
+    WallTimeIsCorrected => 4,
     /// The byte limit of the history counts its actual memory. Before, it counted a little more than half of that.
-    HistoryCountsMemory,
+    HistoryCountsMemory => 4,
     /// A repeated pool request may state the block or the gateway that the pool got. Before, it had to state the prefix length
     /// or the gateway rule, so a pool's own export was a conflict.
-    RetryAcceptsResolvedFields,
+    RetryAcceptsResolvedFields => 4,
     /// A gateway is reserved in whichever pool contains it (invariant 22). Before, only its own pool reserved it, and some
     /// commands were refused for that reason.
-    GatewaysAreReserved,
+    GatewaysAreReserved => 5,
     /// A pool with a gateway does not choose its subnet's network, broadcast or anycast address for a host.
-    UnusableAddressesAreSkipped,
+    UnusableAddressesAreSkipped => 5,
     /// A repeated claim may set fields that the recovery of that claim did not know, such as its class.
-    RetryMatchesRecoveredClaim,
+    RetryMatchesRecoveredClaim => 5,
     /// A request for an exact block may name another tenant's pool if a shared alias of that pool has the block. A repeated
     /// `nodeBlock` claim is matched by the alias that has its own block.
-    AliasResolvedByBlock,
+    AliasResolvedByBlock => 5,
     /// A pool and a claim record how they began, so that their Kubernetes UIDs outlast changes of the plan and handovers.
-    OriginsKeepUidsStable,
+    OriginsKeepUidsStable => 5,
     /// The recovered pool of a CNI network starts closed, and hosts report conflicts, also if the cluster was never restored.
-    PodsRecoverWithoutRestore,
+    PodsRecoverWithoutRestore => 5,
     /// An inserted pool takes in its parent's claims, a child pool can be merged into its parent, and a block that a claim has
     /// moved from returns to nobody. Before, claims blocked an insertion, and only siblings were merged.
-    ClaimsMoveBetweenPools,
+    ClaimsMoveBetweenPools => 5,
     /// Managers, moved blocks, taken-in hosts and former addresses are typed fields. Before, they were read from labels,
     /// annotations, names and reasons, which any edit could change.
-    MarksAreTyped,
+    MarksAreTyped => 6,
     /// The next hops of a pool's routes are reserved like its gateways. Before, a host could get one.
-    NextHopsAreGateways,
+    NextHopsAreGateways => 6,
     /// A derived or moved gateway lands on no ordinary holder of the space, and no import takes another tenant's gateway. Before,
     /// only the holders of the gateway's own pool were checked.
-    GatewaysAvoidHolders,
+    GatewaysAvoidHolders => 6,
     /// An edit leaves a CIDR's subnet and gateway alone unless it changes their settings. Before, any edit, even of an annotation,
     /// could give a CIDR the gateway of another one in its subnet.
-    EditKeepsUnchangedCidrs,
+    EditKeepsUnchangedCidrs => 6,
     /// A claim gets back the block of its own name before the other blocks of its owner. Before, it got the owner's latest.
-    OwnBlockReturnsFirst,
+    OwnBlockReturnsFirst => 6,
     /// A tenant can reclaim a block that only the move of its claim keeps in a shared pool. Before, only the pool's tenant could.
-    GuestsReclaimMovedBlocks,
+    GuestsReclaimMovedBlocks => 6,
     /// During a recovery, every new root pool starts closed. Before, only a recovered pool and that of a CNI network did.
-    NewRootsStartClosed,
+    NewRootsStartClosed => 6,
     /// The history keeps the records that a change replaces. Before, it had only the latest values of claims and pools.
-    ReplacedValuesAreKept,
+    ReplacedValuesAreKept => 6,
     /// A merged pool has an exclusion once. Before, each merge of an inserted pool doubled the former gateways that both had.
-    MergeJoinsEqualExclusions,
+    MergeJoinsEqualExclusions => 6,
     /// A pool records when its allocations last changed. Before, it recorded only the revision.
-    PoolContentIsDated,
+    PoolContentIsDated => 6,
     /// The view of a pool has its fullness, which older nodes could not decode in a result.
-    PoolsReportFullness,
+    PoolsReportFullness => 6,
 }
 
 impl VersionedRule {
-    /// The version that introduced it.
-    pub(crate) const fn since_version(self) -> u32 {
-        match self {
-            Self::RetryIgnoresOmittedFields
-            | Self::EditKeepsGateways
-            | Self::RejectionShowsPreBatchState => 2,
-            Self::NodeRoleFieldAllowlist
-            | Self::RecoveryTokenOnce
-            | Self::WallTimeIsCorrected
-            | Self::HistoryCountsMemory
-            | Self::RetryAcceptsResolvedFields => 4,
-            Self::GatewaysAreReserved
-            | Self::UnusableAddressesAreSkipped
-            | Self::RetryMatchesRecoveredClaim
-            | Self::AliasResolvedByBlock
-            | Self::OriginsKeepUidsStable
-            | Self::PodsRecoverWithoutRestore
-            | Self::ClaimsMoveBetweenPools => 5,
-            Self::MarksAreTyped
-            | Self::NextHopsAreGateways
-            | Self::GatewaysAvoidHolders
-            | Self::EditKeepsUnchangedCidrs
-            | Self::OwnBlockReturnsFirst
-            | Self::GuestsReclaimMovedBlocks
-            | Self::NewRootsStartClosed
-            | Self::ReplacedValuesAreKept
-            | Self::MergeJoinsEqualExclusions
-            | Self::PoolContentIsDated
-            | Self::PoolsReportFullness => 6,
-        }
+    /// Whether it applies in a state version.
+    pub(crate) fn is_active_in(self, version: u32) -> bool {
+        (version >= self.since_version()) != planted_bugs::is_rule_switched(self.index(), version)
+    }
+
+    /// Plants a bug in the whole process: the rule takes its other branch in this state version, until
+    /// [`planted_bugs::choose`] is called.
+    pub fn plant_switch(self, version: u32) {
+        planted_bugs::switch_rule(self.index(), version);
+    }
+
+    #[expect(clippy::as_conversions, reason = "an enum has no other conversion")]
+    fn index(self) -> usize {
+        self as usize
     }
 }
 

@@ -8,7 +8,7 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use chaos::{checkers, history, power_loss, real, report};
+use chaos::{checkers, history, power_loss, real, recordings, report};
 use clap::{Parser, Subcommand};
 
 /// Inject faults into ipamd clusters and check their consistency guarantees
@@ -39,6 +39,8 @@ enum ChaosSubcommand {
     },
     /// Inject faults into real nodes in network namespaces, under load (needs root)
     Run(real::FaultTestOptions),
+    /// Record how a release decides (docs/internals/versioning.md)
+    Record(recordings::RecordOptions),
 }
 
 fn main() -> Result<()> {
@@ -47,6 +49,7 @@ fn main() -> Result<()> {
         ChaosSubcommand::PowerLoss { rounds } => power_loss::run_power_loss_test(rounds),
         ChaosSubcommand::Check { history, html } => check_history_file(&history, html.as_deref()),
         ChaosSubcommand::Run(options) => real::run_real_cluster_test(&options),
+        ChaosSubcommand::Record(options) => recordings::record(&options),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Tests that the simulation or the random histories detect each planted bug, and that the same seeds succeed
-//! without the bug.
+//! Tests that the simulation, the random histories or the recordings detect each planted bug, and that the same seeds
+//! succeed without the bug.
 //!
 //! Planted bugs exist only in builds with debug assertions.
 
@@ -9,10 +9,11 @@ use std::sync::Mutex;
 use std::thread;
 
 use allocator::planted_bugs::{Bug, choose};
-use allocator::rules;
+use allocator::rules::{self, VersionedRule};
 use anyhow::{Result, bail, ensure};
 use chaos::exports;
 use chaos::fuzz::commands::{self, CommandHistoryOptions};
+use chaos::recordings::Recording;
 use cluster_tests::TestCluster;
 use cluster_tests::requirements::print_uncaptured;
 
@@ -57,6 +58,9 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
 
 /// Any change of the workload changes what a seed does, so the test searches this many seeds for each bug.
 const SEEDS_PER_BUG_MAX: u64 = 60;
+
+/// Serializes the tests that plant a bug in this process.
+static PLANTING_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Runs a simulation in its own process, since a node's panic ends it. Returns whether it succeeded, and its output.
 fn run_simulation_process(seed: u64, planted: Option<Bug>) -> Result<(bool, String)> {
@@ -124,10 +128,10 @@ fn find_seed(&(bug, first, expected): &(Bug, u64, &str)) -> Result<u64> {
     )
 }
 
-/// The only test here that plants a bug in its own process.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
 async fn random_histories_find_planted_bugs() -> Result<()> {
+    let _planting = PLANTING_LOCK.lock().await;
     let options = CommandHistoryOptions {
         version: rules::NEWEST,
         is_for_export: false,
@@ -156,5 +160,44 @@ async fn random_histories_find_planted_bugs() -> Result<()> {
         }
         ensure!(!failures.is_empty(), "{} was not found", bug.name());
     }
+    Ok(())
+}
+
+#[test]
+#[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
+fn recordings_detect_each_released_rule_on_its_other_branch() -> Result<()> {
+    let _planting = PLANTING_LOCK.blocking_lock();
+    let recordings = Recording::files()?
+        .iter()
+        .map(|it| Recording::read(it))
+        .collect::<Result<Vec<_>>>()?;
+    let released = recordings.iter().map(|it| it.state_version).max();
+    ensure!(released.is_some(), "there is no recording");
+    let mut undetected = Vec::new();
+    for rule in VersionedRule::ALL
+        .iter()
+        .filter(|it| Some(it.since_version()) <= released)
+    {
+        for version in [rule.since_version() - 1, rule.since_version()] {
+            rule.plant_switch(version);
+            // A half-converted state may also fail an assertion.
+            let passes =
+                |it: &Recording| matches!(std::panic::catch_unwind(|| it.replay()), Ok(Ok(())));
+            if recordings
+                .iter()
+                .filter(|it| (version..=version + 1).contains(&it.state_version))
+                .all(passes)
+            {
+                undetected.push((rule, version));
+            }
+        }
+    }
+    choose(None);
+    // That rule reads a mark which no block has before version 6, so both of its branches decide alike.
+    undetected.retain(|it| *it != (&VersionedRule::GuestsReclaimMovedBlocks, 5));
+    ensure!(
+        undetected.is_empty(),
+        "record a case for each of these rules and versions: {undetected:?}"
+    );
     Ok(())
 }

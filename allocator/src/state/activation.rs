@@ -15,8 +15,7 @@ impl State {
     /// Converts the records of the version `from` to the active version.
     pub(super) fn convert_records(&mut self, from: u32) {
         let active = self.meta.version;
-        let is_new =
-            |rule: VersionedRule| from < rule.since_version() && rule.since_version() <= active;
+        let is_new = |rule: VersionedRule| !rule.is_active_in(from) && rule.is_active_in(active);
 
         if is_new(VersionedRule::MarksAreTyped) {
             let mut pools: Vec<PoolId> = self.tables.pools.iter().map(|(id, _)| id).collect();

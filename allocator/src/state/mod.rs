@@ -336,7 +336,7 @@ impl State {
 
     /// Whether a rule applies at the active version.
     fn is_rule_active(&self, rule: VersionedRule) -> bool {
-        self.meta.version >= rule.since_version()
+        rule.is_active_in(self.meta.version)
     }
 
     /// The log clock.

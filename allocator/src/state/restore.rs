@@ -55,9 +55,14 @@ impl State {
     /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
     /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
     pub fn restore(&mut self, options: RestoreOptions) -> Restored {
+        self.restore_to_version(options, rules::NEWEST)
+    }
+
+    /// Like [`State::restore`] in the release whose newest state version is `version`.
+    pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
         let secured_since = self.meta.access_since;
         let backup_version = self.meta.version;
-        self.jump_counters_after_restore(options);
+        self.jump_counters_after_restore(options, version);
         self.meta.cluster_id = None;
         self.meta.clock = self.meta.clock.for_restored_cluster();
         self.meta.recovering = true;
@@ -71,7 +76,12 @@ impl State {
         };
         self.recovery_reports_drop();
         self.has_new_revision = false;
-        self.convert_records(backup_version);
+        // 0.4.0 repeated the activation of its version in every restore, which can take a revision.
+        self.convert_records(if version == 5 {
+            backup_version.min(4)
+        } else {
+            backup_version
+        });
         let closed = self.close_all_pools(options.wall_ms);
         self.meta.access_since = if options.keep_tokens {
             secured_since
@@ -93,7 +103,7 @@ impl State {
         self.meta.access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
     }
 
-    fn jump_counters_after_restore(&mut self, options: RestoreOptions) {
+    fn jump_counters_after_restore(&mut self, options: RestoreOptions, version: u32) {
         let meta = &mut self.meta;
         let used = meta.revision.max(meta.generation).max(meta.serial);
         let range = JSON_SAFE_COUNTER_LIMIT
@@ -116,8 +126,8 @@ impl State {
         meta.revision = restore.revision;
         meta.generation = meta.generation.saturating_add(skip);
         meta.serial = meta.serial.saturating_add(skip);
-        if meta.version < rules::NEWEST {
-            meta.version = rules::NEWEST;
+        if meta.version < version {
+            meta.version = version;
             meta.activated = Some(Activated {
                 revision: restore.revision,
                 at_ms: options.wall_ms,

@@ -7,4 +7,5 @@ mod fuzz_corpus;
 mod kube_watch;
 mod past;
 mod power_loss;
+mod recordings;
 mod simulation;

@@ -29,11 +29,12 @@ use choices::FuzzChoices;
 use gateway_checker::GatewayChecker;
 pub use limited_role::{LimitedRoleCounts, check_limited_role};
 use network_checker::Listing;
+pub(crate) use node_commands::ADMIN_TOKEN;
 use node_commands::random_node_or_admin_command;
 use replicas::StateMachinePair;
 pub use request::TenantRequest;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
-use single::{COMMANDS_PER_HISTORY, is_known_to};
+pub(crate) use single::{COMMANDS_PER_HISTORY, is_known_to};
 pub use single::{random_command, setup_commands};
 pub use user_text::check_user_text_decides_nothing;
 

@@ -18,7 +18,7 @@ use super::choices::FuzzChoices;
 use super::requests::{self, GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
 
 /// The token of all commands, once access control is on.
-pub(super) const ADMIN_TOKEN: TokenHash = TokenHash([1; 32]);
+pub(crate) const ADMIN_TOKEN: TokenHash = TokenHash([1; 32]);
 
 pub(super) fn random_node_or_admin_command(
     choices: &mut FuzzChoices<'_>,

@@ -23,7 +23,7 @@ pub struct TenantRequest {
 
 impl TenantRequest {
     /// The command; `None` if a node would refuse the request without one.
-    pub(super) fn to_command(&self) -> Option<Command> {
+    pub(crate) fn to_command(&self) -> Option<Command> {
         let tenant = Name::new(self.tenant).ok()?;
         let body = self.body.to_string().into_bytes();
         let mut segments = self.path.split('/');

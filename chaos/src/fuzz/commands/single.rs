@@ -13,7 +13,7 @@ use super::request::TenantRequest;
 use super::requests;
 
 /// The number of commands in a history.
-pub(super) const COMMANDS_PER_HISTORY: usize = 200;
+pub(crate) const COMMANDS_PER_HISTORY: usize = 200;
 /// More input than any one command needs.
 const COMMAND_INPUT_BYTES: usize = 512;
 
@@ -41,7 +41,7 @@ pub fn random_command(random: &mut StdRng, family: Family, state: &State) -> Opt
 }
 
 /// Whether a node would propose the command at the state's version.
-pub(super) fn is_known_to(command: &Command, state: &State) -> bool {
+pub(crate) fn is_known_to(command: &Command, state: &State) -> bool {
     let encoded = EncodedCommand::encode(&Envelope::of_node(command.clone()));
     matches!(command, Command::ActivateVersion { .. })
         || encoded.is_ok_and(|it| it.version() <= state.version())

@@ -64,6 +64,8 @@ bugs! {
     WindowAcknowledgedEarly => "window-acknowledged-early",
     /// A heartbeat counts as acknowledged when it is sent.
     HeartbeatNotAwaited => "heartbeat-not-awaited",
+    /// A leader that cannot reach a quorum keeps sending appends.
+    CutOffLeaderSends => "cut-off-leader-sends",
     /// Time that was stamped in an earlier term is counted too.
     TimeCountedTwice => "time-counted-twice",
     /// A forwarded command whose outcome is unknown is proposed again.

@@ -49,6 +49,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
         20,
         "the log's clock is not ahead of time",
     ),
+    (Bug::CutOffLeaderSends, 1, "a connected majority serves"),
     (Bug::ForwardedTwice, 3, "linearizable_names"),
     (Bug::WipedMemberVotes, 20, "a node panicked"),
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),

@@ -27,10 +27,15 @@ const FIRST_FAULT_TIMEOUT: Duration = Duration::from_mins(5);
 /// The deadline for a killed run's resources to disappear. It is shorter than a graceful shutdown.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-fn spawn_fault_test(folder: &TempDir, duration: &str, faults: &str) -> Result<Process> {
+fn spawn_fault_test(
+    folder: &TempDir,
+    nodes: &str,
+    duration: &str,
+    faults: &str,
+) -> Result<Process> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ipam-chaos"));
     command
-        .args(["run", "--seed", "2026"])
+        .args(["run", "--seed", "2026", "--nodes", nodes])
         .args(["--duration", duration])
         .args(["--faults", faults])
         .arg("--history")
@@ -66,7 +71,7 @@ async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
     require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
-    let mut run = spawn_fault_test(&folder, "16s", "kill-leader,power-loss-all")?;
+    let mut run = spawn_fault_test(&folder, "3", "16s", "kill-leader,power-loss-all")?;
     expect_successful_exit(&mut run).await?;
 
     let lines = read_recorded_history(&folder)?;
@@ -101,11 +106,26 @@ async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "needs root, loop devices and network namespaces"]
+async fn three_connected_voters_of_five_replace_a_leader_that_reaches_one_of_them() -> Result<()> {
+    require(SANDBOX_REQUIREMENTS)?;
+    let _serial = SERIAL_TEST_LOCK.lock().await;
+    let folder = TempDir::new()?;
+    let mut run = spawn_fault_test(&folder, "5", "12s", "strand-leader")?;
+    expect_successful_exit(&mut run).await?;
+    ensure!(
+        run.output().contains("served again after"),
+        "no write during the fault"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
 async fn fault_run_heals_active_fault_on_sigterm() -> Result<()> {
     require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
-    let mut run = spawn_fault_test(&folder, "1h", "pause-one,isolate-one")?;
+    let mut run = spawn_fault_test(&folder, "3", "1h", "pause-one,isolate-one")?;
     wait_for_fault(&run).await?;
     run.signal(Signal::TERM)?;
     expect_successful_exit(&mut run).await?;
@@ -126,7 +146,7 @@ async fn killed_fault_run_leaks_no_processes_devices_or_mounts() -> Result<()> {
     require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
-    let mut run = spawn_fault_test(&folder, "1h", "isolate-one")?;
+    let mut run = spawn_fault_test(&folder, "3", "1h", "isolate-one")?;
     wait_for_fault(&run).await?;
     let processes = process_tree(run.id())?;
     let devices = loop_devices(&processes)?;

@@ -3,10 +3,11 @@
 //!
 //! A seed determines the number of nodes, their speed, the workload and the faults, so the same seed gives the same
 //! trace. The invariants are checked after every step. At the end all faults are removed, the nodes must converge and
-//! serve requests within a minute, and the recorded client history is checked.
+//! serve requests within a minute, every connected majority must serve, and the recorded client history is checked.
 
 mod clients;
 mod common;
+mod connected_majority;
 mod faults;
 mod final_state;
 mod ledger;
@@ -263,22 +264,9 @@ impl SimulationRun<'_> {
     fn heal_and_verify(&mut self, faults: &mut FaultInjector) -> Result<()> {
         self.trace_event("all is healed");
         faults.heal(self)?;
-        // A node with a hung sync or a failed disk stops now and is restarted.
-        let end = self.sim.elapsed() + CONVERGENCE_TIMEOUT;
-        let quiet = self.sim.elapsed() + POST_FAULT_LOAD_DURATION;
-        while self.sim.elapsed() < quiet
-            || !self.world.all_nodes_serving()
-            || self.is_member_replacement_pending()
-            || !self.has_run_enough_operations()
-        {
-            ensure!(
-                self.sim.elapsed() < end,
-                "not within {CONVERGENCE_TIMEOUT:?} after all was healed: all nodes serve and agree, and {SUCCESSFUL_CLAIMS_MIN} claims \
-                 have got a block: {}",
-                self.world.describe_nodes()
-            );
-            faults.end_expired_faults(self)?;
-            self.step()?;
+        self.wait_until_healthy(faults)?;
+        if !self.world.scenario.kinds.is_empty() && !self.world.oracle.lock().is_restored() {
+            self.check_connected_majorities(faults)?;
         }
         self.world.oracle.lock().clients_stopped = true;
         let end = self.sim.elapsed() + CONVERGENCE_TIMEOUT;
@@ -301,6 +289,27 @@ impl SimulationRun<'_> {
         }
         self.world.oracle.lock().invariants.check_all_writes()?;
         self.record_and_check_final_state()
+    }
+
+    fn wait_until_healthy(&mut self, faults: &mut FaultInjector) -> Result<()> {
+        // A node with a hung sync or a failed disk stops now and is restarted.
+        let end = self.sim.elapsed() + CONVERGENCE_TIMEOUT;
+        let quiet = self.sim.elapsed() + POST_FAULT_LOAD_DURATION;
+        while self.sim.elapsed() < quiet
+            || !self.world.all_nodes_serving()
+            || self.is_member_replacement_pending()
+            || !self.has_run_enough_operations()
+        {
+            ensure!(
+                self.sim.elapsed() < end,
+                "not within {CONVERGENCE_TIMEOUT:?} after all was healed: all nodes serve and agree, and {SUCCESSFUL_CLAIMS_MIN} claims \
+                 have got a block: {}",
+                self.world.describe_nodes()
+            );
+            faults.end_expired_faults(self)?;
+            self.step()?;
+        }
+        Ok(())
     }
 
     /// Adds each node's final state to the history, and checks the whole history.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use super::clients::pools;
 use super::ledger::{DisasterRecoveryStage, PodAndTokenLedger};
@@ -32,6 +33,8 @@ pub(super) struct OracleState {
     /// The number of names generated so far.
     pub(super) names: u64,
     pub(super) replacement: Option<MemberReplacement>,
+    /// When the latest of the answered writes was sent.
+    pub(super) answered_write_sent_at: Duration,
     pub(super) acknowledged: u64,
     pub(super) claims: u64,
     pub(super) plan_changes: u64,
@@ -60,6 +63,7 @@ impl Oracle {
             last_known: BTreeMap::new(),
             names: 0,
             replacement: None,
+            answered_write_sent_at: Duration::ZERO,
             acknowledged: 0,
             claims: 0,
             plan_changes: 0,

@@ -20,6 +20,8 @@ pub struct SimulationStats {
     pub disk_failure_exits: u64,
     /// Clusters that were lost and restored from a backup.
     pub restores: u64,
+    /// Sets of broken links that left a majority connected, which then served.
+    pub connected_majorities: u64,
     /// Frames that were lost, came twice, or came late.
     pub frames: (u64, u64, u64),
     /// Operations that the state machine answered.
@@ -49,6 +51,7 @@ impl SimulationStats {
         self.snapshot_installs += other.snapshot_installs;
         self.disk_failure_exits += other.disk_failure_exits;
         self.restores += other.restores;
+        self.connected_majorities += other.connected_majorities;
         let (lost, twice, late) = other.frames;
         self.frames = (
             self.frames.0 + lost,
@@ -69,13 +72,14 @@ impl fmt::Display for SimulationStats {
         let (lost, twice, late) = self.frames;
         writeln!(
             f,
-            "{} elections, {} power losses, {} snapshots installed, {} nodes stopped by a failed disk, {} restores; \
-             frames: {lost} lost, {twice} twice, {late} late",
+            "{} elections, {} power losses, {} snapshots installed, {} nodes stopped by a failed disk, {} restores, \
+             {} connected majorities; frames: {lost} lost, {twice} twice, {late} late",
             self.elections,
             self.power_losses,
             self.snapshot_installs,
             self.disk_failure_exits,
-            self.restores
+            self.restores,
+            self.connected_majorities
         )?;
         writeln!(
             f,

@@ -33,6 +33,10 @@ fn simulation_keeps_invariants_and_is_deterministic() -> Result<()> {
         first.stats.generated > 0,
         "no generated command was accepted"
     );
+    ensure!(
+        first.stats.connected_majorities > 0,
+        "no set of broken links left a majority connected"
+    );
     let other = run_scenario(&Scenario::from_seed(SIMULATION_SEED + 1, duration))?;
     ensure!(
         first.trace != other.trace,

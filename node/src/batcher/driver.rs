@@ -164,6 +164,7 @@ impl BatcherDriver {
                         return;
                     }
                 }
+                () = self.dependencies.consensus.quorum_lost() => self.refuse_all(NotProposed::Late),
                 woken = self.wakeup.recv(), if open => open = woken.is_some(),
                 () = sleep_until(wake.max(Instant::now() + TIMER_RESOLUTION)) => {}
             }

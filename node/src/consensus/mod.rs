@@ -7,11 +7,13 @@
 //!    higher term. It may have replicated entries that its own disk lost, and the replicated clock restarts with the process.
 //! 3. Snapshots and log purges happen only when the node triggers them.
 //! 4. No read and no write relies on a lease for its safety. Leases only prevent needless elections.
+//! 5. A leader with a stalled disk, or one that cannot reach a quorum, sends no appends, so that the others can elect a new one.
 
 mod append_window;
 mod disk_stall;
 mod members;
 mod network;
+mod quorum_loss;
 mod read_index;
 pub(crate) mod route;
 mod start;
@@ -36,6 +38,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::network::SnapshotsInFlight;
+use self::quorum_loss::QuorumLossDetector;
 use crate::metrics::stages;
 use crate::peers::wire::{AppendReply, AppendRequest, PeerVoteRequest, VoteReply};
 
@@ -78,6 +81,7 @@ pub(crate) struct Consensus {
     raft: Raft<TypeConfig, Machine>,
     leadership: watch::Receiver<LeadershipStatus>,
     status: watch::Receiver<Arc<RaftStatus>>,
+    quorum: Arc<QuorumLossDetector>,
     snapshots_in_flight: Arc<SnapshotsInFlight>,
 }
 
@@ -103,6 +107,11 @@ impl Consensus {
     /// A receiver for changes of this node's Raft status.
     pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<RaftStatus>> {
         self.status.clone()
+    }
+
+    /// Resolves when this node leads but cannot reach a quorum. Requests should then fail, so that clients try another node.
+    pub(crate) async fn quorum_lost(&self) {
+        self.quorum.lost.notified().await;
     }
 
     /// The last index of the oldest snapshot that this node is sending to another: that one needs the
@@ -149,8 +158,14 @@ impl Consensus {
             .client_write_ff(payload, Some(responder))
             .await
             .map_err(|error| RaftStopped::new(&error))?;
+        let quorum = Arc::clone(&self.quorum);
         Ok(async move {
-            match written.await {
+            let written = tokio::select! {
+                biased;
+                written = written => written,
+                () = quorum.lost.notified() => return Err(ProposalFailure::OutcomeUnknown),
+            };
+            match written {
                 Ok(Ok(response)) => Ok(response.data),
                 // For an entry that it appended and later dropped, openraft returns `LogEntryDiscarded`.
                 Ok(Err(ClientWriteError::ForwardToLeader(_))) => Err(ProposalFailure::NotAppended),

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use super::Timers;
 use super::append_window::{AppendLink, AppendStreamError, send_appends};
 use super::disk_stall::DiskStallDetector;
+use super::quorum_loss::QuorumLossDetector;
 use crate::metrics::stages;
 use crate::peers::handshake::LinkKind;
 use crate::peers::snapshot::{self, SnapshotSendError};
@@ -46,6 +47,7 @@ pub(super) struct PeerNetworkFactory {
     pub(super) timers: Timers,
     pub(super) store: StoreControl,
     pub(super) disk: DiskStallDetector,
+    pub(super) quorum: Arc<QuorumLossDetector>,
     pub(super) snapshots_in_flight: Arc<SnapshotsInFlight>,
 }
 
@@ -87,6 +89,23 @@ impl PeerNetwork {
         self.factory.peers.get_or_create_link(&self.target, kind)
     }
 
+    /// The link for appends, unless this leader must be silent (invariant 5).
+    fn append_link(&self) -> Result<PeerLink, CallError> {
+        if self.factory.disk.is_stalled() {
+            return Err(CallError::NotSent("this node's disk is stalled".to_owned()));
+        }
+        let link = self.link(LinkKind::Raft);
+        if self.factory.quorum.is_cut_off() {
+            // A link reconnects only for a request. A pre-vote renews no lease, and its reply counts as contact.
+            let deadline = Instant::now() + self.factory.timers.heartbeat();
+            drop(link.start_call(&Request::WouldVote { last: None }, deadline));
+            return Err(CallError::NotSent(
+                "this leader cannot reach a quorum".to_owned(),
+            ));
+        }
+        Ok(link)
+    }
+
     async fn call_voter(&self, request: &Request, option: &RPCOption) -> RpcResult<Reply> {
         let deadline = Instant::now() + option.hard_ttl();
         let reply = self.link(LinkKind::Raft).call(request, deadline).await;
@@ -98,12 +117,9 @@ impl AppendLink for PeerNetwork {
     fn call(&self, append: AppendRequest) -> BoxFuture<'static, Result<AppendReply, CallError>> {
         let started = Instant::now();
         let (node, has_entries) = (self.target.node, !append.entries.is_empty());
-        let queued = if self.factory.disk.is_stalled() {
-            Err(CallError::NotSent("this node's disk is stalled".to_owned()))
-        } else {
-            self.link(LinkKind::Raft)
-                .start_call(&Request::Append(append), started + self.append_timeout)
-        };
+        let queued = self.append_link().and_then(|link| {
+            link.start_call(&Request::Append(append), started + self.append_timeout)
+        });
         async move {
             match queued?.await? {
                 Reply::Append(reply) => {
@@ -119,9 +135,8 @@ impl AppendLink for PeerNetwork {
     }
 
     fn notify(&self, append: AppendRequest) {
-        if !self.factory.disk.is_stalled() {
+        if let Ok(link) = self.append_link() {
             let deadline = Instant::now() + self.factory.timers.heartbeat();
-            let link = self.link(LinkKind::Raft);
             // If it is lost, the next append or heartbeat carries the commit index.
             drop(link.send_oneway(&Request::Append(append), deadline));
         }

@@ -1,12 +1,14 @@
 //! Starts openraft, with the tasks that run next to it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::{Config, Raft, SnapshotPolicy};
+use tokio::sync::Notify;
 
 use super::disk_stall::DiskStallDetector;
 use super::network::PeerNetworkFactory;
+use super::quorum_loss::QuorumLossDetector;
 use super::{Consensus, RaftStopped, Timers, status};
 use crate::peers::PeerLinkRegistry;
 
@@ -33,21 +35,31 @@ impl Consensus {
             syncs: log.sync_monitor(),
             timers,
         };
+        let quorum = Arc::new(QuorumLossDetector {
+            node_id,
+            timers,
+            peers: Arc::clone(&peers),
+            status: OnceLock::new(),
+            lost: Notify::new(),
+        });
         let networks = PeerNetworkFactory {
             peers,
             timers,
             store,
             disk: disk.clone(),
+            quorum: Arc::clone(&quorum),
             snapshots_in_flight: Arc::clone(&snapshots_in_flight),
         };
         let raft = Raft::new(node_id, Arc::new(config), networks, log, machine)
             .await
             .map_err(|error| RaftStopped::new(&error))?;
         let (publisher, leadership, status) = status::status_publisher(raft.metrics());
+        quorum.status.get_or_init(|| status.clone());
         let consensus = Consensus {
             raft,
             leadership,
             status,
+            quorum: Arc::clone(&quorum),
             snapshots_in_flight,
         };
         let tasks = async move {
@@ -55,6 +67,7 @@ impl Consensus {
                 biased;
                 () = publisher => {}
                 never = disk.warn_of_stalls() => match never {},
+                never = quorum.announce_losses() => match never {},
             }
         };
         Ok((consensus, tasks))

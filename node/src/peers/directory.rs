@@ -114,6 +114,15 @@ impl PeerLinkRegistry {
             .max()
     }
 
+    /// When a peer was last heard on the link that carries appends.
+    pub(crate) fn last_raft_contact(&self, node: u64) -> Option<Instant> {
+        self.links
+            .lock()
+            .get(&(node, LinkKind::Raft))?
+            .link
+            .last_contact()
+    }
+
     /// The details from a peer's last handshake.
     pub(crate) fn peer_node_info(&self, node: u64) -> Option<NodeInfo> {
         let links = self.links.lock();

@@ -38,7 +38,7 @@ const RECONNECT_BACKOFF_RANGE: (Duration, Duration) =
 /// Pause after a refusal, which only a person or a change of the membership can end.
 const REDIAL_DELAY_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 /// The ping interval.
-const PING_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 /// Longest silence.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -28,7 +28,7 @@ pub(crate) use connection::{
     DialError, LocalIdentity, PeerTarget, probe_member, probe_node_identity,
 };
 pub(crate) use directory::PeerLinkRegistry;
-pub(crate) use link::{CallError, PeerLink};
+pub(crate) use link::{CallError, PING_INTERVAL, PeerLink};
 pub(crate) use server::PeerServer;
 pub(crate) use service::{PeerHandlerFuture, PeerRequestHandler, SnapshotSink};
 

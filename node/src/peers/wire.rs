@@ -274,7 +274,7 @@ pub(crate) enum NotProposed {
     NotLeader,
     /// Its queue is full.
     TooBusy,
-    /// Its deadline has passed.
+    /// Its deadline has passed, or the leader cannot reach a quorum.
     Late,
     /// The command is too large for an entry.
     TooLarge {

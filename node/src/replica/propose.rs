@@ -130,16 +130,15 @@ impl ReplicaInner {
         envelope: &Envelope,
         deadline: Instant,
     ) -> Result<CommandResponse, ProposalError> {
-        let not_leader = ProposalError::NotProposed(NotProposed::NotLeader);
         let point = self
             .read_index
             .next_read_index(deadline)
             .await
-            .ok_or(not_leader)?;
+            .ok_or(ProposalError::NotProposed(NotProposed::Late))?;
         if point.leader != self.local.node_id()
             || !self.wait_until_applied(point.index, deadline).await
         {
-            return Err(not_leader);
+            return Err(ProposalError::NotProposed(NotProposed::NotLeader));
         }
         let answer = self.applied.dry_run(envelope);
         Ok(CommandResponse {

@@ -82,7 +82,12 @@ impl ReadIndexTask {
             loop {
                 // The request is sent after these readers arrived, so it serves them too.
                 waiting.extend(std::iter::from_fn(|| self.arriving.try_recv().ok()));
-                if let Some(point) = self.run_round().await {
+                let round = tokio::select! {
+                    biased;
+                    round = self.run_round() => round,
+                    () = self.consensus.quorum_lost() => break,
+                };
+                if let Some(point) = round {
                     // The reader may have been cancelled.
                     for ask in waiting {
                         ask.send(point).ok();

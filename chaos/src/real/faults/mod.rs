@@ -56,6 +56,8 @@ pub enum FaultKind {
     OneWayOut,
     /// Partition the nodes into overlapping majorities
     Bridge,
+    /// Leave the leader one follower short of a quorum, while a majority stays connected; of five nodes, kill one
+    StrandLeader,
     /// Delay the traffic between nodes
     SlowNetwork,
     /// Stall one direction of the traffic between nodes for seconds
@@ -157,6 +159,7 @@ impl Testbed {
             | FaultKind::OneWayIn
             | FaultKind::OneWayOut
             | FaultKind::Bridge => partitions::inject_partition(self, kind).await?,
+            FaultKind::StrandLeader => partitions::strand_leader(self).await?,
             FaultKind::SlowNetwork | FaultKind::StalledNetwork | FaultKind::ClosedConnections => {
                 network::inject_network_fault(self, kind).await?;
             }
@@ -221,13 +224,18 @@ impl Testbed {
         }
     }
 
-    /// Waits until a write that is sent from now on is acknowledged.
+    /// Waits until a write that is sent from now on is acknowledged. Call it only while a majority is connected.
     async fn wait_for_next_write(&self) {
         let since = self.recorder.now_us();
         if let Some(served) = self.wait_for_write_since(since).await {
             let after = format_seconds(served - since);
             self.recorder
                 .print_progress(&format!("  served again after {after} s"));
+        } else {
+            let what = format!(
+                "no write was acknowledged for {WRITES_RESUME_TIMEOUT:?} though a majority is connected"
+            );
+            self.recorder.report_violation(&what);
         }
     }
 

@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::Result;
 use rand::Rng;
+use rand::seq::SliceRandom;
 
 use super::{FaultKind, Testbed};
 use crate::real::firewall::{self, FirewallRules};
@@ -24,6 +25,28 @@ pub(super) async fn inject_partition(testbed: &mut Testbed, kind: FaultKind) -> 
     for id in shape.rules.keys() {
         firewall::clear_firewall_rules(*id)?;
     }
+    testbed.record_fault_end();
+    Ok(())
+}
+
+/// Cuts the leader off from two followers. Of five nodes, it also kills one, so the majority needs the vote of the follower that
+/// still hears the leader.
+pub(super) async fn strand_leader(testbed: &mut Testbed) -> Result<()> {
+    let leader = testbed.wait_for_leader().await?;
+    let mut followers = testbed.nodes_other_than(leader);
+    followers.shuffle(&mut testbed.random);
+    let (cut_off, killed) = (&followers[..2], followers.get(3..).unwrap_or_default());
+    testbed.cluster.kill_nodes(killed)?;
+    firewall::apply_firewall_rules(
+        leader,
+        &FirewallRules::isolate_from(node_addresses(cut_off)),
+    )?;
+    let how = format!("from {cut_off:?}, with {killed:?} killed");
+    testbed.record_fault_start(FaultKind::StrandLeader, &[leader], &how);
+    testbed.wait_for_next_write().await;
+    testbed.sleep_random_ms(300..1_500).await;
+    firewall::clear_firewall_rules(leader)?;
+    testbed.cluster.start_nodes(killed)?;
     testbed.record_fault_end();
     Ok(())
 }

@@ -111,20 +111,16 @@ impl SimClient {
             },
         };
         let envelope = self.next_envelope(command);
-        Ok(
-            match self.replica.propose(envelope, RESPONSE_TIMEOUT).await {
-                Ok(proposed) => CallResult::Ok(to_history_reply(op, proposed.answer)?),
-                Err(error @ ProposeError::OutcomeUnknown) => CallResult::Unknown(error.to_string()),
-                Err(error @ (ProposeError::TooLarge { .. } | ProposeError::NotActive { .. })) => {
-                    bail!("{op:?}: {error}")
-                }
-                Err(
-                    error @ (ProposeError::TooBusy
-                    | ProposeError::NoLeader
-                    | ProposeError::Stopping),
-                ) => CallResult::Fail(error.to_string()),
-            },
-        )
+        Ok(match self.propose(envelope).await {
+            Ok(proposed) => CallResult::Ok(to_history_reply(op, proposed.answer)?),
+            Err(error @ ProposeError::OutcomeUnknown) => CallResult::Unknown(error.to_string()),
+            Err(error @ (ProposeError::TooLarge { .. } | ProposeError::NotActive { .. })) => {
+                bail!("{op:?}: {error}")
+            }
+            Err(
+                error @ (ProposeError::TooBusy | ProposeError::NoLeader | ProposeError::Stopping),
+            ) => CallResult::Fail(error.to_string()),
+        })
     }
 
     async fn read_and_check_freshness(

@@ -14,10 +14,11 @@ use allocator::answer::Answer;
 use allocator::command::{Command, Envelope};
 use allocator::prefix::Family;
 use anyhow::{Result, bail, ensure};
-use node::replica::{ProposeError, Replica};
+use node::replica::{ProposeError, Proposed, Replica};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::common::simulated_time;
 use super::oracle::Oracle;
 use crate::fuzz::commands;
 
@@ -129,7 +130,7 @@ impl SimClient {
         };
         for command in [first].into_iter().chain(rest) {
             let envelope = self.next_envelope(command);
-            match self.replica.propose(envelope, RESPONSE_TIMEOUT).await {
+            match self.propose(envelope).await {
                 Ok(proposed) => ensure!(proposed.answer.result.is_ok(), "{:?}", proposed.answer),
                 Err(_) => return Ok(false),
             }
@@ -155,7 +156,7 @@ impl SimClient {
     ) -> Result<Option<Answer>> {
         let mut envelope = self.next_envelope(command);
         envelope.credential = token.map(hosts::token_credential).or(envelope.credential);
-        let proposed = self.replica.propose(envelope, RESPONSE_TIMEOUT).await;
+        let proposed = self.propose(envelope).await;
         let mut oracle = self.oracle.lock();
         match proposed {
             Ok(proposed) => {
@@ -170,6 +171,14 @@ impl SimClient {
             Err(_) => oracle.not_proposed += 1,
         }
         Ok(None)
+    }
+
+    async fn propose(&self, envelope: Envelope) -> Result<Proposed, ProposeError> {
+        let sent_at = simulated_time();
+        let proposed = self.replica.propose(envelope, RESPONSE_TIMEOUT).await?;
+        let latest = &mut self.oracle.lock().answered_write_sent_at;
+        *latest = sent_at.max(*latest);
+        Ok(proposed)
     }
 
     /// Wraps a command with a unique source, which identifies it in its events.

@@ -138,8 +138,9 @@ fn member_warning(member: &Member, cluster: &Cluster, has_quorum: bool) -> Optio
         let replace = has_quorum
             .then(|| format!(" If its disk or machine is lost: ipamctl cluster replace {id}"));
         return Some(format!(
-            "Node {id} has not responded for {}: check that it is running, and check its log.{}",
+            "Node {id} has not responded for {}: check that it is running and that node {} can reach it, and check its log.{}",
             age::span(ms / 1_000),
+            cluster.node,
             replace.unwrap_or_default()
         ));
     }
@@ -245,7 +246,7 @@ mod tests {
             4    learner   10.0.0.4:7401   -         3m20s ago   version 2   -         -
 
             Two voters: if either is lost, nothing can be written. Add a third.
-            Node 4 has not responded for 3m20s: check that it is running, and check its log. If its disk or machine is lost: ipamctl cluster replace 4
+            Node 4 has not responded for 3m20s: check that it is running and that node 1 can reach it, and check its log. If its disk or machine is lost: ipamctl cluster replace 4
 
             Cluster:  not formed yet
             Leader:   none, term 3

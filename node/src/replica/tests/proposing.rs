@@ -10,7 +10,7 @@ use super::cluster::{
     is_tenant_not_found, parse_name, test_envelope,
 };
 use crate::batcher::COMMAND_BYTES_MAX;
-use crate::replica::ProposeError;
+use crate::replica::{Consistency, ProposeError, ReadError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_claim_returns_same_block_on_every_node() {
@@ -173,4 +173,39 @@ async fn leader_without_a_quorum_proposes_nothing() {
     cluster.wait_until_all_ready().await;
     let block = cluster.claim_block(leader, "a").await;
     assert_eq!(cluster.claim_block(leader, "a").await, block);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_without_a_quorum_fails_requests_before_their_deadline_and_serves_again() {
+    let mut cluster = TestCluster::start_new(3).await;
+    cluster.create_tenant_and_pool().await;
+    let leader = cluster.leader().await;
+    (1..=3)
+        .filter(|id| *id != leader)
+        .for_each(|id| cluster.kill(id));
+    let (replica, deadline) = (cluster.replica(leader), Duration::from_hours(1));
+    let claim = |name| test_envelope(create_claim_command("t", "p", name));
+    let requests = async {
+        // It may have entered the log, or even reached a follower.
+        drop(replica.propose(claim("a"), deadline).await);
+        let read = replica
+            .read_ready(Consistency::Linearizable, deadline)
+            .await;
+        assert!(matches!(read, Err(ReadError::NoLeader)), "{read:?}");
+        let write = replica.propose(claim("b"), deadline).await;
+        assert!(matches!(write, Err(ProposeError::NoLeader)), "{write:?}");
+        let dry_run = replica.dry_run(claim("b"), deadline).await;
+        assert!(
+            matches!(dry_run, Err(ProposeError::NoLeader)),
+            "{dry_run:?}"
+        );
+    };
+    tokio::time::timeout(Duration::from_mins(1), requests)
+        .await
+        .expect("no request waits for its deadline");
+
+    let follower = leader % 3 + 1;
+    cluster.start(follower).await;
+    cluster.wait_until_ready(follower).await;
+    cluster.claim_block(leader, "b").await;
 }

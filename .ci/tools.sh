@@ -7,6 +7,12 @@ skip() {
     echo "$1: $2" >>"${IPAM_CI_SKIPS:-/dev/null}"
 }
 
+# Makes pytest refuse a word of -k or -m that matches no test, and an empty range of seeds. Call it in the workspace's root.
+check_pytest_filters() {
+    export PYTHONPATH=$PWD/.ci${PYTHONPATH:+:$PYTHONPATH}
+    export PYTEST_ADDOPTS="-p pytest_filters -o empty_parameter_set_mark=fail_at_collect ${PYTEST_ADDOPTS:-}"
+}
+
 # Prints those of the arguments, each PROGRAM or PROGRAM:PACKAGE, that are not installed. A path stands for any file.
 missing_programs() {
     local pair

@@ -149,12 +149,13 @@ def run_locally(work, options):
         sys.exit("error: the local cluster needs root; --kubeconfig uses another cluster")
     if not (tools / "bin" / "helm").exists() and not shutil.which("micromamba"):
         sys.exit("error: Kubernetes and Helm are installed from conda-forge by micromamba, which is missing")
-    good = True
+    good, has_run = True, False
     for suite, names in options.cases.items():
         flags, kind, _, _ = SUITES[suite]
         if "--control-plane-only" not in flags and not Path("/sys/fs/cgroup/memory").is_dir():
             skip(f"[kernel] Kubernetes suite {suite}: kubelets need cgroup v1")
             continue
+        has_run = True
         say(f"--- {suite}")
         (folder := work / suite).mkdir()
         context = Context(folder, options.programs, Path(options.before or BEFORE), Reader(folder, options.programs),
@@ -173,6 +174,9 @@ def run_locally(work, options):
                 if options.pause:
                     say(f"the cluster stays until you interrupt this: export PATH={folder}/cluster/bin:$PATH")
                     signal.pause()
+    # .ci/run and .ci/long judge the skips themselves.
+    if not has_run and "IPAM_CI_SKIPS" not in os.environ:
+        sys.exit("error: none of the selected suites can run on this host")
     return good
 
 
@@ -251,6 +255,8 @@ def parse():
     options = parser.parse_args()
     if options.image and not options.kubeconfig:
         parser.error("--image needs --kubeconfig")
+    if sum(map(bool, [options.selected or options.kubeconfig, options.quick, options.compose])) > 1:
+        parser.error("--quick, --compose and a choice of suites or of a cluster exclude each other")
 
     default = ["manifests"] if options.kubeconfig else QUICK if options.quick else SUITES
     options.cases = {}

@@ -123,6 +123,7 @@ def comparison(cluster, visit, tenant, tmp_path):
 
 
 def assert_all_agree(comparison, tables, tolerated=()):
+    assert tables, "no table is selected"
     failures = []
     for kind, file in tables:
         try:

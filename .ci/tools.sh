@@ -42,7 +42,9 @@ install_from_debian() {
     mapfile -t missing < <(missing_programs "$@")
     if ((${#missing[@]} > 0)); then
         apt-get update -qq || true
-        DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]##*:}" >/dev/null || true
+        # A parallel step may be installing, too.
+        DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 \
+            "${missing[@]##*:}" >/dev/null || true
     fi
     require_programs "$@"
 }
@@ -70,6 +72,12 @@ unpack_from_debian_suite() {
         -o Dir::Cache="$prefix/apt" -o Dir::Etc::SourceList="$prefix/apt/sources.list" -o Dir::Etc::SourceParts=-)
     mkdir -p "$prefix"/apt/{lists,archives}/partial
     mirror=$(apt-get indextargets 'Label: Debian' | awk '/^Repo-URI:/ && !seen++ {print $2}')
+    if [[ -z $mirror ]]; then
+        # Ubuntu's apt knows neither a mirror of Debian nor its keys.
+        local keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+        install_from_debian debootstrap "$keyring:debian-archive-keyring"
+        mirror="[signed-by=$keyring] $(grep -m 1 -oP '^\s*DEF_MIRROR="\K[^"]*/debian' /usr/sbin/debootstrap)"
+    fi
     printf 'deb %s %s main\n' "$mirror" "${suite%-backports}" "$mirror" "$suite" | uniq >"$prefix/apt/sources.list"
     "${apt[@]}" update
     "${apt[@]}" install --download-only --no-install-recommends --target-release "$suite" "$package"

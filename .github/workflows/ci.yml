@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -21,13 +22,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - name: Install the toolchain of rust-toolchain.toml
-        run: rustup toolchain install
-      - name: Provide Compose as docker-compose
-        run: |
-          printf '#!/bin/sh\nexec docker compose "$@"\n' | sudo install /dev/stdin /usr/local/bin/docker-compose
+          # The upgrade tests build the previous release from its commit.
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
       # As root with CI=true, a skipped check fails the job.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" IPAM_TESTS_FULL=1 .ci/run ${{ matrix.part }}

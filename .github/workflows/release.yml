@@ -1,6 +1,6 @@
 name: Release
 
-# A manual run builds and checks the files, and publishes nothing. CONTRIBUTING.md lists the secrets.
+# A manual run tests, builds and checks the files, and publishes nothing. CONTRIBUTING.md lists the secrets.
 on:
   push:
     tags: ["v*"]
@@ -30,6 +30,10 @@ jobs:
           grep -Fx "version = \"$version\"" Cargo.toml
           grep -Fx "appVersion: $version" deploy/helm/ipamd/Chart.yaml
           grep -F "## $version" CHANGELOG.md
+
+  tests:
+    needs: version
+    uses: ./.github/workflows/ci.yml
 
   linux:
     needs: version
@@ -80,7 +84,7 @@ jobs:
 
   publish:
     if: github.event_name == 'push'
-    needs: [linux, macos]
+    needs: [tests, linux, macos]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -29,7 +29,7 @@ from checks.pod_network import PodNetwork
 from checks.pod_network_reinstall import GrownNetwork, SecondaryNetworks
 from checks.pod_network_roll_call import RollCall
 from checks.pod_network_years import DualStack, Growth, Ipv6Only, Reinstallation, Renewal
-from checks.rendered import RenderedPodNetwork, RenderedStatefulSet
+from checks.rendered import RenderedFirstPolicy, RenderedPodNetwork, RenderedStatefulSet
 from checks.requests import Failed, NotPossible
 from compose import Compose
 from elsewhere import Elsewhere
@@ -89,6 +89,7 @@ SUITES = {
     ),
     "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing", "aggregating"]),
     "rendered": (["--no-pod-network"], RenderedPodNetwork, ["installing"], ["refusing_changes", "growing"]),
+    "first-policy": (["--no-pod-network"], RenderedFirstPolicy, ["installing"], []),
     "replicas": ([], RenderedStatefulSet, ["installing"], ["refusing_changes", "shrinking", "keeping_addresses"]),
     "manifests": (
         [],
@@ -246,7 +247,7 @@ def parse():
         default=WORKSPACE / "target" / "release",
         help="folder with ipamd, ipamctl, ipam-cni and ipam-kube [default: target/release of the workspace]",
     )
-    parser.add_argument("--before", help="folder with the binaries of 0.4.0; with --kubeconfig the name of its image")
+    parser.add_argument("--before", help="folder with the binaries of 0.5.0; with --kubeconfig the name of its image")
     parser.add_argument("--tools", type=path, help="install Kubernetes and Helm there, and keep them for the next run")
     parser.add_argument("--pause", action="store_true", help="keep the cluster running after a failure")
     parser.add_argument("--compose", action="store_true", help="containers of ../../compose.yaml by Docker, no pods")

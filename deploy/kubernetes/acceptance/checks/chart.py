@@ -21,9 +21,9 @@ from .installation import (
     nightly_backup,
     secret,
 )
+from .pod_network_years import PREVIOUS
 from .requests import Endpoint, NotPossible
 
-PREVIOUS = "0.4.0"
 ROLLOUT = ("rollout", "status", "statefulset/ipamd", f"--timeout={2 * PATIENCE}s")
 
 

@@ -28,7 +28,7 @@ from .installation import (
 from .pod_record import addresses_in_use, check_record, check_ring, pod_ips
 from .requests import Failed, NotPossible
 
-PREVIOUS, PREVIOUS_COMMIT = "0.4.0", "320dfa18a2e8755937ee82b85ce3da989990c47f"
+PREVIOUS, PREVIOUS_COMMIT = "0.5.0", "45e035100d6ab091bd8be7a8e19075df8d989882"
 WEB = {f"web-{node[-1]}": node for node in NODES}
 TIMEOUT = f"--timeout={PATIENCE}s"
 SMALL_RANGE = ("podNetwork.cidr=10.244.1.128/25", "podNetwork.blockLength=28")

@@ -2,6 +2,7 @@
 
 import json
 import re
+from pathlib import Path
 
 import images
 from kube import CHART, CHECKOUT, NAMESPACE, NODES, Word, get, helm_upgrade, kubectl, on, refused, run
@@ -24,6 +25,8 @@ from .pod_network_years import PREVIOUS, PREVIOUS_COMMIT, TIMEOUT, WEB
 from .pod_record import check_record, check_ring
 from .requests import Failed
 
+# The last release without the hook's check of the values, and without the admission policy.
+BEFORE_PREFLIGHT, BEFORE_PREFLIGHT_COMMIT = "0.4.0", "320dfa18a2e8755937ee82b85ce3da989990c47f"
 APPLY = ("kubectl", "--namespace", NAMESPACE, "apply", "--filename=-")
 LEVEL = "pod-security.kubernetes.io/enforce"
 KINDS = (
@@ -58,26 +61,14 @@ class Rendered:
 
 class RenderedPodNetwork(Rendered):
     def installing(self) -> str:
-        """`kubectl apply` installs the previous release; pods start although the upgrade names another tenant"""
-        work, chart = self._context.work, CHART
-        if (self._context.before / "ipam-kube").exists():
-            images.load_ipamd(self._context.before, f"{REPOSITORY}:{PREVIOUS}")
-            run("git", "-C", CHECKOUT, "archive", f"--output={work}/previous.tar", PREVIOUS_COMMIT, "deploy")
-            run("tar", "-C", work, "-xf", work / "previous.tar")
-            chart = work / "deploy/helm/ipamd"
-        run(*APPLY, stdin=_render(POD_NETWORK, chart))
-        expect(_job_succeeds("ipamd-setup"), True, "the setup")
-        self._ipamd = endpoint(NODES["node-1"])
-        start_pods(WEB)
-        if chart == CHART:
+        """`kubectl apply` installs the previous release, and upgrades it"""
+        if not (self._context.before / "ipam-kube").exists():
+            self._install(CHART)
             return "without an upgrade: the previous binaries are missing"
-        # No admission policy exists yet.
-        _delete_jobs()
-        run(*APPLY, stdin=_render(f"{POD_NETWORK},cni.tenant=other"))
-        _await_rollouts()
-        self._check_network("upgraded")
+        self._install_release(PREVIOUS, PREVIOUS_COMMIT, self._context.before)
         self._apply_as_documented(POD_NETWORK)
         _await_rollouts()
+        self._check_network("upgraded")
         return PREVIOUS
 
     def refusing_changes(self) -> None:
@@ -99,9 +90,36 @@ class RenderedPodNetwork(Rendered):
         expect(pool["status"]["allocatedCIDRs"], ["10.244.0.0/15"], "the range")
         self._check_network("grown")
 
+    def _install_release(self, version: str, commit: str, binaries: Path) -> None:
+        work = self._context.work
+        images.load_ipamd(binaries, f"{REPOSITORY}:{version}")
+        run("git", "-C", CHECKOUT, "archive", f"--output={work}/previous.tar", commit, "deploy")
+        run("tar", "-C", work, "-xf", work / "previous.tar")
+        self._install(work / "deploy/helm/ipamd")
+
+    def _install(self, chart: Path) -> None:
+        run(*APPLY, stdin=_render(POD_NETWORK, chart))
+        expect(_job_succeeds("ipamd-setup"), True, "the setup")
+        self._ipamd = endpoint(NODES["node-1"])
+        start_pods(WEB)
+
     def _check_network(self, name: str) -> None:
         check_ring(*WEB, *start_pods({f"{name}-{node}": node for node in NODES}))
         check_record(self._ipamd)
+
+
+class RenderedFirstPolicy(RenderedPodNetwork):
+    def installing(self) -> str:
+        """Pods start although an upgrade from a release without the admission policy names another tenant"""
+        binaries = Path(run(CHECKOUT / ".ci/released", BEFORE_PREFLIGHT).strip())
+        self._install_release(BEFORE_PREFLIGHT, BEFORE_PREFLIGHT_COMMIT, binaries)
+        _delete_jobs()
+        run(*APPLY, stdin=_render(f"{POD_NETWORK},cni.tenant=other"))
+        _await_rollouts()
+        self._check_network("upgraded")
+        self._apply_as_documented(POD_NETWORK)
+        _await_rollouts()
+        return BEFORE_PREFLIGHT
 
 
 class RenderedStatefulSet(Rendered):
@@ -115,7 +133,7 @@ class RenderedStatefulSet(Rendered):
         """Fewer replicas than members, a pod network, and agents that Pod Security forbids change nothing"""
         before = _installed()
         refused("node 2 is still a member", *helm_upgrade("replicas=1"))
-        refused("run `kubectl scale` first", *helm_upgrade("replicas=1", f"image.tag={PREVIOUS}"))
+        refused("run `kubectl scale` first", *helm_upgrade("replicas=1", f"image.tag={BEFORE_PREFLIGHT}"))
         expect(_installed(), before, "the objects")
         _check_refusal(f"{self.values},replicas=1", "node 2 is still a member")
         _check_refusal(f"{POD_NETWORK},backup.enabled=true", "podNetwork.enabled cannot be changed")

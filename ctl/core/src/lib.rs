@@ -13,3 +13,4 @@ pub mod progress;
 pub mod sanitize;
 pub mod settings;
 pub mod values;
+mod yaml;

@@ -35,8 +35,7 @@ impl EditorDraft {
     pub(super) fn write_temp_file(kind: Kind, name: &str, shown: &Value) -> Result<Self, CliError> {
         let mut shown = shown.as_object().cloned().unwrap_or_default();
         shown.remove("status");
-        let text = serde_saphyr::to_string(&shown)
-            .map_err(|error| CliError::File(format!("cannot write YAML: {error}")))?;
+        let text = output::yaml(&shown)?;
         let path = env::temp_dir().join(safe_temp_file_name(kind.word(), name, process::id()));
         let mut new = OpenOptions::new();
         new.write(true).create_new(true);

@@ -34,7 +34,7 @@ pub fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
                 .map_err(|_| add_copy_paste_hint("JSON", text, &error.to_string()))?,
         }
     } else {
-        from_yaml(text).map_err(|error| add_copy_paste_hint("YAML", text, &error.to_string()))?
+        from_yaml(text).map_err(|error| add_copy_paste_hint("YAML", text, &error))?
     };
     // Skip empty documents, such as the one after a final `---`.
     let trees = trees.into_iter().filter(|tree| !tree.0.is_null());

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::text;
 use crate::failure::CliError;
+use crate::yaml;
 
 /// The entries of a file. `validate` validates an entry; if one is invalid, the whole file is refused.
 pub fn read(
@@ -28,7 +29,7 @@ pub fn read(
 fn parse_plain_list_lines(text: &str) -> Result<Vec<(usize, String)>, String> {
     if text.trim_start().starts_with('[') {
         // The YAML parser reads JSON arrays too, and arrays without quotes.
-        let entries: Vec<String> = serde_saphyr::from_str(text)
+        let entries: Vec<String> = yaml::parse_one(text)
             .map_err(|error| format!("it begins with [ and is not an array of strings: {error}"))?;
         // Line numbers mean nothing in JSON.
         return Ok(entries.into_iter().map(|entry| (1, entry)).collect());

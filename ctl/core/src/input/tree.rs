@@ -5,24 +5,11 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// The parser options: YAML 1.2, in which `no` and `on` are strings. The file size is unlimited, but alias expansion is bounded.
-fn yaml_parser_options() -> serde_saphyr::Options {
-    serde_saphyr::options! {
-        strict_booleans: true,
-        // `Tree` refuses duplicates, with our own message.
-        duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins,
-        budget: serde_saphyr::budget! {
-            max_documents: usize::MAX,
-            max_events: usize::MAX,
-            max_nodes: usize::MAX,
-            max_total_scalar_bytes: usize::MAX,
-        },
-    }
-}
+use crate::yaml;
 
 /// Parses every document of a YAML text.
-pub fn from_yaml(text: &str) -> Result<Vec<Tree>, serde_saphyr::Error> {
-    serde_saphyr::from_multiple_with_options(text, yaml_parser_options())
+pub fn from_yaml(text: &str) -> Result<Vec<Tree>, String> {
+    yaml::parse_all(text)
 }
 
 /// A JSON value without duplicate keys.

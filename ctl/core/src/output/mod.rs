@@ -230,8 +230,7 @@ fn to_pretty_json<T: Serialize>(item: &T) -> Result<String, CliError> {
 
 /// A document as YAML.
 pub fn yaml<T: Serialize>(item: &T) -> Result<String, CliError> {
-    serde_saphyr::to_string(item)
-        .map_err(|error| CliError::File(format!("cannot write YAML: {error}")))
+    crate::yaml::write(item).map_err(|error| CliError::File(format!("cannot write YAML: {error}")))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub struct Proxy {
     pub http: Option<String>,
     /// The proxy for `https` URLs.
     pub https: Option<String>,
-    /// The domains, addresses and CIDRs that are reached directly, separated by commas.
+    /// The domains, addresses and CIDRs that are reached directly, separated by commas. A domain or an address may have a port.
     pub exceptions: String,
 }
 
@@ -36,6 +36,31 @@ impl Proxy {
     /// Whether any request may go through a proxy.
     pub fn is_set(&self) -> bool {
         self.http.is_some() || self.https.is_some()
+    }
+
+    /// The exceptions that apply to the port of a URL, without their ports, which the HTTP libraries do not know.
+    pub fn exceptions_for(&self, url: &Uri) -> String {
+        let default_port = if url.scheme_str() == Some("https") {
+            443
+        } else {
+            80
+        };
+        let port = url.port_u16().unwrap_or(default_port);
+        let hosts = self
+            .exceptions
+            .split(',')
+            .map(str::trim)
+            .filter_map(|entry| {
+                match entry.rsplit_once(':') {
+                    // An IPv6 address has a port only after brackets.
+                    Some((host, stated)) if host.ends_with(']') || !host.contains(':') => {
+                        (stated.is_empty() || stated.parse() == Ok(port)).then_some(host)
+                    }
+                    _ => Some(entry),
+                }
+            });
+        let hosts = hosts.map(|host| host.trim_matches(['[', ']']));
+        hosts.collect::<Vec<_>>().join(",")
     }
 
     fn from_environment(value_of: impl Fn(&str) -> Option<String>) -> Result<Self, InvalidProxy> {

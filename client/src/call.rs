@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use api::headers;
-use reqwest::NoProxy;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use serde::de::DeserializeOwned;
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::endpoints::EndpointSchedule;
 use crate::error::{unexpected_response_error, unknown_outcome_error};
+use crate::proxy::proxy_route;
 use crate::request::{Request, RetrySafety};
 use crate::retry::{AttemptResult, RetryDecision, decide_retry};
 use crate::timeout_error::AttemptFailureTracker;
@@ -61,13 +61,8 @@ impl SharedClientState {
             .connect_timeout(options.connect_timeout.saturating_mul(hops))
             .tcp_nodelay(true)
             .default_headers(headers);
-        let routes = [
-            proxy.http.as_deref().map(reqwest::Proxy::http),
-            proxy.https.as_deref().map(reqwest::Proxy::https),
-        ];
-        for route in routes.into_iter().flatten() {
-            let route = route.map_err(|error| InvalidOptions::Http(error.without_url()))?;
-            http = http.proxy(route.no_proxy(NoProxy::from_string(&proxy.exceptions)));
+        if proxy.is_set() {
+            http = http.proxy(proxy_route(proxy)?);
         }
         let http = trust.configure_client(http, is_secure)?;
         let http = http.build().map_err(InvalidOptions::Http)?;

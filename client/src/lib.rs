@@ -10,6 +10,7 @@ mod error;
 mod operations;
 mod options;
 mod pager;
+mod proxy;
 mod request;
 mod retry;
 mod stream;

@@ -151,7 +151,7 @@ pub(crate) fn read_secret_file(path: &Path) -> Result<String, FetchError> {
 pub(crate) struct HttpFetcher {
     tls: Arc<rustls::ClientConfig>,
     token: Option<String>,
-    proxy: Option<Matcher>,
+    proxy: Proxy,
 }
 
 impl fmt::Debug for HttpFetcher {
@@ -166,7 +166,7 @@ impl HttpFetcher {
         Ok(Self {
             tls: client_config_with_ca(authority).map_err(FetchError::Authorities)?,
             token: token.map(read_secret_file).transpose()?,
-            proxy: None,
+            proxy: Proxy::default(),
         })
     }
 
@@ -175,21 +175,20 @@ impl HttpFetcher {
         Self {
             tls,
             token: None,
-            proxy: None,
+            proxy: Proxy::default(),
         }
     }
 
     /// The same client with a proxy for https URLs. An http URL is trusted only because it is on this host, so it stays direct.
     pub(crate) fn with_proxy(self, proxy: &Proxy) -> Self {
-        let matcher = |url: &String| Matcher::builder().https(url).no(&proxy.exceptions).build();
         Self {
-            proxy: proxy.https.as_ref().map(matcher),
+            proxy: proxy.clone(),
             ..self
         }
     }
 
     pub(crate) fn has_proxy(&self) -> bool {
-        self.proxy.is_some()
+        self.proxy.https.is_some()
     }
 
     /// The document at a URL, following redirects to https. The token is sent to `trusted` only.
@@ -312,7 +311,13 @@ impl HttpFetcher {
 
     /// A connection to the host and port of `uri`. Through a proxy it is a tunnel, so TLS still ends at that host.
     async fn connect(&self, uri: &Uri, address: (&str, u16)) -> Result<TcpStream, FetchError> {
-        let Some(proxy) = self.proxy.as_ref().and_then(|it| it.intercept(uri)) else {
+        let proxy = self.proxy.https.as_ref().and_then(|url| {
+            let matcher = Matcher::builder()
+                .https(url)
+                .no(self.proxy.exceptions_for(uri));
+            matcher.build().intercept(uri)
+        });
+        let Some(proxy) = proxy else {
             let stream = TcpStream::connect(address).await;
             return stream.map_err(FetchError::Connection);
         };

@@ -221,6 +221,7 @@ async fn ipamctl_uses_a_proxy_only_if_a_setting_says_so() -> Result<()> {
         Ok((output.status.success(), errors))
     };
     let direct = format!("tenant list --endpoint https://{}", cluster.address(1));
+    let with_port = cluster.address(1).to_string();
     let by_variable = ("IPAMCTL_PROXY", "env");
     for (variables, arguments) in [
         (vec![], direct.clone()),
@@ -228,6 +229,10 @@ async fn ipamctl_uses_a_proxy_only_if_a_setting_says_so() -> Result<()> {
         (vec![by_variable], "tenant list".to_owned()),
         (vec![by_variable], format!("{direct} --proxy none")),
         (vec![by_variable, ("NO_PROXY", "*")], direct.clone()),
+        (
+            vec![by_variable, ("NO_PROXY", with_port.as_str())],
+            direct.clone(),
+        ),
         (vec![by_variable, ("no_proxy", "a, 127.0.0.0/8")], direct),
     ] {
         let (succeeded, errors) = run(&variables, &arguments)?;

@@ -24,6 +24,7 @@ mod migrate;
 mod pending_deletes;
 mod protocol;
 mod range_pools;
+pub mod reading;
 mod result;
 mod shared_space;
 mod state;

@@ -5,14 +5,20 @@
 //! not survive a round trip.
 
 mod bodies;
+mod cni;
 pub mod commands;
+mod dhcpd;
+mod files;
 mod frames;
+mod kea;
 mod log;
 mod manifests;
 mod names;
 mod seal;
+mod sheets;
 mod snapshots;
 mod store;
+mod zones;
 
 /// A fuzz target.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +30,7 @@ pub struct FuzzTarget {
 }
 
 /// All targets.
-pub const FUZZ_TARGETS: [FuzzTarget; 7] = [
+pub const FUZZ_TARGETS: [FuzzTarget; 12] = [
     FuzzTarget {
         name: "log",
         read: log::fuzz_log_recovery,
@@ -52,6 +58,26 @@ pub const FUZZ_TARGETS: [FuzzTarget; 7] = [
     FuzzTarget {
         name: "commands",
         read: commands::fuzz_commands,
+    },
+    FuzzTarget {
+        name: "sheets",
+        read: sheets::fuzz_sheet,
+    },
+    FuzzTarget {
+        name: "zones",
+        read: zones::fuzz_zone,
+    },
+    FuzzTarget {
+        name: "kea",
+        read: kea::fuzz_kea_config,
+    },
+    FuzzTarget {
+        name: "dhcpd",
+        read: dhcpd::fuzz_dhcpd_conf,
+    },
+    FuzzTarget {
+        name: "cni",
+        read: cni::fuzz_cni_config,
     },
 ];
 

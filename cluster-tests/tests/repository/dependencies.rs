@@ -115,6 +115,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "ipamctl-publish",
             "ipamctl-servers",
             "ipamctl",
+            "ipam-cni",
             "ipamd",
             "ipam-cluster-tests",
         ],

@@ -1,0 +1,49 @@
+//! Exposes the parser of network configurations without a cluster, for fuzzing.
+
+use std::collections::BTreeMap;
+
+use allocator::prefix::{Address, Prefix};
+use serde_json::Value;
+
+use crate::config::CniConfig;
+use crate::config::range::within_field_for_ranges;
+
+/// A range of a configuration.
+#[derive(Debug)]
+pub struct ConfiguredRange {
+    /// Its subnet.
+    pub subnet: Prefix,
+    /// Its exclusions and its gateway, as inclusive bounds.
+    pub excluded: Vec<(Address, Address)>,
+    /// The `within` field of its claims.
+    pub within: Vec<String>,
+}
+
+/// Parses a configuration or a list for every command, and returns the ranges of an ADD unless that is refused. It reads the
+/// files that the configuration names.
+pub fn ranges(bytes: &[u8]) -> Option<Vec<ConfiguredRange>> {
+    let is_list = serde_json::from_slice::<Value>(bytes).is_ok_and(|it| it["plugins"].is_array());
+    let mut config = if is_list {
+        CniConfig::from_conf_or_conflist(bytes, Value::Null).ok()?
+    } else {
+        CniConfig::parse(bytes).ok()?
+    };
+    drop(config.parse_connection_config());
+    drop(config.parse_status_failure_conditions());
+    drop(config.parse_valid_attachments());
+    drop(config.parse_prev_result_addresses());
+    let addresses = config.parse_addresses_for_add(&BTreeMap::new()).ok()?;
+    let mut ranges = Vec::new();
+    for set in addresses.range_sets() {
+        drop(addresses.layout.subnet_pool_specs(set));
+        ranges.extend(set.iter().map(|range| {
+            let gateway = range.gateway.map(|it| (it, it));
+            ConfiguredRange {
+                subnet: range.subnet,
+                excluded: range.exclude.iter().copied().chain(gateway).collect(),
+                within: within_field_for_ranges(std::slice::from_ref(range)).unwrap_or_default(),
+            }
+        }));
+    }
+    Some(ranges)
+}

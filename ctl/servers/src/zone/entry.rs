@@ -1,5 +1,7 @@
 //! Splits a zone file into entries and words (RFC 1035 §5.1).
 
+use std::fmt::Write;
+
 /// A directive or a record, which parentheses can spread over several lines.
 #[derive(Debug)]
 pub(super) struct ZoneFileEntry<'a> {
@@ -143,4 +145,17 @@ pub(super) fn normalize_dns_name(word: &str, origin: &str) -> String {
         None if origin.is_empty() => name,
         None => format!("{name}.{origin}"),
     }
+}
+
+/// A normalized name as an absolute one in a zone file.
+pub(super) fn escape_dns_name(name: &str) -> String {
+    let mut word = String::new();
+    for character in name.chars() {
+        if character.is_ascii_control() || " \"$();@\\".contains(character) {
+            write!(word, "\\{:03}", u32::from(character)).expect("writing to memory");
+        } else {
+            word.push(character);
+        }
+    }
+    word + "."
 }

@@ -11,7 +11,7 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use self::entry::ZoneFileEntry;
+use self::entry::{ZoneFileEntry, escape_dns_name};
 use self::reader::ZoneReader;
 pub use self::record::ZoneRecord;
 use crate::source::Location;
@@ -65,9 +65,9 @@ impl ZoneFile {
             let lines = &self.text[record.span.clone()];
             if !record.is_generated
                 && owner.replace(&record.owner) != Some(&record.owner)
-                && lines.starts_with([' ', '\t'])
+                && lines.starts_with([' ', '\t', '\r', '('])
             {
-                write!(text, "{}.", record.owner).expect("writing to memory");
+                text += &escape_dns_name(&record.owner);
             }
             text += lines;
         }

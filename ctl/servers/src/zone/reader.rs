@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::path::Path;
 
-use super::entry::{RecordWords, ZoneFileEntry, normalize_dns_name, parse_ttl};
+use super::entry::{RecordWords, ZoneFileEntry, escape_dns_name, normalize_dns_name, parse_ttl};
 use super::generate;
 use super::record::ZoneRecord;
 use crate::source::{Includes, Location};
@@ -118,7 +118,7 @@ impl ZoneReader {
     }
 
     fn write_origin(&mut self, origin: String) {
-        writeln!(self.text, "$ORIGIN {origin}.").expect("writing to memory");
+        writeln!(self.text, "$ORIGIN {}", escape_dns_name(&origin)).expect("writing to memory");
         self.origin = Some(origin);
     }
 
@@ -158,7 +158,7 @@ impl ZoneReader {
         };
         let start = self.text.len();
         if std::mem::take(&mut self.is_after_include) && entry.owner().is_none() {
-            write!(self.text, "{owner}.").expect("writing to memory");
+            self.text += &escape_dns_name(&owner);
         }
         // The output of a zone transfer repeats the SOA record at its end.
         if words.kind == "SOA" && self.serial.is_none() {

@@ -64,7 +64,10 @@ impl SubnetRange {
             if hole > next {
                 parts.push((next, hole - 1));
             }
-            next = next.max(hole_last.saturating_add(1));
+            if hole_last >= last {
+                return parts;
+            }
+            next = next.max(hole_last + 1);
         }
         if next <= last {
             parts.push((next, last));

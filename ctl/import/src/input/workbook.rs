@@ -103,6 +103,18 @@ impl Workbook {
                     uncomputed.join(", ")
                 )));
             }
+        } else if let Sheets::Xlsb(book) = &mut self.sheets {
+            let mut cells = book
+                .worksheet_cells_reader(name)
+                .map_err(invalid_workbook_error)?;
+            while let Some(cell) = cells.next_cell().map_err(invalid_workbook_error)? {
+                let (row, column) = cell.get_position();
+                collected.add_cell(
+                    row.into(),
+                    column as usize,
+                    &cell.get_value().clone().into(),
+                )?;
+            }
         } else {
             let range = self
                 .sheets

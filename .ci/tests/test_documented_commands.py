@@ -117,5 +117,18 @@ def test_a_block_fails_where_bash_ignores_failures(option: str, call: str, tmp_p
     assert_fails(run(f'set {option}; source "$0/documented"; {call}', "$ false; true\n", tmp_path), "error: ")
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        "for _ in 1 2; do command ls file && return; touch file; done; false",
+        "until command ls file; do touch file; done",
+        "command ls file || touch file",
+    ],
+)
+def test_a_wrapper_may_retry(body: str, tmp_path: Path) -> None:
+    done = run(f"wrapper() {{ {body}; }}; {RUNNERS['block']}", "$ wrapper\n", tmp_path)
+    assert done.returncode == 0, done.stderr
+
+
 def test_the_caller_keeps_its_shell_options(tmp_path: Path) -> None:
     assert run(RUNNERS["block"] + "; (exit 7); true", "$ true\n", tmp_path).returncode == 7

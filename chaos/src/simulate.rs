@@ -28,7 +28,7 @@ pub(super) struct SimulateArgs {
     #[arg(long)]
     seed: Option<u64>,
     /// Number of simulations, with consecutive seeds
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     worlds: u64,
     /// How long faults are injected, in simulated seconds
     #[arg(long, default_value_t = 40)]

@@ -17,7 +17,9 @@ fn env_var_number(name: &str) -> Option<u64> {
 /// The seeds of a test that runs this many histories by default.
 pub(crate) fn seed_range(default: u64) -> std::ops::Range<u64> {
     let first = env_var_number("IPAM_SEED").unwrap_or(0);
-    first..first + env_var_number("IPAM_HISTORIES").unwrap_or(default)
+    let count = env_var_number("IPAM_HISTORIES").unwrap_or(default);
+    assert!(count > 0, "IPAM_HISTORIES selects no history");
+    first..first + count
 }
 
 pub(crate) fn state_version_under_test() -> u32 {

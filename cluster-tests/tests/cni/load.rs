@@ -53,6 +53,7 @@ async fn pod_churn_during_node_kills_leaks_and_duplicates_no_address() -> Result
         number(POD_COUNT_ENV_VAR, 120)?,
         number(SEED_ENV_VAR, rand::random())?,
     );
+    ensure!(pods > 0, "{POD_COUNT_ENV_VAR} selects no pod");
     print_uncaptured(&format!("{POD_COUNT_ENV_VAR}={pods} {SEED_ENV_VAR}={seed}"));
     let mut cluster = TestCluster::three_nodes().await?;
     let hosts: Vec<SimulatedHost> = ["worker-1", "worker-2", "worker-3"]

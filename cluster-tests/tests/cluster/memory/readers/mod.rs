@@ -82,6 +82,12 @@ async fn run_readers_on_each_route(fill: SeedCounts) -> Result<()> {
     let testing = async {
         let mut routes = seed_and_check_routes(&node, fill).await?;
         let wanted = std::env::var("IPAMD_TEST_ROUTES").unwrap_or_default();
+        for part in wanted.split(',') {
+            ensure!(
+                routes.iter().any(|route| route.name.contains(part)),
+                "IPAMD_TEST_ROUTES: {part} selects no route"
+            );
+        }
         routes.retain(|route| wanted.split(',').any(|part| route.name.contains(part)));
         for route in &routes {
             let load = ReaderLoad::new(std::slice::from_ref(route), 500, 50);

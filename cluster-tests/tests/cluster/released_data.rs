@@ -78,9 +78,8 @@ async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> 
 }
 
 async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
-    // Unpacking and reading the mostly empty log segments takes seconds for each node.
-    let clusters = [("one", 1), ("three", 3)].into_iter();
-    for (name, size) in clusters.take(cluster_tests::quick_or_full(1, 2)) {
+    // The three nodes were killed, so they must replay their logs.
+    for (name, size) in [("one", 1), ("three", 3)] {
         let recorded: RecordedReleaseResponses = data.json(&format!("{name}.json"))?;
         let home = TempDir::with_prefix("ipam-released-")?;
         data.unpack(name, home.path())?;
@@ -138,10 +137,17 @@ async fn data_of_0_4_0_gives_the_same_responses_and_digests() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_0_5_0_gives_the_same_responses_and_digests() -> Result<()> {
+    let data = ReleasedData("0.5.0");
+    check_released_data(data, &data.json("tokens.json")?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_of_released_versions_are_restored_without_loss() -> Result<()> {
     check_released_backup(ReleasedData("0.2.0"), 71).await?;
     check_released_backup(ReleasedData("0.3.0"), 96).await?;
-    check_released_backup(ReleasedData("0.4.0"), 109).await
+    check_released_backup(ReleasedData("0.4.0"), 109).await?;
+    check_released_backup(ReleasedData("0.5.0"), 125).await
 }
 
 async fn check_released_backup(data: ReleasedData, revision: u64) -> Result<()> {

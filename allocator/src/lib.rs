@@ -19,7 +19,7 @@ pub mod clock;
 mod cow_pages;
 mod digest;
 pub mod free;
-pub mod legacy;
+pub mod memory;
 mod ordered_index;
 pub mod planted_bugs;
 mod record;
@@ -27,13 +27,13 @@ pub mod rules;
 pub mod snapshot;
 pub mod state;
 mod types;
-pub mod versioned;
 
-pub use state::{State, search};
-pub use types::{
-    access, answer, cascade, cells, class, command, count, edit, filter, history, lifecycle,
-    memory, name, network_config, owners, plan, prefix, reconcile, recovery, settings, view, watch,
+pub use ipam_types::{
+    access, answer, cascade, cells, class, command, count, edit, filter, history, legacy,
+    lifecycle, name, network_config, owners, plan, prefix, reconcile, recovery, settings,
+    versioned, view, watch,
 };
+pub use state::{State, search};
 
 // Names of 0.2.0, which programs that use `ipam-client` may still have.
 #[doc(hidden)]

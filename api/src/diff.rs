@@ -7,10 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::{FormerUse, Range, Strategy};
-use allocator::legacy::{self, LegacyKey};
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::prefix::Family;
+use ipam_types::command::{FormerUse, Range, Strategy};
+use ipam_types::legacy::{self, LegacyKey};
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::prefix::Family;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};

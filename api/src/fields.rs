@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use allocator::command::{self, Sharing};
-use allocator::name::{self, Name};
+use ipam_types::command::{self, Sharing};
+use ipam_types::name::{self, Name};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
@@ -52,7 +52,7 @@ fn default_keep_empty_block_seconds() -> u32 {
     NodeBlock::KEEP_EMPTY_SECONDS_DEFAULT
 }
 
-pub use allocator::legacy::{METADATA_ANNOTATION, SPEC_ANNOTATION};
+pub use ipam_types::legacy::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 
 /// Maximum length of [`SPEC_ANNOTATION`] and [`METADATA_ANNOTATION`].
 pub const LONG_ANNOTATION_BYTES_MAX: usize = 16 << 10;

@@ -1,6 +1,6 @@
 //! The API's HTTP header names, and parsers for the request headers (`If-Revision`, `Idempotency-Key` and others).
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 use sha2::{Digest, Sha256};
 
 use crate::parse::whole_number;

@@ -3,8 +3,8 @@
 //! Field names follow the result format of the CNI specification 1.1.0. The state machine checks the limits, because they apply to
 //! the result of a merge patch.
 
-use allocator::network_config::{self, NetworkConfig};
-use allocator::prefix::Address;
+use ipam_types::network_config::{self, NetworkConfig};
+use ipam_types::prefix::Address;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! Parses strings from a body, query, path or header into the allocator's types: names, addresses, CIDRs, ranges and times.
 
-use allocator::command::{DhcpRange, FormerUse, Gateway, Manager, Range};
-use allocator::name::{NAME_ALLOWED, Name, OWNER_ALLOWED, Owner};
-use allocator::prefix::{Address, Family, InvalidPrefix, Prefix};
+use ipam_types::command::{DhcpRange, FormerUse, Gateway, Manager, Range};
+use ipam_types::name::{NAME_ALLOWED, Name, OWNER_ALLOWED, Owner};
+use ipam_types::prefix::{Address, Family, InvalidPrefix, Prefix};
 
 use crate::problem::Problem;
 use crate::scalar::Time;

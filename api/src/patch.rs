@@ -9,10 +9,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use allocator::answer::FieldProblem;
-use allocator::command::EndReservations;
-use allocator::edit::{LabelsChange, ReservationsChange};
-use allocator::name::Labels;
+use ipam_types::answer::FieldProblem;
+use ipam_types::command::EndReservations;
+use ipam_types::edit::{LabelsChange, ReservationsChange};
+use ipam_types::name::Labels;
 use serde::de::DeserializeOwned;
 
 use crate::diff::{Fields, MergeStrategy};

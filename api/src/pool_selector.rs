@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command;
-use allocator::filter::{LabelRequirement, LabelSelector};
-use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Name};
-use allocator::prefix::Family;
+use ipam_types::command;
+use ipam_types::filter::{LabelRequirement, LabelSelector};
+use ipam_types::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Name};
+use ipam_types::prefix::Family;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

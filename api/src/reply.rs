@@ -1,7 +1,7 @@
 //! Converts the state machine's result of a write to the HTTP response: status, revision and body.
 
-use allocator::access::{CredentialKind, CredentialView};
-use allocator::answer::{Answer, Outcome, Rejection};
+use ipam_types::access::{CredentialKind, CredentialView};
+use ipam_types::answer::{Answer, Outcome, Rejection};
 use serde::{Serialize, Serializer};
 
 use crate::problem::{Problem, Viewer};

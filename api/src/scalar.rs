@@ -7,10 +7,10 @@ use std::fmt::{self, Write as _};
 use std::str::FromStr;
 use std::time::Duration;
 
-use allocator::command::Strategy;
-use allocator::count::Count;
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::prefix::{Address, Family, Prefix};
+use ipam_types::command::Strategy;
+use ipam_types::count::Count;
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::prefix::{Address, Family, Prefix};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::{Serialize, Serializer};
 use time::format_description::well_known::{Iso8601, Rfc3339};
@@ -376,7 +376,7 @@ pub(crate) fn name_schema() -> Object {
     ObjectBuilder::new()
         .schema_type(SchemaType::Type(Type::String))
         .min_length(Some(1))
-        .max_length(Some(allocator::name::NAME_BYTES_MAX))
+        .max_length(Some(ipam_types::name::NAME_BYTES_MAX))
         .pattern(Some("^[A-Za-z0-9][A-Za-z0-9._:~-]*$"))
         .build()
 }

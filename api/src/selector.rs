@@ -3,8 +3,8 @@
 //! As in Kubernetes, `!=` and `notin` also match an absent label. A value with a comma, an equals sign, a parenthesis or a space
 //! cannot be selected.
 
-use allocator::filter::{LabelRequirement, LabelSelector};
-use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
+use ipam_types::filter::{LabelRequirement, LabelSelector};
+use ipam_types::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
 
 use crate::parse::ParseError;
 

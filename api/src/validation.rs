@@ -5,9 +5,9 @@
 use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 
-use allocator::answer::FieldProblem;
-use allocator::command;
-use allocator::name::{
+use ipam_types::answer::FieldProblem;
+use ipam_types::command;
+use ipam_types::name::{
     self, DESCRIPTION_BYTES_MAX, LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, LABELS_MAX,
 };
 

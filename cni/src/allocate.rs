@@ -1,14 +1,14 @@
 //! Allocates the addresses of an ADD in one atomic batch, and retries with other pools or bounds if it is rejected.
 
-use allocator::name::Name;
-use allocator::prefix::Address;
-use allocator::view::Phase;
 use api::Problem;
 use api::fields::PoolRef;
 use api::problem::Code as ProblemCode;
 use api::requests::{Batch, ClaimCreate};
 use api::views::{Allocation, BatchResult, Claim};
 use client::{Consistency, Filter};
+use ipam_types::name::Name;
+use ipam_types::prefix::Address;
+use ipam_types::view::Phase;
 
 use crate::claim_batch::{AddressSlot, ClaimBatch, ClaimTarget, MIGRATE_HINT};
 use crate::config::addresses::{AddressConfig, AddressOrigin, AddressSources, NodeBlock};

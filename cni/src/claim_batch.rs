@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use allocator::legacy::CNI_NETWORK_LABEL;
-use allocator::prefix::{Address, Prefix};
 use api::fields::{self, Labels, PoolRef};
 use api::pool_selector::{MatchExpression, MatchOperator, PoolSelector};
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::Pool;
+use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::config::addresses::{AddressConfig, AddressSources, NodeBlock};
 use crate::config::range::{self, SubnetRange, describe_range_set};

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 
 use api::requests::{Batch, BatchOperation, ClaimRelease};
 use api::views::{self, Claim, TenantRecovery};

@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Purpose;
 use api::Problem;
 use api::fields::{ClaimPurpose, PoolRef};
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease, PoolCreate};
 use api::views::{Claim, Pool};
 use client::{Consistency, Filter, Pager};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Purpose;
 use serde_json::{Value, json};
 
 use crate::allocate::failed_batch_operation;

@@ -8,16 +8,16 @@
 //! 4. A network with a pool in its own space keeps it until [`crate::migrate`] turns that pool into a marker. The marker,
 //!    not the configuration, names the space: running pods have their addresses there.
 
-use allocator::command::Strategy;
-use allocator::legacy::CNI_NETWORK_LABEL;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix, address_number, blocks_of};
 use api::Problem;
 use api::fields::{Exclusion, Labels, PoolCidr};
 use api::problem::Code as ProblemCode;
 use api::requests::{PoolCreate, TenantCreate};
 use api::views::Pool;
 use client::{Client, Consistency};
+use ipam_types::command::Strategy;
+use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix, address_number, blocks_of};
 
 use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;

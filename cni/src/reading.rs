@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::{Address, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 use serde_json::Value;
 
 use crate::config::CniConfig;

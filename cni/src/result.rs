@@ -1,7 +1,7 @@
 //! Serializes the result of ADD in the format of each CNI version (CNI specification, section "ADD Success").
 
-use allocator::prefix::{Address, Family};
 use api::network_config::{Dns, Route};
+use ipam_types::prefix::{Address, Family};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -10,14 +10,14 @@
 //! 4. Until it has migrated, each side skips the addresses that are in use on the other. A pool that 0.2.0 created does not
 //!    record its `network_name`, so it counts as unmigrated unless it has the label [`UNSHARED_POOL_LABEL`].
 
-use allocator::legacy::{CNI_PROBE_CLAIM, is_cni_claim_name};
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{Phase, Purpose};
 use api::fields::{Exclusion, Labels, PoolCidr, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Allocation, Pool};
 use client::{Consistency, Filter, Pager};
+use ipam_types::legacy::{CNI_PROBE_CLAIM, is_cni_claim_name};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{Phase, Purpose};
 
 use crate::failure::{CniError, CniErrorCode};
 use crate::identity::truncated_sha256_hex;

@@ -1,7 +1,7 @@
 //! Exposes the manifest parser without a cluster, for tests and fuzzing.
 
-use allocator::name::Name;
 use ctl_core::manifest::{self, Kind};
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 /// Parses a manifest into one line per document, in creation order. `tenant` is the default tenant of pools and claims.

@@ -9,12 +9,12 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::PoolPhase;
 use anyhow::{Context, Result};
 use api::views::Pool;
 use client::Filter;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::PoolPhase;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use allocator::name::Name;
 use anyhow::{Context, Result, bail};
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimRelease, RecoveryReport};
 use api::views::{Claim, TenantRecovery};
 use client::{Client, Filter};
+use ipam_types::name::Name;
 use k8s_openapi::api::core::v1::ConfigMap;
 use tokio::time::{Instant, sleep};
 

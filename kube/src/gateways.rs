@@ -3,13 +3,13 @@
 //! 1. A reinstalled pod network has only guessed its gateway. While its pool is closed, it takes that of its pods.
 //! 2. Any other reported gateway is reserved as a former one, and so is the broadcast address of a narrower subnet.
 
-use allocator::command::{FormerUse, Manager};
-use allocator::name::Name;
-use allocator::prefix::Address;
 use anyhow::{Context, Result};
 use api::problem::Code;
 use api::views::{HostGateway, Pool, TenantRecovery};
 use client::{Client, Filter};
+use ipam_types::command::{FormerUse, Manager};
+use ipam_types::name::Name;
+use ipam_types::prefix::Address;
 use serde_json::json;
 
 use crate::ipamd::{self, ignore_error_code};

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Result, anyhow};
 use api::problem::Code;
 use api::views::{Claim, Pool};
 use client::{Client, Consistency, Filter, Options, Pager, Trust};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::files::read_trimmed_file;
 

@@ -6,7 +6,7 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketType};
 
 /// Not assigned in `linux/rtnetlink.h` or iproute2's `rt_protos`.

@@ -11,14 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use allocator::legacy::POD_IP_LABEL;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result};
 use api::fields::{Labels, NodeBlock};
 use api::requests::ClaimCreate;
 use api::views::{Claim, Pool, TenantRecovery};
 use client::{Client, Filter};
+use ipam_types::legacy::POD_IP_LABEL;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use tokio::time::Instant;
 
 use crate::differences::DifferenceTracker;

@@ -4,15 +4,15 @@
 //! 2. An operator may grow the pool with `ipamctl`. It shrinks only when the value becomes narrower.
 //! 3. After a growth, the hosts' blocks get the wider subnet, or their new pods would be masqueraded towards the new part.
 
-use allocator::legacy::CNI_NETWORK_LABEL;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, bail};
 use api::fields::Labels;
 use api::problem::Code;
 use api::requests::{PoolCreate, PoolResize};
 use api::views::Pool;
 use client::{Client, Filter};
+use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::json;
 
 use crate::ipamd::{self, POD_NETWORK_NAME, ignore_error_code};

@@ -5,10 +5,10 @@
 
 use std::net::IpAddr;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, ensure};
 use client::Client;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::ResourceExt;

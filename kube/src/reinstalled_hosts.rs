@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::name::Name;
 use api::views::Claim;
+use ipam_types::name::Name;
 
 use crate::kubernetes::{Node, PodSightings};
 

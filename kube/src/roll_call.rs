@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::name::Name;
 use api::views::TenantRecovery;
+use ipam_types::name::Name;
 
 use crate::kubernetes::Node;
 

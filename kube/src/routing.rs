@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use crate::kubernetes::Node;
 use crate::netlink::Route;

@@ -4,8 +4,8 @@
 
 use std::net::IpAddr;
 
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, bail, ensure};
+use ipam_types::prefix::Prefix;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
 use serde_json::json;
 

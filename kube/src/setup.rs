@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, ensure};
 use api::kube::{FRONT_PROXY_ISSUER, MILO, VERSION};
 use api::problem::Code;
 use api::requests::{BindingCreate, TenantCreate, TokenCreate};
 use api::views::RoleRequest;
 use client::Client;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use tokio::time::{Instant, sleep};
 

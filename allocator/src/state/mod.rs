@@ -85,11 +85,12 @@ use store::tables::Tables;
 use store::{RequestActor, UndoEntry};
 use validation::check_expected_revision;
 
-pub use crate::types::history::Compacted;
 pub use access::Held;
 pub use history::effects::{ClaimBlockChange, EventRef};
 pub use history::past_search::SearchedHistory;
-pub use reads::list_by_claim::{ClaimBlock, ListKey};
+pub use ipam_types::history::Compacted;
+pub use ipam_types::view::ClaimBlock;
+pub use reads::list_by_claim::ListKey;
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
 pub use verify::VerifyFailure;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use allocator::answer::FieldProblem;
+use ipam_types::answer::FieldProblem;
 use serde::de::value::{BorrowedStrDeserializer, StrDeserializer};
 use serde::de::{
     self, DeserializeSeed, Deserializer, Expected, IntoDeserializer, Unexpected, Visitor,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allocator::command::ClaimSpec;
-use allocator::name::Labels;
+use ipam_types::command::ClaimSpec;
+use ipam_types::name::Labels;
 use serde_json::{Value, json};
 
 use super::kind::{FieldShape, SchemaField};

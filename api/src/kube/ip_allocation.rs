@@ -1,7 +1,7 @@
 //! Milo's `IPAllocation`: the block of a claim. It outlives the claim if it is retained, or in a grace period.
 
-use allocator::state::ClaimBlock;
-use allocator::view::Phase;
+use ipam_types::view::ClaimBlock;
+use ipam_types::view::Phase;
 use serde_json::{Value, json};
 
 use super::class_fields::{SCOPE_SHAPE, set_spec_class_and_scope};

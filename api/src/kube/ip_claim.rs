@@ -1,7 +1,7 @@
 //! Milo's `IPClaim`: a claim.
 
-use allocator::command::ClaimFrom;
-use allocator::view::ClaimView;
+use ipam_types::command::ClaimFrom;
+use ipam_types::view::ClaimView;
 use serde_json::{Value, json};
 
 use super::class_fields::{SCOPE_SHAPE, set_spec_class_and_scope};

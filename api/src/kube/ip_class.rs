@@ -1,6 +1,6 @@
 //! Milo's `IPClass`: a class.
 
-use allocator::class::ClassView;
+use ipam_types::class::ClassView;
 use serde_json::{Value, json};
 
 use super::class_fields::{DEFAULT_CLASS_ANNOTATION, RESERVATIONS_SHAPE, format_go_duration};

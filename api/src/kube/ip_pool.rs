@@ -1,8 +1,8 @@
 //! Milo's `IPPool`: a pool.
 
-use allocator::command::{PoolSource, PoolSpec, Sharing};
-use allocator::name::Name;
-use allocator::view::{PoolPhase, PoolView};
+use ipam_types::command::{PoolSource, PoolSpec, Sharing};
+use ipam_types::name::Name;
+use ipam_types::view::{PoolPhase, PoolView};
 use serde_json::{Value, json};
 
 use super::class_fields::{RESERVATIONS_SHAPE, SCOPE_SHAPE, format_go_duration, set_spec_scope};
@@ -165,7 +165,7 @@ pub fn object(view: &PoolView) -> Value {
             let tenant = parent.tenant.as_ref().unwrap_or(&view.spec.tenant);
             spec["parentPoolRef"] =
                 metadata::pool_ref_json(source.tenant, tenant.as_str(), parent.name.as_str());
-            spec["prefixLength"] = cidr.map(allocator::prefix::Prefix::length).into();
+            spec["prefixLength"] = cidr.map(ipam_types::prefix::Prefix::length).into();
             if let Some(family) = view.spec.family {
                 spec["ipFamily"] = json!(family);
             }

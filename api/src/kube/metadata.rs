@@ -1,7 +1,7 @@
 //! The `metadata` of an object: its namespace, name and UID, and the annotations in which ipamd keeps what it has no field for.
 
-use allocator::command::ClaimSpec;
-use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, NAME_BYTES_MAX};
+use ipam_types::command::ClaimSpec;
+use ipam_types::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, NAME_BYTES_MAX};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
@@ -11,7 +11,7 @@ use super::schema::{OWNER_REFERENCES_SHAPE, conform_to_shape};
 use crate::fields::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 use crate::scalar::Time;
 
-pub use allocator::legacy::NAMESPACE_ANNOTATION;
+pub use ipam_types::legacy::NAMESPACE_ANNOTATION;
 
 /// The annotation that shows the block of a claim or child pool. It is not stored. An object that is created with it gets that
 /// block, so that a backup which drops `status` keeps it.

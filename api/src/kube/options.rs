@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::filter::LabelSelector;
-use allocator::view::EventId;
+use ipam_types::filter::LabelSelector;
+use ipam_types::view::EventId;
 use serde_json::Value;
 
 use super::kind::Kind;

@@ -1,7 +1,7 @@
 //! Gives an object that is created from a saved copy the block that the copy had.
 
-use allocator::answer::FieldProblem;
-use allocator::prefix::Prefix;
+use ipam_types::answer::FieldProblem;
+use ipam_types::prefix::Prefix;
 use serde_json::Value;
 
 use super::metadata::BLOCK_ANNOTATION;

@@ -1,6 +1,6 @@
 //! Decodes a request body, and checks an object against the fields of its kind.
 
-use allocator::answer::FieldProblem;
+use ipam_types::answer::FieldProblem;
 use serde_json::{Map, Value};
 
 use super::kind::{FieldShape, Kind, SchemaField};

@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use allocator::count::Count;
-use allocator::name::{Name, Owner};
-use allocator::prefix::Family;
-use allocator::view::{AllocationView, PoolView};
+use ipam_types::count::Count;
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::Family;
+use ipam_types::view::{AllocationView, PoolView};
 use serde_json::{Value, json};
 
 use super::ip_pool;

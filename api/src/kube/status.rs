@@ -1,7 +1,7 @@
 //! Kubernetes' error document, `Status`, and its derivation from a [`Problem`]. kubectl shows only its reason and message, so the
 //! message says what happened and what to do.
 
-use allocator::answer::FieldProblem;
+use ipam_types::answer::FieldProblem;
 use serde_json::{Map, Value, json};
 
 use super::class_fields::DEFAULT_CLASS_ANNOTATION;

@@ -16,8 +16,8 @@
 
 mod classes;
 
-use allocator::answer::FieldProblem;
-use allocator::prefix::Prefix;
+use ipam_types::answer::FieldProblem;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use super::metadata::{

@@ -1,6 +1,6 @@
 //! Converts the items of a pool's lists: CIDRs, tenants, aliases, exclusions and former addresses.
 
-use allocator::command::{self, Range, Sharing};
+use ipam_types::command::{self, Range, Sharing};
 
 use super::status::gateway_text;
 use crate::fields::{Alias, Exclusion, PoolCidr};

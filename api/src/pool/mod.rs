@@ -6,12 +6,12 @@ pub(crate) mod lists;
 mod request;
 pub(crate) mod status;
 
-use allocator::command::{self, ChildBlock, PRIORITY_DEFAULT, PoolSource, Strategy};
-use allocator::legacy;
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::name::{Name, Owner};
-use allocator::prefix::{Address, Family, Prefix};
-use allocator::view::{self, PoolView};
+use ipam_types::command::{self, ChildBlock, PRIORITY_DEFAULT, PoolSource, Strategy};
+use ipam_types::legacy;
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::{Address, Family, Prefix};
+use ipam_types::view::{self, PoolView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

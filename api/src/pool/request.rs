@@ -1,10 +1,10 @@
 //! Converts the fields of a pool's request or merge patch to the allocator's types.
 
-use allocator::command::{self, PRIORITY_DEFAULT, PRIORITY_MAX, PoolSource, PoolSpec};
-use allocator::edit::{DnsChange, PoolChange};
-use allocator::lifecycle::PoolLifecycle;
-use allocator::name::{self, Name};
-use allocator::network_config::NetworkConfig;
+use ipam_types::command::{self, PRIORITY_DEFAULT, PRIORITY_MAX, PoolSource, PoolSpec};
+use ipam_types::edit::{DnsChange, PoolChange};
+use ipam_types::lifecycle::PoolLifecycle;
+use ipam_types::name::{self, Name};
+use ipam_types::network_config::NetworkConfig;
 
 use super::lists::{
     parse_aliases, parse_exclusion, parse_former_addresses, parse_pool_cidrs, parse_sharing,
@@ -216,7 +216,7 @@ impl PoolCreate {
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels_change("parameters", set));
         let dns = dns.map(|dns| {
-            let dns = allocator::network_config::Dns::clone(&dns);
+            let dns = ipam_types::network_config::Dns::clone(&dns);
             let parts = [
                 ("nameservers", DnsChange::Nameservers(dns.nameservers)),
                 ("domain", DnsChange::Domain(dns.domain)),

@@ -1,10 +1,10 @@
 //! The `status` of a pool: effective settings, capacity and conditions.
 
-use allocator::command::{self, ExportedCidr, Gateway, Inherited, PoolSource, Sharing};
-use allocator::legacy;
-use allocator::name::Name;
-use allocator::prefix::{Address, Family};
-use allocator::view::{self, PoolPhase, PoolView};
+use ipam_types::command::{self, ExportedCidr, Gateway, Inherited, PoolSource, Sharing};
+use ipam_types::legacy;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Family};
+use ipam_types::view::{self, PoolPhase, PoolView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::Object;

@@ -10,10 +10,10 @@ mod rejection;
 
 use std::fmt;
 
-use allocator::access::Role;
-use allocator::answer::FieldProblem;
-use allocator::name::Name;
-use allocator::view::ComingFree;
+use ipam_types::access::Role;
+use ipam_types::answer::FieldProblem;
+use ipam_types::name::Name;
+use ipam_types::view::ComingFree;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! The problem for a request that a role limited to pools does not allow.
 
-use allocator::access::{PoolLimitCause, PoolLimitRefusal, Role};
-use allocator::name::Name;
+use ipam_types::access::{PoolLimitCause, PoolLimitRefusal, Role};
+use ipam_types::name::Name;
 
 use super::{Code, Problem};
 

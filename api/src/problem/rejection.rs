@@ -2,14 +2,14 @@
 //!
 //! Invariant: every [`Rejection`] has its own match arm, so a new one does not compile until it is mapped.
 
-use allocator::access::CredentialKind;
-use allocator::answer::{Clash, ObjectKind, Rejection};
-use allocator::class::ClassRefusal;
-use allocator::count::Count;
-use allocator::name::Name;
-use allocator::plan::Obstacle;
-use allocator::prefix::Prefix;
-use allocator::view::{AllocationView, Phase, Purpose, ReservedAs};
+use ipam_types::access::CredentialKind;
+use ipam_types::answer::{Clash, ObjectKind, Rejection};
+use ipam_types::class::ClassRefusal;
+use ipam_types::count::Count;
+use ipam_types::name::Name;
+use ipam_types::plan::Obstacle;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde_json::{Value, json};
 
 use super::pool_limit::pool_limit_problem;

@@ -1,11 +1,11 @@
 //! Request bodies that create tokens and role bindings.
 
-use allocator::access::{
+use ipam_types::access::{
     Bearer, CredentialSpec, GRANT_POOLS_MAX, GRANTS_MAX, Grant, Identity, NodeGrant, PoolGrant,
     Role, TokenHash,
 };
-use allocator::command::Command;
-use allocator::name::Name;
+use ipam_types::command::Command;
+use ipam_types::name::Name;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{self, BATCH_OPERATIONS_MAX, Command, Operation};
-use allocator::name::Name;
+use ipam_types::command::{self, BATCH_OPERATIONS_MAX, Command, Operation};
+use ipam_types::name::Name;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use allocator::command::{
+use ipam_types::command::{
     ClaimFrom, ClaimSpec, ClassChoice, Command, ExportedMarks, ExportedStatus, NodeBlock,
     Placement, PoolRef,
 };
-use allocator::edit::{ClaimChange, ClaimEdit};
-use allocator::lifecycle::ClaimLifecycle;
-use allocator::name::Name;
+use ipam_types::edit::{ClaimChange, ClaimEdit};
+use ipam_types::lifecycle::ClaimLifecycle;
+use ipam_types::name::Name;
 
 use crate::fields::{ClaimPurpose, ClaimTarget};
 use crate::patch::{self, PatchKeys};

@@ -1,9 +1,9 @@
 //! Parses the request bodies that create and edit classes.
 
-use allocator::class::{ClassChange, ClassEdit, ClassSpec};
-use allocator::command::Command;
-use allocator::name::Name;
-use allocator::prefix::Family;
+use ipam_types::class::{ClassChange, ClassEdit, ClassSpec};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
+use ipam_types::prefix::Family;
 
 use crate::problem::Problem;
 use crate::validation::{RequestValidator, ValidationResult};

@@ -1,7 +1,7 @@
 //! Request bodies that confirm, renew and restore claims, reclaim released blocks, and advance a test cluster's clock.
 
-use allocator::command::{self, Command, SPACE_DEFAULT};
-use allocator::name::Name;
+use ipam_types::command::{self, Command, SPACE_DEFAULT};
+use ipam_types::name::Name;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

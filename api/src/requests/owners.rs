@@ -1,8 +1,8 @@
 //! The request body that releases all blocks of an owner, or a list of allocations.
 
-use allocator::command::{Command, SPACE_DEFAULT};
-use allocator::name::Name;
-use allocator::owners::{self, OwnedBefore, OwnerHoldings, OwnerMatch, RELEASE_BLOCKS_MAX};
+use ipam_types::command::{Command, SPACE_DEFAULT};
+use ipam_types::name::Name;
+use ipam_types::owners::{self, OwnedBefore, OwnerHoldings, OwnerMatch, RELEASE_BLOCKS_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

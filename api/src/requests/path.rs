@@ -1,7 +1,7 @@
 //! Parsers for path parameters: names, member ids and CIDRs. The router has already percent-decoded them.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::parse;
 use crate::problem::Problem;

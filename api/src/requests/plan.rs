@@ -1,8 +1,8 @@
 //! Request bodies that change the address plan, and grow, hand over, rename and move a claim.
 
-use allocator::command::{self, Command};
-use allocator::name::{LABEL_VALUE_BYTES_MAX, Name};
-use allocator::plan::{PLAN_PARTS_MAX, PlanAction, PlanChange, PoolPlace};
+use ipam_types::command::{self, Command};
+use ipam_types::name::{LABEL_VALUE_BYTES_MAX, Name};
+use ipam_types::plan::{PLAN_PARTS_MAX, PlanAction, PlanChange, PoolPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{ChildBlock, Command, PoolCidr, PoolSource, SPACE_DEFAULT};
-use allocator::edit::PoolEdit;
-use allocator::name::Name;
+use ipam_types::command::{ChildBlock, Command, PoolCidr, PoolSource, SPACE_DEFAULT};
+use ipam_types::edit::PoolEdit;
+use ipam_types::name::Name;
 use utoipa::PartialSchema;
 
 use crate::fields::PoolRef;

@@ -1,9 +1,9 @@
 //! The request body of a reconcile, which lists the owners or claims that still exist so that the blocks of the others can be
 //! released.
 
-use allocator::command::Command;
-use allocator::name::Name;
-use allocator::reconcile::{self, LIVE_MAX, Live, Scope};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
+use ipam_types::reconcile::{self, LIVE_MAX, Live, Scope};
 use serde::de::{Error as _, Unexpected};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

@@ -1,8 +1,8 @@
 //! The request body with which a host reports its recovered addresses after a restore.
 
-use allocator::command::Command;
-use allocator::name::Name;
-use allocator::recovery::{self, CONFLICT_MESSAGE_BYTES_MAX};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
+use ipam_types::recovery::{self, CONFLICT_MESSAGE_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

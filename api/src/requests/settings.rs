@@ -1,7 +1,7 @@
 //! The request body that edits the cluster-wide settings for event retention.
 
-use allocator::command::Command;
-use allocator::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
+use ipam_types::command::Command;
+use ipam_types::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

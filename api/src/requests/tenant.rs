@@ -1,8 +1,8 @@
 //! Parses the request bodies that create and edit tenants.
 
-use allocator::command::{self, Command, TenantSpec};
-use allocator::edit::{TenantChange, TenantEdit};
-use allocator::name::Name;
+use ipam_types::command::{self, Command, TenantSpec};
+use ipam_types::edit::{TenantChange, TenantEdit};
+use ipam_types::name::Name;
 
 use crate::problem::Problem;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;

@@ -8,7 +8,7 @@
 mod parameters;
 mod table;
 
-use allocator::access::Permission;
+use ipam_types::access::Permission;
 
 use crate::problem::Code;
 

@@ -9,7 +9,7 @@ use super::parameters::{
     GENERATION, GRID, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
     POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
 };
-use allocator::access::Permission;
+use ipam_types::access::Permission;
 
 use super::{Method, Needs, Operation, Response, ResponseBody};
 use crate::problem::Code;

@@ -1,10 +1,10 @@
 //! Response types for access control: tokens, role bindings and the caller's identity.
 
-use allocator::access::{Bearer, CredentialView, Grant};
+use ipam_types::access::{Bearer, CredentialView, Grant};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 
 use crate::scalar::Time;
 

@@ -1,8 +1,8 @@
 //! The response type for an allocation: a block together with its pool, holder and phase.
 
-use allocator::name::{Name, Owner};
-use allocator::prefix::Family;
-use allocator::view::{AllocationView, Phase, Purpose, ReservedAs};
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::Family;
+use ipam_types::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::Object;

@@ -1,6 +1,6 @@
 //! Response types for a batch: one result for each operation.
 
-use allocator::view::ClaimView;
+use ipam_types::view::ClaimView;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

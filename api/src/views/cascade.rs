@@ -1,6 +1,6 @@
 //! Response types for deleting a pool, with or without `cascade`.
 
-use allocator::cascade;
+use ipam_types::cascade;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

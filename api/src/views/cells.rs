@@ -1,9 +1,9 @@
 //! A part of a pool as a grid of equal cells.
 
-use allocator::cells::{CellContent, CellView, GridView};
-use allocator::count::Count;
-use allocator::name::Name;
-use allocator::view::Phase;
+use ipam_types::cells::{CellContent, CellView, GridView};
+use ipam_types::count::Count;
+use ipam_types::name::Name;
+use ipam_types::view::Phase;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! The response type for an audit log entry: a change and the actor who made it.
 
-use allocator::history::ChangeView;
-use allocator::name::Name;
-use allocator::view::{Asker, EventKind};
+use ipam_types::history::ChangeView;
+use ipam_types::name::Name;
+use ipam_types::view::{Asker, EventKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

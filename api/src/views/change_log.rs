@@ -1,9 +1,9 @@
 //! Response types for the change log of one claim or pool.
 
-use allocator::history::{self, ChangeView};
-use allocator::name::Name;
-use allocator::view::{EventKind, Succession};
-use allocator::watch::{WatchedKind, WatchedObject};
+use ipam_types::history::{self, ChangeView};
+use ipam_types::name::Name;
+use ipam_types::view::{EventKind, Succession};
+use ipam_types::watch::{WatchedKind, WatchedObject};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;

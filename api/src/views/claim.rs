@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
-use allocator::command::{ClaimFrom, Manager, Placement};
-use allocator::legacy;
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::name::{Name, Owner};
-use allocator::prefix::{Address, Family};
-use allocator::view::{ClaimView, Phase};
+use ipam_types::command::{ClaimFrom, Manager, Placement};
+use ipam_types::legacy;
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::{Address, Family};
+use ipam_types::view::{ClaimView, Phase};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

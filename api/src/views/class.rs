@@ -1,9 +1,9 @@
 //! The class resource: the fields shared by requests and responses, and the class's status.
 
-use allocator::class::ClassView;
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::name::Name;
-use allocator::prefix::Family;
+use ipam_types::class::ClassView;
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::name::Name;
+use ipam_types::prefix::Family;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,12 +1,12 @@
 //! Response types of `GET /v1/events`, the feed for archives. Each event is self-contained, and a page reports gaps, restores and
 //! time corrections.
 
-use allocator::clock::{Correction, Instant};
-use allocator::command::PoolSource;
-use allocator::history::{FeedEvent, HoldingView};
-use allocator::name::{Name, Owner};
-use allocator::recovery::Restore;
-use allocator::view::{Phase, PoolView, Purpose};
+use ipam_types::clock::{Correction, Instant};
+use ipam_types::command::PoolSource;
+use ipam_types::history::{FeedEvent, HoldingView};
+use ipam_types::name::{Name, Owner};
+use ipam_types::recovery::Restore;
+use ipam_types::view::{Phase, PoolView, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,9 +1,9 @@
 //! Response types for the allocation history: who held which block, and when.
 
-use allocator::history::{self, EndReason, FreedBy, HoldingView};
-use allocator::name::{Name, Owner};
-use allocator::prefix::Family;
-use allocator::view::{Phase, Purpose};
+use ipam_types::history::{self, EndReason, FreedBy, HoldingView};
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::Family;
+use ipam_types::view::{Phase, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

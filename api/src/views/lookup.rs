@@ -1,7 +1,7 @@
 //! Response types for an address lookup and for a pool tree.
 
-use allocator::name::Name;
-use allocator::view::{self, LookupView};
+use ipam_types::name::Name;
+use ipam_types::view::{self, LookupView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! The layout of a pool.
 
-use allocator::name::Name;
-use allocator::prefix::Address;
-use allocator::view::{MapKind, MapRun, MapView, Phase};
+use ipam_types::name::Name;
+use ipam_types::prefix::Address;
+use ipam_types::view::{MapKind, MapRun, MapView, Phase};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! The response type for releasing an owner's blocks in bulk.
 
-use allocator::owners;
+use ipam_types::owners;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

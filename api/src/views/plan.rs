@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::plan::{self, PlanChanged};
-use allocator::prefix::{Address, Prefix};
-use allocator::view::PoolView;
+use ipam_types::name::Name;
+use ipam_types::plan::{self, PlanChanged};
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::PoolView;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! Response types for a reconcile: the holders missing from the live list, and the blocks released.
 
-use allocator::name::Name;
-use allocator::reconcile::{self, SuspectHolder};
+use ipam_types::name::Name;
+use ipam_types::reconcile::{self, SuspectHolder};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! Response types for the recovery after a restore from backup: closed pools, past restores and hosts' reports.
 
-use allocator::name::Name;
-use allocator::prefix::Address;
-use allocator::recovery;
+use ipam_types::name::Name;
+use ipam_types::prefix::Address;
+use ipam_types::recovery;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! Response types for the text search over tenants, pools and claims.
 
-use allocator::history::ChangeView;
-use allocator::name::{Name, Owner};
-use allocator::search::Found;
+use ipam_types::history::ChangeView;
+use ipam_types::name::{Name, Owner};
+use ipam_types::search::Found;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

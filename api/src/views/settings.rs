@@ -15,8 +15,8 @@ pub struct Settings {
     pub events_max_bytes: u64,
 }
 
-impl From<&allocator::settings::Settings> for Settings {
-    fn from(settings: &allocator::settings::Settings) -> Self {
+impl From<&ipam_types::settings::Settings> for Settings {
+    fn from(settings: &ipam_types::settings::Settings) -> Self {
         Self {
             events_max_age_seconds: settings.events_max_age_seconds,
             events_max_count: settings.events_max_count,

@@ -1,6 +1,6 @@
 //! The response type for a change that replaces an allocation with another.
 
-use allocator::view::Succession;
+use ipam_types::view::Succession;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

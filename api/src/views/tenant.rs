@@ -1,7 +1,7 @@
 //! The tenant resource: the fields shared by requests and responses, and the tenant's quota and usage.
 
-use allocator::name::Name;
-use allocator::view::{self, TenantView};
+use ipam_types::name::Name;
+use ipam_types::view::{self, TenantView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

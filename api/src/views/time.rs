@@ -1,6 +1,6 @@
 //! The response type for a correction of the cluster's wall time, and the warning about redated events.
 
-use allocator::clock::Correction;
+use ipam_types::clock::Correction;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

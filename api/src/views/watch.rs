@@ -1,8 +1,8 @@
 //! The events of a watch stream, encoded as server-sent events with one JSON document each.
 
-use allocator::name::Name;
-use allocator::view::{EventId, EventKind};
-use allocator::watch::{WatchedEvent, WatchedObject};
+use ipam_types::name::Name;
+use ipam_types::view::{EventId, EventKind};
+use ipam_types::watch::{WatchedEvent, WatchedObject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

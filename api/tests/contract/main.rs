@@ -4,5 +4,4 @@
 mod problems;
 mod requests;
 mod selectors;
-mod state;
 mod views;

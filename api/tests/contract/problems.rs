@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
-use allocator::answer::{FieldProblem, ObjectKind, Rejection};
-use allocator::command::{ClaimSpec, PoolRef};
-use allocator::count::Count;
-use allocator::name::{Name, Owner};
-use allocator::prefix::{Family, Prefix};
-use allocator::view::{AllocationView, ClaimView, Phase, Purpose};
 use api::problem::{Problem, Viewer};
 use expect_test::expect;
+use ipam_types::answer::{FieldProblem, ObjectKind, Rejection};
+use ipam_types::command::{ClaimSpec, PoolRef};
+use ipam_types::count::Count;
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::{Family, Prefix};
+use ipam_types::view::{AllocationView, ClaimView, Phase, Purpose};
 use serde_json::json;
 
 fn parse_name(text: &str) -> Name {
@@ -61,7 +61,7 @@ fn ended_claim_view() -> ClaimView {
         block: parse_prefix("10.0.0.7/32"),
         subnet: parse_prefix("10.0.0.0/24"),
         gateway: None,
-        network_config: allocator::network_config::NetworkConfig::default(),
+        network_config: ipam_types::network_config::NetworkConfig::default(),
         generation: 17,
         returned: false,
         allocated_at_ms: 1_772_366_400_000,

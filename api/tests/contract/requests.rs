@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use allocator::command::Command;
-use allocator::name::Name;
 use api::problem::Problem;
 use api::requests::{Batch, ClaimCreate, MemberAdd, Naming, PoolCreate, TenantCreate};
 use expect_test::{Expect, expect};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
 
 fn acme_tenant() -> Name {
     Name::new("acme").unwrap()
@@ -463,8 +463,8 @@ fn batch_has_at_most_a_thousand_operations_with_distinct_names() {
     let mut names: Vec<String> = operations
         .iter()
         .map(|operation| match operation {
-            allocator::command::Operation::CreateClaim(spec) => spec.name.to_string(),
-            allocator::command::Operation::ReleaseClaim(release) => release.name.to_string(),
+            ipam_types::command::Operation::CreateClaim(spec) => spec.name.to_string(),
+            ipam_types::command::Operation::ReleaseClaim(release) => release.name.to_string(),
         })
         .collect();
     names.sort();

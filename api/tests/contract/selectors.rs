@@ -1,10 +1,10 @@
 //! Tests of `poolSelector` and of tenant lists in requests: parsing, validation, and that a response can be sent back as a request.
 
-use allocator::command::{ClaimFrom, Command, Sharing};
-use allocator::name::Name;
 use api::Problem;
 use api::pool_selector::PoolSelector;
 use api::requests::{ClaimCreate, Naming, PoolCreate};
+use ipam_types::command::{ClaimFrom, Command, Sharing};
+use ipam_types::name::Name;
 
 fn acme_tenant() -> Name {
     Name::new("acme").unwrap()

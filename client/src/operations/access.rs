@@ -1,8 +1,8 @@
 //! Client methods for access control: tokens, role bindings, the caller's identity and the audit log.
 
-use allocator::name::Name;
 use api::requests::{BindingCreate, TokenCreate};
 use api::views::{Binding, Change, List, Token, WhoAmI};
+use ipam_types::name::Name;
 
 use super::Filter;
 use crate::request::{Request, RetrySafety};

@@ -1,9 +1,9 @@
 //! Client methods that list, show and reclaim allocations, and look up who holds an address.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::requests::AllocationReclaim;
 use api::views::{Allocation, List, Lookup};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use super::Filter;
 use crate::request::{Request, RetrySafety};

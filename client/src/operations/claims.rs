@@ -1,10 +1,10 @@
 //! Client methods that create, read, renew and release claims, singly or in batches.
 
-use allocator::name::Name;
 use api::requests::{
     Batch, BatchOperation, ClaimConfirm, ClaimCreate, ClaimRenew, ClaimRestore, generated_name,
 };
 use api::views::{self, Claim, List};
+use ipam_types::name::Name;
 use rand::Rng;
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use api::requests::ClaimCreate;
     ///
@@ -49,7 +49,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use client::{Filter, Pager};
     ///
@@ -80,7 +80,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// match client.claim_show(&tenant, &Name::new("web")?).await {
     ///     Ok(answer) => println!("web has {}", answer.body.status.allocated_cidr),
@@ -182,7 +182,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use api::requests::{Batch, BatchOperation, ClaimCreate};
     ///

@@ -1,9 +1,9 @@
 //! Client methods that create, read, edit and delete classes.
 
-use allocator::name::Name;
 use api::headers;
 use api::requests::ClassCreate;
 use api::views::{Class, List};
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use super::Filter;

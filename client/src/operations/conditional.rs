@@ -2,9 +2,9 @@
 //!
 //! None is retried after an unknown outcome, because the retry would be refused even if the first attempt succeeded.
 
-use allocator::name::Name;
 use api::headers::IF_REVISION;
 use api::views::{Claim, Tenant};
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use crate::request::{Request, RetrySafety};

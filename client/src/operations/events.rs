@@ -1,6 +1,6 @@
 //! Client methods that list the allocation history and events, and open watches.
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 
 use api::views::{Change, EventPage, HistoryPage, Holding, List, ObjectChange};
 

@@ -1,9 +1,9 @@
 //! Client methods that release an owner's blocks in bulk, and reconcile a list of live owners.
 
-use allocator::name::Name;
-use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::requests::{OwnerRelease, OwnersReconcile};
 use api::views::{OwnerReleased, Reconciled};
+use ipam_types::name::Name;
+use ipam_types::owners::RELEASE_BLOCKS_MAX;
 
 use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Error};

@@ -2,12 +2,12 @@
 //!
 //! A change of the plan is not retried after an unknown outcome. [`Client::with_dry_run`] previews it.
 
-use allocator::name::Name;
 use api::requests::{
     ClaimGrow, ClaimHandover, ClaimMove, ClaimRename, PoolInsert, PoolMerge, PoolMove, PoolRename,
     PoolResize, PoolSplit,
 };
 use api::views::{Claim, PlanChange, Pool};
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use crate::request::{Request, RetrySafety};

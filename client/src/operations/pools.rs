@@ -1,12 +1,12 @@
 //! Client methods that create, read, edit and delete pools.
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
 use api::Problem;
 use api::headers;
 use api::problem::Code;
 use api::requests::PoolCreate;
 use api::views::{Free, List, Pool, PoolCascaded, PoolCells, PoolMap, PoolTree};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
 use serde::Serialize;
 
 use super::owners::bulk_release_retry_safety;
@@ -22,7 +22,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use api::requests::PoolCreate;
     ///
@@ -54,7 +54,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use client::{Filter, Pager};
     ///
@@ -83,7 +83,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// let pool = client.pool_show(&tenant, &Name::new("eu-west")?).await?.body;
     /// println!("{} addresses are available", pool.status.capacity.available);
@@ -98,7 +98,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// let pool = client.pool_show(&tenant, &Name::new("eu-west")?).await?.body;
     /// // Sets one label and removes another, unless the pool has changed meanwhile.

@@ -1,8 +1,8 @@
 //! Client methods for the recovery after a restore from backup. A recovery claim is an ordinary claim with `recovery: true`.
 
-use allocator::name::Name;
 use api::requests::{PoolCreate, RecoveryReport};
 use api::views::{HostReport, Pool, Recovery, TenantRecovery};
+use ipam_types::name::Name;
 
 use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Consistency, Error};
@@ -25,7 +25,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// let recovery = client.tenant_recovery_show(&tenant).await?.body;
     /// for host in recovery.hosts {

@@ -1,9 +1,9 @@
 //! Finds the claims that repeat another claim's DNS name or MAC address. Only one of them can be published.
 
-use allocator::name::Name;
 use api::fields::{Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
 use api::views::{Claim, FoundKind};
+use ipam_types::name::Name;
 
 use super::Filter;
 use crate::{Client, Error, Pager};

@@ -1,7 +1,7 @@
 //! Client methods for the text search over tenants, pools and claims.
 
-use allocator::name::Name;
 use api::views::{HistoryPage, List, SearchHit};
+use ipam_types::name::Name;
 
 use super::Filter;
 use crate::request::Request;

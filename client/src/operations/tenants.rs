@@ -1,8 +1,8 @@
 //! Client methods that create, read, edit and delete tenants.
 
-use allocator::name::Name;
 use api::requests::TenantCreate;
 use api::views::{List, Tenant};
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use super::Filter;
@@ -26,7 +26,7 @@ impl Client {
     ///
     /// # Examples
     /// ```no_run
-    /// # use allocator::name::Name;
+    /// # use ipam_types::name::Name;
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// let usage = client.tenant_show(&tenant).await?.body.status.usage;
     /// println!("{} pools, {} claims", usage.pools, usage.claims);

@@ -8,7 +8,6 @@ mod watch;
 
 use std::time::Duration;
 
-use allocator::name::Name;
 use api::Problem;
 use api::problem::Code;
 use api::requests::{
@@ -16,6 +15,7 @@ use api::requests::{
     PoolCreate, TenantCreate,
 };
 use client::{Client, Consistency, Error, Filter, FreeBlocks, Options};
+use ipam_types::name::Name;
 use node::{MockNode, MockResponse, claim_json, closed_port_url, tenant_json};
 use serde_json::json;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 //! 1. A workspace crate depends only on the crates listed for it in [`ALLOWED_DEPENDENCIES`], and there are no cycles.
 //! 2. Only the storage crate uses sled and bincode; openraft is confined to storage and the server, and axum to the
 //!    server.
-//! 3. The client library and the CLI do not depend on server code.
+//! 3. The client library and the CLI do not depend on server code, which includes the state machine.
 //! 4. The allocator's dependencies are a short, explicit list.
 //! 5. Crates whose data format or known bugs vary by version are pinned to an exact version.
 
@@ -16,20 +16,18 @@ use crate::sources::workspace_root;
 
 /// The crates that each crate may depend on, directly or indirectly. Tests may also use [`ALLOWED_DEV_DEPENDENCIES`].
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("ipam-allocator", &[]),
+    ("ipam-types", &[]),
+    ("ipam-allocator", &["ipam-types"]),
     ("ipam-heap", &[]),
-    ("ipam-raft-store", &["ipam-allocator"]),
-    ("ipam-api", &["ipam-allocator"]),
-    ("ipam-client", &["ipam-allocator", "ipam-api"]),
-    ("ipamctl-servers", &["ipam-allocator", "ipam-api"]),
-    (
-        "ipamctl-core",
-        &["ipam-allocator", "ipam-api", "ipam-client"],
-    ),
+    ("ipam-raft-store", &["ipam-types", "ipam-allocator"]),
+    ("ipam-api", &["ipam-types"]),
+    ("ipam-client", &["ipam-types", "ipam-api"]),
+    ("ipamctl-servers", &["ipam-types", "ipam-api"]),
+    ("ipamctl-core", &["ipam-types", "ipam-api", "ipam-client"]),
     (
         "ipamctl-import",
         &[
-            "ipam-allocator",
+            "ipam-types",
             "ipam-api",
             "ipam-client",
             "ipamctl-core",
@@ -38,12 +36,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "ipamctl-archive",
-        &["ipam-allocator", "ipam-api", "ipam-client", "ipamctl-core"],
+        &["ipam-types", "ipam-api", "ipam-client", "ipamctl-core"],
     ),
     (
         "ipamctl-publish",
         &[
-            "ipam-allocator",
+            "ipam-types",
             "ipam-api",
             "ipam-client",
             "ipamctl-core",
@@ -53,7 +51,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "ipamctl",
         &[
-            "ipam-allocator",
+            "ipam-types",
             "ipam-api",
             "ipam-client",
             "ipamctl-core",
@@ -63,19 +61,26 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "ipamctl-servers",
         ],
     ),
-    ("ipam-cni", &["ipam-allocator", "ipam-api", "ipam-client"]),
-    ("ipam-kube", &["ipam-allocator", "ipam-api", "ipam-client"]),
+    ("ipam-cni", &["ipam-types", "ipam-api", "ipam-client"]),
+    ("ipam-kube", &["ipam-types", "ipam-api", "ipam-client"]),
     (
         "terraform-provider-ipamd",
-        &["ipam-allocator", "ipam-api", "ipam-client"],
+        &["ipam-types", "ipam-api", "ipam-client"],
     ),
     (
         "ipamd",
-        &["ipam-allocator", "ipam-heap", "ipam-raft-store", "ipam-api"],
+        &[
+            "ipam-types",
+            "ipam-allocator",
+            "ipam-heap",
+            "ipam-raft-store",
+            "ipam-api",
+        ],
     ),
     (
         "ipam-manuals",
         &[
+            "ipam-types",
             "ipam-allocator",
             "ipam-heap",
             "ipam-raft-store",
@@ -93,6 +98,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "ipam-cluster-tests",
         &[
+            "ipam-types",
             "ipam-allocator",
             "ipam-heap",
             "ipam-raft-store",
@@ -104,6 +110,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "ipam-chaos",
         &[
+            "ipam-types",
             "ipam-allocator",
             "ipam-heap",
             "ipam-raft-store",
@@ -123,7 +130,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// Further workspace crates that a crate's tests may use.
-const ALLOWED_DEV_DEPENDENCIES: &[(&str, &[&str])] = &[("ipamd", &["ipam-client"])];
+const ALLOWED_DEV_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("ipam-allocator", &["ipam-api"]),
+    ("ipamd", &["ipam-client"]),
+];
 
 /// An external crate, and the workspace crates that may depend on it, even in tests.
 const ALLOWED_DEPENDENTS: &[(&str, &[&str])] = &[
@@ -145,10 +155,17 @@ const ALLOWED_DEPENDENTS: &[(&str, &[&str])] = &[
 const ALLOWED_NON_TEST_DEPENDENTS: &[(&str, &[&str])] = &[("axum", &["ipamd"])];
 
 /// The crates that a client must not depend on.
-const SERVER_ONLY_CRATES: &[&str] = &["ipamd", "ipam-raft-store", "openraft", "sled", "axum"];
+const SERVER_ONLY_CRATES: &[&str] = &[
+    "ipamd",
+    "ipam-allocator",
+    "ipam-raft-store",
+    "openraft",
+    "sled",
+    "axum",
+];
 
-/// All dependencies of the allocator.
-const ALLOCATOR_DEPENDENCIES: &[&str] = &["ipnet", "serde", "twox-hash"];
+/// All dependencies of the allocator and its types.
+const ALLOCATOR_DEPENDENCIES: &[&str] = &["ipam-types", "ipnet", "serde", "twox-hash"];
 
 /// Pinned exactly, in the manifest and in the lock file.
 const PINNED_CRATE_VERSIONS: &[(&str, &str)] = &[
@@ -342,14 +359,11 @@ fn client_crates_do_not_depend_on_server_crates() {
 #[test]
 fn allocator_has_only_listed_dependencies() {
     let graph = DependencyGraph::of_the_workspace();
-    let core = graph
+    let shipped: BTreeSet<&str> = graph
         .members()
         .into_iter()
-        .find(|package| package.name.as_str() == "ipam-allocator")
-        .expect("the allocator");
-    let shipped: BTreeSet<&str> = core
-        .dependencies
-        .iter()
+        .filter(|package| ["ipam-allocator", "ipam-types"].contains(&package.name.as_str()))
+        .flat_map(|package| &package.dependencies)
         .filter(|dependency| dependency.kind != DependencyKind::Development)
         .map(|dependency| dependency.name.as_str())
         .collect();

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use allocator::prefix::Address;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ipam_types::prefix::Address;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

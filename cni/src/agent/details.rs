@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::recovery::HOST_DETAILS_MAX;
 use api::scalar::Cidr;
 use api::views::{Claim, HostGateway};
 use client::Filter;
+use ipam_types::name::Name;
+use ipam_types::recovery::HOST_DETAILS_MAX;
 
 use super::LocalPods;
 use crate::config::addresses::AddressOrigin;

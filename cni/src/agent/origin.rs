@@ -4,11 +4,11 @@
 //! cluster still has that. If a restore comes first, the agent tries the runtime's cached configuration, then the
 //! backup's claims, and then guesses.
 
-use allocator::prefix::{Address, Prefix};
 use api::fields::{Labels, PoolRef};
 use api::requests::ClaimCreate;
 use api::views::{Claim, Pool};
 use client::{Filter, Pager};
+use ipam_types::prefix::{Address, Prefix};
 
 use super::REQUEST_TIMEOUT;
 use super::cache::CachedAttachment;

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use allocator::prefix::Address;
 use api::network_config::Route;
 use api::requests::ClaimCreate;
+use ipam_types::prefix::Address;
 
 use crate::allocate::{AllocatedAddress, allocate_addresses, release_created_claims};
 use crate::call::CniCall;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use allocator::name::Name;
 use api::problem::Code as ProblemCode;
 use client::Consistency;
+use ipam_types::name::Name;
 use tokio::time::Instant;
 
 use crate::config::addresses::{AddressConfig, AddressSources};

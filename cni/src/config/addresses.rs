@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use allocator::prefix::{Address, Family};
 use api::fields::PoolRef;
 use api::network_config::{Dns, Route};
 use api::pool_selector::PoolSelector;
+use ipam_types::prefix::{Address, Family};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

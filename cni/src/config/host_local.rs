@@ -1,7 +1,7 @@
 //! Parses host-local's range syntax: `subnet`, `rangeStart`, `rangeEnd` and `gateway`, in `ranges` or at the top level
 //! of `ipam`.
 
-use allocator::prefix::{
+use ipam_types::prefix::{
     Address, Family, InvalidPrefix, Prefix, address_number, address_of_number,
 };
 use serde::Deserialize;

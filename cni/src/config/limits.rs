@@ -2,7 +2,7 @@
 //!
 //! They apply to all ranges or pools of the network.
 
-use allocator::prefix::{Address, Family, Prefix};
+use ipam_types::prefix::{Address, Family, Prefix};
 
 use super::range::SubnetRange;
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
+use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_number};
 
 use crate::failure::CniError;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 use serde::Deserialize;
 
 use super::fields::JsonFieldReader;

@@ -1,9 +1,9 @@
 //! Maps configured ranges to the pools that they need: the subnet, the address space (`network_name`) and the per-host
 //! slices (`node_slice_size`).
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix, address_number, blocks_of};
 use api::scalar::Cidr;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix, address_number, blocks_of};
 use serde::{Deserialize, Serialize};
 
 use super::fields::JsonFieldReader;

@@ -1,7 +1,7 @@
 //! Parses whereabouts' range syntax: `range`, `range_start`, `range_end`, `exclude` and `gateway`, in `ipRanges` or at
 //! the top level of `ipam`.
 
-use allocator::prefix::{Address, Family, Prefix};
+use ipam_types::prefix::{Address, Family, Prefix};
 
 use super::fields::JsonFieldReader;
 use super::host_local::{parse_address, usable_address_bounds};

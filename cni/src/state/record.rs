@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use allocator::prefix::{Address, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Attachment;

@@ -6,9 +6,9 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::views::{LoggedAllocation, LoggedMove};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::line::{self, LineHeader};
 use crate::record::ArchiveRecord;

@@ -6,10 +6,10 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
-use allocator::view::EventId;
 use api::scalar::{Hex128, Time};
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::view::EventId;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{io_failure, strip_compression_suffix};

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use memchr::memmem::Finder;
 
 use crate::block_key::AllocationKeyResolver;

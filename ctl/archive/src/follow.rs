@@ -3,8 +3,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::view::EventId;
 use api::plural::counted;
 use api::requests::query::LIMIT_MAX;
 use api::scalar::{Hex128, Time};
@@ -13,6 +11,8 @@ use client::{Client, Consistency, Error, Filter, Pager};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
 use serde::Serialize;
 
 use crate::record::{

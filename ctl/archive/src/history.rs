@@ -3,10 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use allocator::history::{EARLIER_VALUES_MAX, Moment};
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::{Phase, Purpose};
 use api::fields::PoolRef;
 use api::scalar::Time;
 use api::views::{
@@ -14,6 +10,10 @@ use api::views::{
 };
 use ctl_core::failure::CliError;
 use ctl_core::output::{Column, Row};
+use ipam_types::history::{EARLIER_VALUES_MAX, Moment};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::{Phase, Purpose};
 use memchr::memmem::Finder;
 use serde::Serialize;
 
@@ -110,7 +110,7 @@ impl HistoryFilter {
         let is = |wanted: &Option<Name>, name: &Name| {
             wanted.as_ref().is_none_or(|wanted| wanted == name)
         };
-        let owner = held.owner.as_ref().map(allocator::name::Owner::as_str);
+        let owner = held.owner.as_ref().map(ipam_types::name::Owner::as_str);
         (is(&self.tenant, &held.tenant) || is(&self.tenant, &held.pool_tenant))
             && is(&self.space, &held.space)
             && is(&self.pool, &held.pool)

@@ -1,7 +1,7 @@
 //! A fast parser for the leading fields of an archive line. Full JSON parsing would be too slow for ten million lines.
 
-use allocator::prefix::Prefix;
 use api::scalar::Time;
+use ipam_types::prefix::Prefix;
 
 /// The types of the events that start an allocation.
 const ALLOCATION_START_EVENTS: [&[u8]; 6] = [

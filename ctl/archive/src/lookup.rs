@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use allocator::history::Moment;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::{Phase, Purpose};
 use api::fields::{Labels, PoolRef};
 use api::scalar::{Cidr, Time};
 use api::views::{Allocation, EarlierValues, LoggedAllocation, Lookup, WatchType};
 use ctl_core::failure::CliError;
+use ipam_types::history::Moment;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::{Phase, Purpose};
 use serde::Serialize;
 
 use crate::evidence::{CachedLine, EvidenceKind, LookupCollector};

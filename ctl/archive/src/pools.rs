@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Purpose;
 use api::views::{LoggedAllocation, LoggedPool, WatchType};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Purpose;
 
 use crate::record::ArchiveRecord;
 

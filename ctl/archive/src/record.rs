@@ -1,8 +1,8 @@
 //! The records of an archive: events as the API lists them, and markers that the archiver adds.
 
-use allocator::clock::{Correction, Instant};
 use api::scalar::{Hex128, Time};
 use api::views::{LoggedAllocation, LoggedEvent, TimeCorrection};
+use ipam_types::clock::{Correction, Instant};
 use serde::{Deserialize, Serialize};
 
 /// The tolerated clock skew between hosts.

@@ -2,9 +2,9 @@
 
 use std::io::Write;
 
-use allocator::history::Moment;
-use allocator::name::Name;
 use api::scalar::{Hex128, Time};
+use ipam_types::history::Moment;
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -6,11 +6,11 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use allocator::clock::{Correction, Instant};
-use allocator::history::Moment;
 use api::scalar::Time;
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::clock::{Correction, Instant};
+use ipam_types::history::Moment;
 
 use crate::checkpoint::Checkpoint;
 use crate::files;

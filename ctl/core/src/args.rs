@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::fields::{Labels, PoolRef};
 use api::pool_selector::PoolSelector;
 use api::proxy::hide_credentials;
 use api::requests::path;
 use clap::{Args, ValueEnum};
 use client::Filter;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde::de::DeserializeOwned;
 
 use crate::values::duration;

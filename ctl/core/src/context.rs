@@ -2,10 +2,10 @@
 
 use std::future::Future;
 
-use allocator::name::Name;
 use api::requests::query::LIMIT_MAX;
 use api::views::List;
 use client::{Answer, Client, Error, Filter, Pager};
+use ipam_types::name::Name;
 
 use crate::args::{DryRun, Paging};
 use crate::failure::CliError;

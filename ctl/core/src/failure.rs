@@ -427,7 +427,7 @@ mod tests {
     fn problem_is_printed_once_with_fields_and_hint() {
         let full =
             Problem::new(Code::PoolExhausted, "The pool p has no free /24.").with("pool", "p");
-        let fields = ["name", "cidrs[0]"].map(|field| allocator::answer::FieldProblem {
+        let fields = ["name", "cidrs[0]"].map(|field| ipam_types::answer::FieldProblem {
             field: field.to_owned(),
             problem: "is \"?\"".to_owned(),
             allowed: "something else".to_owned(),

@@ -4,14 +4,14 @@
 
 use std::sync::OnceLock;
 
-use allocator::command::{FormerUse, Manager};
-use allocator::legacy;
-use allocator::name::Name;
 use api::diff::{Document, range_of_entry};
 use api::fields::PoolRef;
 use api::problem::Code;
 use api::requests::ClaimCreate;
 use client::Client;
+use ipam_types::command::{FormerUse, Manager};
+use ipam_types::legacy;
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use crate::output;

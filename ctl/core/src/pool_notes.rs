@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::iter::successors;
 
-use allocator::command::FormerUse;
-use allocator::name::Name;
 use api::plural::counted;
 use api::views::{FormerAddresses, Pool, UNREACHABLE_NEXT_HOP_CONDITION};
 use client::{Client, Consistency, Filter};
+use ipam_types::command::FormerUse;
+use ipam_types::name::Name;
 
 use crate::context::collect;
 use crate::output::note;

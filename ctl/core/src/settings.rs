@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use allocator::name::Name;
 use client::{Client, Consistency, Options, Proxy, Trust};
+use ipam_types::name::Name;
 use serde::Deserialize;
 
 use crate::args::Global;

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use allocator::name::Name;
 use api::fields::PoolRef;
 use clap::{Args, ValueEnum};
 use ctl_core::args::{DryRun, ListFilter, name, pair, pool_ref};
 use ctl_servers::names::parse_zone_name;
 use encoding_rs::Encoding;
+use ipam_types::name::Name;
 
 /// `export`
 #[derive(Debug, Args)]

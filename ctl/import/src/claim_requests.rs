@@ -1,8 +1,8 @@
 //! Names and validates the claim requests of an import.
 
-use allocator::name::Name;
 use api::Problem;
 use api::requests::{ClaimCreate, Naming};
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
 use crate::sanitize_names::default_claim_name;

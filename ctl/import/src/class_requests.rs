@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::iter;
 
-use allocator::class::CLASS_ANCESTORS_MAX;
-use allocator::name::Name;
 use api::Problem;
 use api::requests::ClassCreate;
+use ipam_types::class::CLASS_ANCESTORS_MAX;
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
 use crate::step::{ImportStep, RowRef};

@@ -1,9 +1,9 @@
 //! The current and former DHCP ranges of a pool, as an import needs them.
 
-use allocator::command::{FormerUse, Range};
 use api::address_range;
 use api::requests::PoolCreate;
 use api::views::{FormerAddresses, Pool};
+use ipam_types::command::{FormerUse, Range};
 
 use crate::address::AddressSpan;
 

@@ -1,9 +1,9 @@
 //! The kinds of rows, and the evidence of addresses in use, for `ipamctl cluster recover`.
 
-use allocator::command::Range;
-use allocator::name::Name;
 use api::fields::NodeBlock;
 use api::scalar::Time;
+use ipam_types::command::Range;
+use ipam_types::name::Name;
 use serde::Deserialize;
 
 /// What a row says about its addresses.

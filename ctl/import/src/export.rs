@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use allocator::name::Name;
 use api::plural::counted;
 use api::views::{Claim, List};
 use client::{Answer, Error, Filter, Pager};
@@ -11,6 +10,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::mpsc::{Sender, channel};

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::FormerUse;
-use allocator::legacy;
-use allocator::name::Name;
-use allocator::prefix::Address;
-use allocator::view::Purpose;
 use api::fields::ClaimTarget;
 use api::views::{Allocation, Claim, Pool};
 use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
+use ipam_types::command::FormerUse;
+use ipam_types::legacy;
+use ipam_types::name::Name;
+use ipam_types::prefix::Address;
+use ipam_types::view::Purpose;
 use serde_json::{Map, Value, json};
 
 use crate::args::Export;

@@ -3,11 +3,11 @@
 //! A child pool keeps the subnet and gateway that it inherited. After an edit or a change of the plan, a new child of the same parent
 //! gets other ones, so the request has to state them.
 
-use allocator::name::Name;
 use api::problem::Code;
 use api::requests::PoolCreate;
 use api::views::{Pool, ResolvedCidr};
 use client::{Answer, Client, Error};
+use ipam_types::name::Name;
 
 /// Creates the pool, and states the networks that a dry run shows it would not inherit.
 pub(crate) async fn create_exported_pool(

@@ -4,11 +4,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use allocator::name::Name;
 use api::views::Pool;
 use ctl_core::failure::CliError;
 use ctl_core::input::text::total_bytes;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 use tokio::sync::mpsc::{Receiver, channel};
 

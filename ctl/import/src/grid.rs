@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use crate::address::{AddressItem, AddressSpan};
 use crate::evidence::RowKind;

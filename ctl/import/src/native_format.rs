@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use allocator::name::Name;
 use api::plural::counted;
 use api::requests::PoolCreate;
 use ctl_core::marks;
 use ctl_core::output::joined;
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
 use crate::address;

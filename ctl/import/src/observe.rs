@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use allocator::prefix::Prefix;
 use api::host_labels::{MAC_LABEL, parse_mac};
 use ctl_core::failure::CliError;
+use ipam_types::prefix::Prefix;
 
 use crate::observed::{NotCompared, Observed, Sighting};
 use crate::pipeline::ImportPipeline;

@@ -1,7 +1,7 @@
 //! The addresses that some files show in use, for `ipamctl compare`.
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::columns;
 use crate::findings::Findings;

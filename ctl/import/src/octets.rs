@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::io;
 use std::net::Ipv4Addr;
 
-use allocator::prefix::{Address, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::address;
 use crate::columns::parse_integer_cell;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use allocator::name::Name;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
 use crate::open::read_import_file;

@@ -1,9 +1,9 @@
 //! The result of parsing one imported row: a claim, a pool, or the reason why it is neither.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::requests::path::block;
 use ctl_core::clock;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use crate::columns::SERVER_ASSIGNED_COLUMNS;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::Problem;
 use api::requests::PoolCreate;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 use crate::step::RowRef;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::Range;
-use allocator::name::Name;
-use allocator::prefix::{Address, Family, Prefix};
 use api::requests::PoolCreate;
 use api::views::Pool;
+use ipam_types::command::Range;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Family, Prefix};
 use serde_json::{Value, json};
 
 use crate::address::AddressSpan;

@@ -7,13 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use allocator::name::Name;
 use ctl_core::failure::CliError;
 use ctl_core::input::documents;
 use ctl_core::input::text::{self, unreadable};
 use ctl_core::manifest::foreign_kind_hint;
 use ctl_core::marks;
 use encoding_rs::Encoding;
+use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
 use crate::args::ZoneOrigin;

@@ -1,7 +1,7 @@
 //! Turns any text into a valid name or owner, and keeps the original as an annotation.
 
-use allocator::name::{Name, Owner};
-use allocator::prefix::Prefix;
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;

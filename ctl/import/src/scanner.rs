@@ -5,7 +5,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use allocator::prefix::{Address, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::address::{AddressItem, AddressSpan, announces_move};
 

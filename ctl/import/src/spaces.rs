@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::view::Phase;
 use api::views::{Claim, Pool};
 use client::Filter;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::view::Phase;
 use serde_json::{Map, Value};
 
 use crate::args::Import;

@@ -1,11 +1,11 @@
 //! Splits a range that an earlier import claimed, so that a host inside it can get its own claim.
 
-use allocator::name::Name;
-use allocator::prefix::{Prefix, address_number, address_of_number};
 use api::Problem;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::Claim;
 use client::{Client, Error};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Prefix, address_number, address_of_number};
 
 use crate::pools::{enclosing_blocks, halves};
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, default_claim_name, sanitize_name};

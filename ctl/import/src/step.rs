@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::Problem;
 use api::problem::{Code, field_message};
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
 use api::views::{Allocation, ResolvedCidr};
 use ctl_core::failure::exit_code_for;
 use ctl_servers::source::Location;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::evidence::{RowKind, TerraformResource};
 use crate::sanitize_names::is_pre_edit_name;

@@ -2,11 +2,11 @@
 //!
 //! An attribute is the API's field in snake case. Each object gets its resource's marker, so that the resource recognizes it.
 
-use allocator::legacy::TERRAFORM_MARKER_ANNOTATION;
-use allocator::name::Name;
 use api::diff::Fields;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
+use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use crate::parsed_row::{ParsedRow, TERRAFORM_ROW_FIELD};

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use allocator::name::Name;
 use api::pool_selector::PoolSelector;
 use ctl_core::args;
 use ctl_core::failure::CliError;
 use ctl_servers::names::parse_zone_name;
+use ipam_types::name::Name;
 use serde::Deserialize;
 
 use crate::command::HookCommand;

@@ -4,11 +4,11 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
 use api::views::ResolvedCidr;
 use ctl_servers::DHCP_RANGE_LABEL;
 use ctl_servers::dhcp_option::OptionCode;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
 use crate::pool_options::{PoolOptions, as_ipv4};

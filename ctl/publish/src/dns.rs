@@ -3,13 +3,13 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap};
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Family};
 use ctl_servers::names::{
     address_of_reverse_name, classless_zone_range, is_reverse_dns_name, name_and_parent_domains,
     reverse_name,
 };
 use ctl_servers::source::from_bytes;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Family};
 
 use crate::config::ZoneConfig;
 use crate::draft::{FileDraft, OutputDraft, ZoneTextAroundSerial, generated_text};

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use allocator::command::Range;
-use allocator::prefix::Prefix;
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode};
 use ctl_servers::dnsmasq::{FORMER_RANGE_PREFIX, parse_needed_range};
+use ipam_types::command::Range;
+use ipam_types::prefix::Prefix;
 
 use crate::config::DnsmasqConfig;
 use crate::dhcp::{DhcpSubnet, DhcpSubnets, build_dhcp_subnets};

@@ -3,10 +3,10 @@
 use std::fmt::{Arguments, Write};
 use std::path::{Path, PathBuf};
 
-use allocator::prefix::Address;
 use ctl_core::clock;
 use ctl_servers::source::{GENERATED_MARKER, read_file};
 use ctl_servers::zone::parse_soa_serial;
+use ipam_types::prefix::Address;
 
 /// The files of an output.
 #[derive(Debug)]

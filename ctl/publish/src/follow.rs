@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
-use allocator::name::Name;
 use api::plural::counted;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::note;
 use futures::future::try_join_all;
+use ipam_types::name::Name;
 use tokio::time::{Instant, sleep};
 
 use crate::config::{self, OutputConfig};

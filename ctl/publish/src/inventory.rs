@@ -3,10 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
-use allocator::command::Range;
-use allocator::lifecycle::ReclaimPolicy;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
 use api::address_range;
 use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
@@ -14,6 +10,10 @@ use api::network_config::{Dns, Route};
 use api::pool_selector::{MatchOperator, PoolSelector};
 use api::views::{self, Claim, ResolvedCidr};
 use ctl_servers::DHCP_RANGE_LABEL;
+use ipam_types::command::Range;
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
 
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
 
-use allocator::name::Name;
 use api::problem::Code;
 use api::views::{WatchEvent, WatchObject, WatchType};
 use client::{Client, Filter, Pager, Watch};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
 use tokio::time::{Instant, timeout_at};
 
 use crate::inventory::{Inventory, InventoryHost, InventoryPool};

@@ -2,11 +2,11 @@
 
 use std::net::Ipv4Addr;
 
-use allocator::network_config::SCOPE_LINK;
-use allocator::prefix::{Address, Prefix};
 use api::network_config::Route;
 use api::views::ResolvedCidr;
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
+use ipam_types::network_config::SCOPE_LINK;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::inventory::InventoryPool;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use allocator::prefix::Address;
 use api::plural::counted;
 use ctl_core::output::note;
+use ipam_types::prefix::Address;
 use tokio::time::{Instant, sleep};
 
 use crate::config::OutputConfig;

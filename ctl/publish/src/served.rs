@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::inventory::{InventoryHost, InventorySelection};
 

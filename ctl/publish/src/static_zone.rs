@@ -4,9 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::path::Path;
 
-use allocator::prefix::Address;
 use ctl_servers::names::name_and_parent_domains;
 use ctl_servers::zone::ZoneFile;
+use ipam_types::prefix::Address;
 
 use crate::draft::read_operator_file;
 

@@ -1,7 +1,7 @@
 //! Reads back what `ipamctl publish` wrote for dnsmasq.
 
-use allocator::command::Range;
-use allocator::prefix::Prefix;
+use ipam_types::command::Range;
+use ipam_types::prefix::Prefix;
 
 /// Starts the placeholder host of an address that has left a dynamic range.
 pub const FORMER_RANGE_PREFIX: &str = "id:ipamd-former-";

@@ -3,9 +3,9 @@
 use std::iter::successors;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
 use api::host_labels::parse_dns_name;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 
 /// A domain that consists of host labels. Unlike a host's name, it may have a single label.
 pub fn parse_domain(text: &str) -> Result<String, String> {

@@ -1,12 +1,12 @@
 //! Arguments of the access control commands (`token`, `binding`, `audit`) and of `config`.
 
-use allocator::name::Name;
 use api::views::RoleRequest;
 use clap::{Args, Subcommand};
 use ctl_core::args::{ConfirmFlags, DryRun, Paging, name};
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::values::{TimeFlag, duration, time};
+use ipam_types::name::Name;
 
 /// The roles that `--pool` limits, unless the role `node` is granted too.
 const WRITING_ROLES: [&str; 2] = ["user", "operator"];

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use allocator::name::Name;
 use api::fields::{Ignored, Labels, Reservations};
 use api::requests;
 use clap::{Args, Subcommand};
@@ -11,6 +10,7 @@ use ctl_core::args::{
 };
 use ctl_core::failure::CliError;
 use ctl_core::values::{duration, prefix_length};
+use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use super::edit::{

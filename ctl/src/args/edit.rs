@@ -1,9 +1,9 @@
 //! Arguments of the `edit` and `resize` commands. An omitted flag leaves its field unchanged; the value `none` resets it.
 
-use allocator::name::Name;
 use clap::Args;
 use ctl_core::args::{ConfirmFlags, DryRun, ReclaimPolicy, name, pair, some_selector};
 use ctl_core::values::{duration, prefix_length};
+use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use super::host::HostFlags;

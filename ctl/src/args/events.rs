@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use clap::Args;
 use ctl_core::args::{ConfirmFlags, Paging, WatchedKind, block, name};
 use ctl_core::values::duration;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 /// `history`
 #[derive(Debug, Args)]

@@ -1,11 +1,11 @@
 //! Arguments of the `list` commands, and their conversion to API filters.
 
-use allocator::name::Name;
 use clap::{Args, ValueEnum};
 use client::Filter;
 use ctl_core::args::{ListFilter, Paging, Phase, Purpose, name, word};
 use ctl_core::output;
 use ctl_core::values::{TimeFlag, time};
+use ipam_types::name::Name;
 
 /// `tenant list` and `class list`
 #[derive(Debug, Args)]

@@ -1,6 +1,6 @@
 //! The values of `--manager`.
 
-use allocator::command::Manager;
+use ipam_types::command::Manager;
 
 /// A manager as the API spells it, or none.
 #[derive(Debug, Clone)]

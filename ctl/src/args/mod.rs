@@ -20,8 +20,6 @@ mod restore;
 #[cfg(test)]
 mod tests;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::fields::PoolRef;
 use api::pool_selector::PoolSelector;
 use clap::{Args, Parser, Subcommand};
@@ -32,6 +30,8 @@ use ctl_core::args::{
 };
 use ctl_core::values::{TimeFlag, duration, prefix_length, revision_or_time};
 use ctl_import::{Compare, Export, Import};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 pub(crate) use access::{AuditArguments, BindingCommand, ConfigCommand, TokenCommand};
 pub(crate) use class::{ClassCommand, ClassEdit, parse_scope_flags};

@@ -1,10 +1,10 @@
 //! The flags of the commands that change the address plan, and of those that start a new generation of a claim.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use clap::{ArgGroup, Args, Subcommand};
 use ctl_core::args::{ConfirmFlags, DryRun, block, name};
 use ctl_core::values::prefix_length;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 /// The flags that all changes of the plan have.
 #[derive(Debug, Clone, Copy, Args)]

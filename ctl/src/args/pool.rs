@@ -2,7 +2,6 @@
 //!
 //! A pool field without a flag fails the build (`create`) or the test below (`edit`).
 
-use allocator::name::Name;
 use api::fields::{Ignored, PoolRef};
 use api::requests;
 use clap::Args;
@@ -13,6 +12,7 @@ use ctl_core::args::{
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::values::{duration, prefix_length};
+use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use super::class::{ReserveEditFlags, ReserveFlags, parse_scope_flags};

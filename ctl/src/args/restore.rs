@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use allocator::name::Name;
 use clap::{ArgGroup, Args};
 use ctl_core::args::{ConfirmFlags, name, some_selector};
 use ctl_core::values::{TimeFlag, time};
+use ipam_types::name::Name;
 
 /// `claim restore`
 #[derive(Debug, Args)]

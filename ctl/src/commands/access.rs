@@ -1,6 +1,5 @@
 //! The access control commands: `ipamctl token`, `binding`, `whoami` and `audit`.
 
-use allocator::name::Name;
 use api::requests::{BindingCreate, TokenCreate};
 use api::views::{RoleRequest, WhoAmI};
 use client::Filter;
@@ -8,6 +7,7 @@ use ctl_core::args::{Format, filter};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, roles};
+use ipam_types::name::Name;
 
 use crate::args::{AuditArguments, BindingCommand, TokenCommand};
 use crate::confirm::confirm;

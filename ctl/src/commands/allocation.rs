@@ -1,8 +1,5 @@
 //! `ipamctl allocation` lists, shows and reclaims allocated blocks; `ipamctl lookup` shows who holds an address.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Phase;
 use api::requests::AllocationReclaim;
 use api::views::{Allocation, Lookup};
 use client::Filter;
@@ -10,6 +7,9 @@ use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Phase;
 
 use crate::args::{AllocationCommand, AllocationList};
 use crate::confirm::confirm;

@@ -5,13 +5,13 @@
 //! 2. A cluster has left if the files lack its claim, which is named `SLICE.CLUSTER` or `NAMESPACE.SLICE.CLUSTER`. Other claims
 //!    in the pool are left alone.
 
-use allocator::name::Owner;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS};
 use ctl_core::manifest::{Key, Kind, ManifestDocument, Slice};
+use ipam_types::name::Owner;
 
 /// The claim of a cluster that its slice no longer lists.
 #[derive(Debug)]

@@ -2,9 +2,6 @@
 
 use std::path::PathBuf;
 
-use allocator::history::Moment;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::scalar::Time;
 use api::views::Allocation;
 use ctl_archive::{HistoryFilter, LookupRequest, LookupResult};
@@ -12,6 +9,9 @@ use ctl_core::args::Format;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, Output, shown};
 use ctl_core::settings::Settings;
+use ipam_types::history::Moment;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use super::allocation::{format_titled_lines, titled_lookup_lines};
 use crate::args::HistoryArguments;

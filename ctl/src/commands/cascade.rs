@@ -1,12 +1,12 @@
 //! `ipamctl pool delete --cascade`: deletes a pool together with its claims and child pools.
 
-use allocator::name::Name;
-use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::views::PoolCascaded;
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
+use ipam_types::owners::RELEASE_BLOCKS_MAX;
 
 use super::owner::{as_of_retry_hint, resolve_as_of_revision};
 use super::restore::print_undo_hint;

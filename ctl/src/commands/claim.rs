@@ -1,6 +1,5 @@
 //! `ipamctl claim`: creates, lists, shows, confirms and renews claims.
 
-use allocator::name::Name;
 use api::fields::{ClaimPurpose, ClaimTarget, NodeBlock};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::pool_selector::PoolSelector;
@@ -10,6 +9,7 @@ use ctl_core::args::to_api_enum;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
 use rand::Rng;
 
 use crate::args::{ClaimCommand, ClaimCreate, ClaimList, parse_scope_flags};

@@ -2,9 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{Phase, Purpose};
 use api::plural::counted;
 use api::views::{Allocation, Pool};
 use client::Filter;
@@ -13,6 +10,9 @@ use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, Column, Row, columns, joined};
 use ctl_import::{Compare, ImportPipeline, Sighting, rows_for_import};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{Phase, Purpose};
 use serde::Serialize;
 
 use super::inventory::Inventory;

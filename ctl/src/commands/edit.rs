@@ -3,7 +3,6 @@
 use std::future::Future;
 use std::io::{self, Write};
 
-use allocator::name::Name;
 use api::fields::PoolCidr;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::plural::counted;
@@ -16,6 +15,7 @@ use ctl_core::manifest::Kind;
 use ctl_core::output::{self, Row};
 use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 

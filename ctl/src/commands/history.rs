@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 
-use allocator::name::Name;
 use api::scalar::Time;
 use api::views::{HistoryGap, HistoryPage, List, ListOf};
 use client::{Answer, Error, Filter};
@@ -10,6 +9,7 @@ use ctl_core::args::{Format, Paging, filter};
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use crate::args::HistoryArguments;

@@ -2,11 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{Manager, Placement, Range};
-use allocator::legacy::TERRAFORM_MARKER_ANNOTATION;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::Phase;
 use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
 use api::node_cidrs::node_cidr_cluster;
@@ -14,6 +9,11 @@ use api::views::{Claim, Pool};
 use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
+use ipam_types::command::{Manager, Placement, Range};
+use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::Phase;
 
 /// The parts of a claim that are compared.
 #[derive(Debug, Clone)]

@@ -1,12 +1,12 @@
 //! `ipamctl owner release`: releases all blocks of an owner, in batches.
 
-use allocator::name::Name;
-use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::requests;
 use api::views::OwnerReleased;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
+use ipam_types::owners::RELEASE_BLOCKS_MAX;
 
 use super::restore::print_undo_hint;
 use crate::args::{OwnerCommand, OwnerRelease};

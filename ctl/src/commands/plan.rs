@@ -1,8 +1,6 @@
 //! `ipamctl pool resize`, `split`, `merge`, `move`, `insert`, `rename` and `unalias`; `ipamctl claim grow`, `handover`,
 //! `rename` and `move`.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::fields::{PoolCidr, PoolRef};
 use api::requests::{self, ClaimGrow, ClaimHandover, ClaimMove, ClaimRename};
 use api::views::{Claim, PlanChange, Pool};
@@ -11,6 +9,8 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, joined};
 use ctl_core::pool_notes;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::args::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, PoolResize};
 use crate::confirm::confirm;

@@ -1,11 +1,11 @@
 //! `ipamctl pool`: creates, lists, inspects, drains and deletes pools.
 
-use allocator::name::Name;
 use client::{Filter, FreeBlocks};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, TreeRows, column, table};
 use ctl_core::pool_notes;
+use ipam_types::name::Name;
 
 use crate::args::{PoolCommand, PoolList, pool_request};
 use crate::confirm::confirm;

@@ -1,7 +1,5 @@
 //! Finds the pool for `claim create --cidr` without `--pool`. It never chooses between several.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::fields::PoolRef;
 use api::views::Pool;
 use client::Filter;
@@ -9,6 +7,8 @@ use ctl_core::args::block;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 /// The only pool from which the tenant can claim the block.
 pub(super) async fn find_pool_for_block(

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::name::Name;
 use api::fields::ClaimTarget;
 use api::problem::Code;
 use client::Filter;
@@ -13,6 +12,7 @@ use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::{Key, Kind};
 use ctl_core::output;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 
 use super::apply_slices::DepartedCluster;
 use super::restore::print_undo_hint;

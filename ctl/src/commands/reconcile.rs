@@ -5,7 +5,6 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use allocator::name::{Name, Owner};
 use api::fields::Labels;
 use api::plural::counted;
 use api::requests::{HoldingRef, OwnerRelease, OwnersReconcile, ReconcileScope};
@@ -15,6 +14,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::input::{list, text};
 use ctl_core::output::{self, column, shown, table};
+use ipam_types::name::{Name, Owner};
 use serde::{Deserialize, Serialize};
 
 use super::owner::print_release_result;

@@ -2,13 +2,13 @@
 
 use std::io;
 
-use allocator::name::Name;
 use api::views::Claim;
 use client::{Answer, Client};
 use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::output;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 
 use super::restore::print_undo_hint;
 use super::selection::{require_no_failures, select_and_confirm};

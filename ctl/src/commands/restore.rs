@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
 use api::plural::counted;
 use api::requests;
 use ctl_core::args::{Format, filter};
@@ -11,6 +10,7 @@ use ctl_core::context::{Context, collect};
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::output;
 use ctl_core::progress::Progress;
+use ipam_types::name::Name;
 
 use super::selection::require_no_failures;
 use crate::args::ClaimRestore;

@@ -1,11 +1,11 @@
 //! Selects claims by label for `claim edit` and `claim release`, and sums up what failed.
 
-use allocator::name::Name;
 use api::plural::counted;
 use client::{Filter, Pager};
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
 
 use crate::confirm::confirm;
 

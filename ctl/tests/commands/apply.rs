@@ -213,7 +213,7 @@ async fn one_invalid_document_prevents_whole_apply() {
 
 #[tokio::test]
 async fn immutable_field_fails_its_document_and_prevents_pruning() {
-    let immutable = [allocator::answer::FieldProblem {
+    let immutable = [ipam_types::answer::FieldProblem {
         field: "owner".to_owned(),
         problem: "cannot be edited".to_owned(),
         allowed: "a".to_owned(),

@@ -1,7 +1,7 @@
 //! Tables, JSON and text with addresses in random places. Each address is held or listed as skipped, or the import stops.
 //! Each host has the mask, name and MAC address of its own cells.
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};

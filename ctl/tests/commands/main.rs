@@ -434,7 +434,7 @@ async fn json_and_yaml_output_match_api_response() {
 
 #[tokio::test]
 async fn invalid_request_is_reported_per_field() {
-    let fields = [allocator::answer::FieldProblem {
+    let fields = [ipam_types::answer::FieldProblem {
         field: "cidrs[0]".to_owned(),
         problem: "is \"10.0.0.1/8\", which has host bits set".to_owned(),
         allowed: "10.0.0.0/8".to_owned(),

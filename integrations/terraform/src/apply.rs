@@ -1,9 +1,9 @@
 //! Creates, updates and destroys objects. Each write to an existing object follows a read that checks its marker.
 
-use allocator::command::FormerUse;
-use allocator::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use api::diff::keep_automatic_exclusions;
 use api::problem::Code;
+use ipam_types::command::FormerUse;
+use ipam_types::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;

@@ -2,9 +2,9 @@
 
 use std::sync::LazyLock;
 
-use allocator::legacy::{self, LegacyKeys};
 use api::diff::Fields;
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
+use ipam_types::legacy::{self, LegacyKeys};
 use serde_json::{Value, json};
 
 use crate::schema::AttributeRole::{
@@ -225,8 +225,8 @@ fn field_default(field: &str) -> Value {
         "usableOnly" | "privateOnly" | "drain" | "sparse" | "allAddresses" | "returnByName"
         | "router" | "inDhcpRange" => json!(false),
         "description" => json!(""),
-        "strategy" => json!(allocator::command::Strategy::default()),
-        "priority" => json!(allocator::command::PRIORITY_DEFAULT),
+        "strategy" => json!(ipam_types::command::Strategy::default()),
+        "priority" => json!(ipam_types::command::PRIORITY_DEFAULT),
         _ => Value::Null,
     }
 }

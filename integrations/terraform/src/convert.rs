@@ -1,11 +1,11 @@
 //! Converts between a resource's attributes and the API's documents, and compares values as ipamd does.
 
-use allocator::command::Command;
-use allocator::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::Problem;
 use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
+use ipam_types::command::Command;
+use ipam_types::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;

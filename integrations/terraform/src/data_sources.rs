@@ -1,7 +1,7 @@
 //! The data sources for pools, claims and a lookup. None reports a "next free" block, because two readers would get the same one.
 
-use allocator::name::Name;
 use client::Filter;
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use crate::attributes::{ResourceKind, tenant_name_attribute};

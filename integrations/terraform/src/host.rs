@@ -3,8 +3,8 @@
 //! A configuration may also have these labels in `labels`, as those of 0.3.0 do. So the state shows a label in its attribute only
 //! if that attribute is configured, and in `labels` otherwise.
 
-use allocator::name::Name;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
+use ipam_types::name::Name;
 use serde_json::Value;
 
 use crate::diagnostic::Diagnostic;

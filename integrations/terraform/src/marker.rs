@@ -8,8 +8,8 @@
 //!    resource's destroy then finds another marker, and leaves the block alone.
 //! 3. A plan refuses two resources with one name, and a resource whose object no longer belongs to it.
 
-use allocator::legacy::TERRAFORM_NEXT_OWNER_ANNOTATION;
-use allocator::name::{LABEL_VALUE_BYTES_MAX, Name};
+use ipam_types::legacy::TERRAFORM_NEXT_OWNER_ANNOTATION;
+use ipam_types::name::{LABEL_VALUE_BYTES_MAX, Name};
 use serde_json::Value;
 
 /// The length of the random part of a marker or a generated name.

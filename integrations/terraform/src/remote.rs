@@ -1,9 +1,9 @@
 //! The requests for one tenant, pool or claim, with JSON documents in and out.
 
-use allocator::name::Name;
 use api::problem::Code;
 use api::views::List;
 use client::{Answer, Client, Filter, Pager};
+use ipam_types::name::Name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
 use api::problem::{Code, Problem};
+use ipam_types::name::Name;
 use serde_json::Value;
 
 use crate::attributes::ResourceKind;

@@ -1,10 +1,10 @@
 //! The changes in place that are not edits: renaming, moving and resizing a pool, and renaming, growing and handing over a claim.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::diff::range_of_entry;
 use api::requests::{ClaimGrow, ClaimHandover, ClaimRename, PoolMove, PoolRename, PoolResize};
 use client::Client;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::Value;
 
 use crate::attributes::ResourceKind;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, fs};
 
-use allocator::name::{NAME_ALLOWED, Name};
 use client::{Client, Consistency, InvalidOptions, Options, Proxy, Trust};
+use ipam_types::name::{NAME_ALLOWED, Name};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 

@@ -7,10 +7,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use ipam_types::prefix::Prefix;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{self as core, ConfigMap, Namespace, Secret};
 use k8s_openapi::api::networking::v1::ServiceCIDR;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::net::IpAddr;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 use k8s_openapi::api::core::v1 as core;
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;

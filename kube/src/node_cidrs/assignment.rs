@@ -5,13 +5,13 @@
 
 use std::slice::Chunks;
 
-use allocator::command::{RANGES_PER_CLAIM_MAX, Range};
-use allocator::prefix::Prefix;
 use anyhow::{Result, bail};
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::{Claim, Pool};
 use futures::{StreamExt, TryStreamExt, stream};
+use ipam_types::command::{RANGES_PER_CLAIM_MAX, Range};
+use ipam_types::prefix::Prefix;
 
 use super::comparison::{Comparison, assignable_ranges};
 use super::records::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};

@@ -1,12 +1,12 @@
 //! The names and owners of a Kubernetes cluster's claims.
 
-use allocator::command::Manager;
-use allocator::name::{NAME_BYTES_MAX, Name, Owner};
-use allocator::prefix::Family;
 use anyhow::{Context, Result};
 use api::fields::PoolRef;
 use api::requests::ClaimCreate;
 use api::views::Pool;
+use ipam_types::command::Manager;
+use ipam_types::name::{NAME_BYTES_MAX, Name, Owner};
+use ipam_types::prefix::Family;
 use kube::ResourceExt;
 use sha2::{Digest, Sha256};
 

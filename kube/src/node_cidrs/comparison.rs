@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::Range;
-use allocator::name::Name;
-use allocator::prefix::{Family, Prefix};
+use ipam_types::command::Range;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Family, Prefix};
 
 use crate::kubernetes::Node;
 

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use allocator::name::Name;
 use anyhow::{Context, Result};
+use ipam_types::name::Name;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::PrometheusBuilder;
 

@@ -21,8 +21,8 @@ use std::net::IpAddr;
 use std::slice;
 use std::time::Duration;
 
-use allocator::name::Name;
 use anyhow::{Result, ensure};
+use ipam_types::name::Name;
 use tokio::time::{sleep, timeout};
 
 use self::cluster::Cluster;

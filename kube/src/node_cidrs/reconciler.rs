@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::recovery::CONFLICT_MESSAGES_MAX;
 use anyhow::{Context, Result, bail};
 use api::problem::Code;
 use api::requests::RecoveryReport;
 use futures::{StreamExt, TryStreamExt, stream};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::recovery::CONFLICT_MESSAGES_MAX;
 use tokio::time::Instant;
 
 use super::assignment::{Assignment, Attempt};

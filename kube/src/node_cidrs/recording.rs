@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
-use allocator::view::Phase;
 use anyhow::Result;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Phase;
 
 use api::requests::ClaimCreate;
 use api::views::{Allocation, Claim, Lookup};

@@ -2,9 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::Manager;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use anyhow::{Context, Result, ensure};
 use api::Problem;
 use api::node_cidrs::node_cidr_cluster;
@@ -12,6 +9,9 @@ use api::problem::Code;
 use api::scalar::Time;
 use api::views::{Claim, Pool, TenantRecovery};
 use client::{Client, Filter};
+use ipam_types::command::Manager;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use super::cluster::Cluster;
 use super::comparison::{Claims, NodeClaim};

@@ -1,9 +1,9 @@
 //! Finds mistakes in the token and the pools before a new Node meets them.
 
-use allocator::prefix::Prefix;
 use anyhow::Result;
 use api::node_cidrs::node_cidr_cluster;
 use api::problem::Code;
+use ipam_types::prefix::Prefix;
 
 use super::records::{ClusterClient, Records, split_refusal};
 

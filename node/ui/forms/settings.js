@@ -19,7 +19,7 @@ import { labelsEdit, lines, parseDuration, parseNumber } from "./fields.js";
 /** Stands for an edit that `ipamctl` has no flags for. */
 export const EDITOR = { editor: true };
 
-/** These keys declare an object's manager (allocator/src/legacy.rs). */
+/** These keys declare an object's manager (types/src/legacy.rs). */
 const MANAGER_KEYS = /^(cni\.network|from-pod-ip|ipamd\/(namespace|spec|metadata)|terraform\.ipamd\/.*)$/;
 const MANAGERS = ["CNI", "Kubernetes", "NodeCIDRs", "Terraform"];
 

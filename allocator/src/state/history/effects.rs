@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use crate::record::{EndedAllocation, Event, Pool, PoolId};
 use crate::state::State;
 use crate::state::reads::list::ListPageBuilder;
-use crate::state::reads::list_by_claim::ClaimBlock;
 use crate::types::{
-    Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection, WatchedObject,
+    ClaimBlock, Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection,
+    WatchedObject,
 };
 
 use super::events::EventAllocation;

@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use crate::record::PoolId;
 use crate::state::State;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
-use crate::types::name::same_name_set;
 use crate::types::{OFFERING_POOLS_MAX, Rejection, len_to_u64};
+use ipam_types::name::same_name_set;
 
 use super::draft::PlanDraft;
 

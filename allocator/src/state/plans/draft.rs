@@ -11,10 +11,10 @@ use crate::state::layout::{is_positional_gateway, is_valid_gateway, resolve_gate
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::pools::fields::CIDRS_PER_POOL_MAX;
 use crate::state::validation::invalid_field_rejection;
-use crate::types::prefix_set::coalesce_blocks;
 use crate::types::{
     Alias, EventKind, Family, Gateway, Name, ObjectKind, PoolSpec, Prefix, Rejection,
 };
+use ipam_types::prefix_set::coalesce_blocks;
 
 /// The pools that a command changes. Their descendants are derived from them.
 pub(super) struct PlanDraft {

@@ -16,10 +16,10 @@ use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_pre
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
 use crate::state::tenant::check_usage_within_quota;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::prefix_set::intersect_blocks;
 use crate::types::{
     Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs, len_to_u64,
 };
+use ipam_types::prefix_set::intersect_blocks;
 
 use super::complete::reserved_special_addresses;
 use super::draft::{PlanDraft, format_truncated_list};

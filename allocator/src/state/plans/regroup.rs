@@ -14,11 +14,11 @@ use crate::state::pools::taken_from::has_name_or_alias;
 use crate::state::validation::{
     check_label_counts, count_limit_check, invalid_field_rejection, plan_blocked_rejection,
 };
-use crate::types::prefix_set::{coalesce_blocks, subnets};
 use crate::types::{
     EventKind, Gateway, LABELS_MAX, Manager, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection,
     len_to_u64,
 };
+use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
 use super::draft::{
     PlanDraft, aliases_for_successors, block_as_own_subnet, replacement_pool_block,

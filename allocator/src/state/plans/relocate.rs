@@ -10,8 +10,8 @@ use crate::state::State;
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
 use crate::state::pools::fields::default_space;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::prefix_set::subtract_blocks;
 use crate::types::{EventKind, Name, PoolPlace, PoolSource, PoolSpec, Prefix, Rejection};
+use ipam_types::prefix_set::subtract_blocks;
 
 use super::draft::{
     PlanDraft, PoolDraft, aliases_for_successors, check_cidr_count_and_family,

@@ -11,10 +11,10 @@ use crate::record::{PoolBlock, PoolId};
 use crate::state::State;
 use crate::state::layout::is_positional_gateway;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
-use crate::types::prefix_set::subtract_blocks;
 use crate::types::{
     EventKind, PLAN_CLAIMS_MAX, Prefix, Rejection, address_number, address_of_number,
 };
+use ipam_types::prefix_set::subtract_blocks;
 
 use super::draft::{
     PlanDraft, check_cidr_count_and_family, new_pool_block, replacement_pool_block,

@@ -15,8 +15,8 @@ use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
 use crate::state::pools::fields::validate_pool_fields;
 use crate::state::pools::taken_from::names_of_hosts_in;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::prefix_set::subtract_blocks;
 use crate::types::{Exclusion, Labels, PLAN_CLAIMS_MAX, PoolSpec, Prefix, Rejection};
+use ipam_types::prefix_set::subtract_blocks;
 
 use super::complete::clip_exclusions_to_blocks;
 use super::draft::PlanDraft;

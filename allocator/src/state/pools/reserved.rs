@@ -12,8 +12,8 @@ use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_blocks};
 use crate::state::validation::count_limit_check;
-use crate::types::prefix_set::subtract_blocks;
 use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
+use ipam_types::prefix_set::subtract_blocks;
 
 use super::fields::{self, ResolvedPoolFields};
 

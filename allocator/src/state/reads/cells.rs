@@ -12,9 +12,9 @@ use crate::free::StepBudget;
 use crate::record::{Holder, PoolId};
 use crate::state::State;
 use crate::state::validation::invalid_field_rejection;
-use crate::types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
-use crate::types::prefix_set::subnets;
 use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
+use ipam_types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
+use ipam_types::prefix_set::subnets;
 
 /// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
 /// allocated takes about 1,040.

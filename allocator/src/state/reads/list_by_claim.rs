@@ -4,18 +4,9 @@ use crate::ordered_index::IndexKey;
 use crate::record::{AllocationId, TenantId};
 use crate::state::State;
 use crate::state::store::keys::grace_block_name_key;
-use crate::types::{ClaimView, Name, Page, Rejection, ViewBytes};
+use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
 use super::list::ListPageBuilder;
-
-/// One of the blocks that have a claim's name.
-#[derive(Debug, Clone)]
-pub struct ClaimBlock {
-    /// The claim, which may be released.
-    pub view: ClaimView,
-    /// Whether the name stands for another block: an active one, or one that was released later.
-    pub is_superseded: bool,
-}
 
 /// A position in a list by name.
 #[derive(Debug, Clone)]

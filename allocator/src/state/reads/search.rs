@@ -10,9 +10,9 @@ use crate::cow_pages::CowPages;
 use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
 use crate::state::State;
-use crate::types::{
-    ClaimView, Labels, Name, Owner, PoolView, Prefix, Rejection, TenantView, ViewBytes,
-};
+use crate::types::{Labels, Name, Owner, Prefix, Rejection, ViewBytes};
+
+pub use ipam_types::search::{Found, SearchCursor};
 
 impl<'a> Seen<'a> {
     pub(crate) fn of_pool(pool: &'a Pool) -> Self {
@@ -109,6 +109,7 @@ impl core::fmt::Debug for Seen<'_> {
 const SEARCH_STAGE_TENANTS: u8 = 0;
 const SEARCH_STAGE_POOLS: u8 = 1;
 const SEARCH_STAGE_CLAIMS: u8 = 2;
+const _: () = assert!(SearchCursor::FIRST_PAST.table == SEARCH_STAGE_CLAIMS + 1);
 
 /// A copy-on-write snapshot of the objects to search, of one tenant or all. While it exists, the state copies each of
 /// its pages before changing it.
@@ -260,34 +261,6 @@ fn active_claim_of_allocation(allocation: &Allocation, of: Option<TenantId>) -> 
 
 fn searchable_claim_fields(claim: &Claim, block: Prefix) -> Seen<'_> {
     Seen::of_claim(&claim.name, claim.extras.as_deref(), block)
-}
-
-/// The position of a search. Records are scanned in order of their ids, which do not change.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SearchCursor {
-    /// Tenants, pools or claims, in this order.
-    pub table: u8,
-    /// The record in it.
-    pub index: u32,
-}
-
-impl SearchCursor {
-    /// The records from this one on are those of the history.
-    pub const FIRST_PAST: Self = Self {
-        table: SEARCH_STAGE_CLAIMS + 1,
-        index: 0,
-    };
-}
-
-/// A search result.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
-    /// A tenant.
-    Tenant(Box<TenantView>),
-    /// A pool.
-    Pool(Box<PoolView>),
-    /// A claim.
-    Claim(Box<ClaimView>),
 }
 
 impl ViewBytes for Found {

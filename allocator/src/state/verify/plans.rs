@@ -8,8 +8,8 @@ use crate::record::Pool;
 use crate::state::State;
 use crate::state::store::index::aliases::AliasIndex;
 use crate::state::store::index::usage::AddOrRemove;
-use crate::types::prefix_set::intersect_blocks;
 use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_DEFAULT};
+use ipam_types::prefix_set::intersect_blocks;
 
 use super::{VerifyFailure, check_invariant};
 

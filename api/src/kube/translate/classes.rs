@@ -1,6 +1,6 @@
 //! Translates an `IPClass`, and the fields with which pools and claims use classes.
 
-use allocator::answer::FieldProblem;
+use ipam_types::answer::FieldProblem;
 use serde_json::{Map, Value, json};
 
 use super::{KubeObjectTranslator, Translation};

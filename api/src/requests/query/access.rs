@@ -1,9 +1,9 @@
 //! Query parameters of the token, binding and audit log lists.
 
-use allocator::access::CredentialKind;
-use allocator::history::ChangeFilter;
-use allocator::name::Name;
-use allocator::view::EventId;
+use ipam_types::access::CredentialKind;
+use ipam_types::history::ChangeFilter;
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
 
 use super::parameters::QueryParameters;
 use super::{List, PageKey};

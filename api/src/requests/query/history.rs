@@ -1,8 +1,8 @@
 //! Query parameters of the history list, the change logs, the event list and the address lookup.
 
-use allocator::history::{ChangeLogKey, HistoryFilter, HistoryKey, Moment};
-use allocator::name::Name;
-use allocator::view::EventId;
+use ipam_types::history::{ChangeLogKey, HistoryFilter, HistoryKey, Moment};
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
 
 use super::parameters::QueryParameters;
 use super::watch::parse_event_id;

@@ -1,10 +1,10 @@
 //! Query parameters of the tenant, pool, claim and allocation lists: their filters and pagination keys.
 
-use allocator::filter::{
+use ipam_types::filter::{
     AllocationFilter, AllocationKey, ClaimFilter, LabelSelector, PoolFilter, TenantFilter,
     TenantKey,
 };
-use allocator::name::Name;
+use ipam_types::name::Name;
 
 use super::parameters::QueryParameters;
 use super::{List, PageKey};

@@ -1,6 +1,6 @@
 //! Parameters of `pool_map` and `pool_cells`.
 
-use allocator::prefix::{Address, Family, Prefix};
+use ipam_types::prefix::{Address, Family, Prefix};
 
 use super::parameters::QueryParameters;
 use super::{LIMIT_MAX, Reading, check_prefix_length_for_family};

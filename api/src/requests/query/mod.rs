@@ -14,9 +14,9 @@ mod search;
 mod tests;
 mod watch;
 
-use allocator::command::SPACE_DEFAULT;
-use allocator::name::Name;
-use allocator::prefix::Family;
+use ipam_types::command::SPACE_DEFAULT;
+use ipam_types::name::Name;
+use ipam_types::prefix::Family;
 use serde::Deserialize;
 
 use super::page::{ListIdentity, invalid_page_token_problem};

@@ -2,7 +2,7 @@
 //!
 //! Names and ranges come from the [`routes`] table, so the documented parameters are exactly the accepted ones.
 
-use allocator::filter::LabelSelector;
+use ipam_types::filter::LabelSelector;
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use serde::de::value::{Error, StrDeserializer};

@@ -1,8 +1,8 @@
 //! Query parameters for deleting a pool (`pool_delete`): `cascade`, its revision fence and its limit.
 
-use allocator::cascade::PoolCascade;
-use allocator::command::Command;
-use allocator::name::Name;
+use ipam_types::cascade::PoolCascade;
+use ipam_types::command::Command;
+use ipam_types::name::Name;
 
 use super::parameters::QueryParameters;
 use crate::problem::Problem;

@@ -1,6 +1,6 @@
 //! Query parameters and pagination keys of the text search (`object_search` and `object_search_all`).
 
-use allocator::search::SearchCursor;
+use ipam_types::search::SearchCursor;
 
 use super::parameters::QueryParameters;
 use super::{List, PageKey};

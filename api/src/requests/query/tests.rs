@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use allocator::filter::AllocationKey;
 use expect_test::expect;
+use ipam_types::filter::AllocationKey;
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Query parameters of a watch (`event_watch` and `event_watch_all`): filters and the resume position.
 
-use allocator::name::Name;
-use allocator::view::EventId;
-use allocator::watch::EventFilter;
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
+use ipam_types::watch::EventFilter;
 
 use super::parameters::QueryParameters;
 use crate::parse::{self, ParseError};

@@ -5,13 +5,13 @@ mod reply;
 mod samples;
 mod watch;
 
-use allocator::count::Count;
-use allocator::view::{LookupView, Phase, Purpose};
 use api::problem::Viewer;
 use api::requests::{PoolCreate, TenantCreate};
 use api::scalar::{Decimal, Hex128, Time};
 use api::views;
 use expect_test::{Expect, expect};
+use ipam_types::count::Count;
+use ipam_types::view::{LookupView, Phase, Purpose};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -319,14 +319,14 @@ fn cluster_is_rendered_as_json() {
 #[test]
 fn response_is_accepted_as_a_request() {
     let text = serde_json::to_vec(&views::Tenant::from(&sample_tenant())).unwrap();
-    let allocator::command::Command::TenantCreate(spec) = TenantCreate::parse(&text).unwrap()
+    let ipam_types::command::Command::TenantCreate(spec) = TenantCreate::parse(&text).unwrap()
     else {
         panic!()
     };
     assert_eq!(*spec, sample_tenant().spec);
     for view in [sample_root_pool(), sample_child_pool()] {
         let text = serde_json::to_vec(&views::Pool::from(&view)).unwrap();
-        let allocator::command::Command::PoolCreate(spec) =
+        let ipam_types::command::Command::PoolCreate(spec) =
             PoolCreate::parse(&text, &parse_name("acme")).unwrap()
         else {
             panic!("not a pool")

@@ -1,10 +1,10 @@
 //! Tests of the JSON responses for pools and pool trees.
 
-use allocator::count::Count;
-use allocator::view::TreeNode;
 use api::problem::Viewer;
 use api::views;
 use expect_test::expect;
+use ipam_types::count::Count;
+use ipam_types::view::TreeNode;
 
 use super::samples::{
     parse_name, parse_prefix, sample_capacity, sample_child_pool, sample_labels, sample_root_pool,

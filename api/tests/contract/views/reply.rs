@@ -1,8 +1,8 @@
 //! Tests of the status and body of responses to writes.
 
-use allocator::answer::{Answer, Outcome, Rejection};
 use api::problem::Viewer;
 use api::reply::Reply;
+use ipam_types::answer::{Answer, Outcome, Rejection};
 
 use super::samples::{
     parse_name, sample_allocation, sample_claim, sample_root_pool, sample_tenant,
@@ -14,7 +14,7 @@ fn outcome_has_its_http_status_and_rejection_is_a_problem() {
     let viewer = Viewer::Tenant(&acme);
     let answer = |result| Answer {
         revision: 9,
-        swept: allocator::answer::Swept::default(),
+        swept: ipam_types::answer::Swept::default(),
         result,
     };
     let status = |outcome| Reply::of(&answer(Ok(outcome)), viewer).unwrap().status;
@@ -88,7 +88,7 @@ fn batch_reply_has_a_result_for_each_operation() {
     ];
     let answer = Answer {
         revision: 9,
-        swept: allocator::answer::Swept::default(),
+        swept: ipam_types::answer::Swept::default(),
         result: Ok(Outcome::Batch(results)),
     };
     let reply = Reply::of(&answer, Viewer::Tenant(&acme)).unwrap();
@@ -119,7 +119,7 @@ fn batch_reply_has_a_result_for_each_operation() {
     };
     let problem = Reply::of(
         &Answer {
-            swept: allocator::answer::Swept::default(),
+            swept: ipam_types::answer::Swept::default(),
             revision: 9,
             result: Err(refused),
         },

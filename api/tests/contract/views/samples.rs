@@ -1,14 +1,14 @@
 //! Test fixtures: one sample of each object that the allocator returns.
 
-use allocator::command::{
+use ipam_types::command::{
     ChildBlock, ClaimSpec, Exclusion, Gateway, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota,
     TenantSpec,
 };
-use allocator::count::Count;
-use allocator::name::{Labels, Name, Owner};
-use allocator::network_config::{Dns, NetworkConfig, Route};
-use allocator::prefix::{Family, Prefix};
-use allocator::view::{
+use ipam_types::count::Count;
+use ipam_types::name::{Labels, Name, Owner};
+use ipam_types::network_config::{Dns, NetworkConfig, Route};
+use ipam_types::prefix::{Family, Prefix};
+use ipam_types::view::{
     AllocationView, Blocks, Capacity, ClaimCounts, ClaimView, Phase, PoolCidrView, PoolView,
     Purpose, TenantView, Usage,
 };
@@ -96,11 +96,11 @@ pub(crate) fn sample_root_pool() -> PoolView {
                 last: "10.0.0.255".parse().unwrap(),
                 reason: "infrastructure".into(),
                 text: "10.0.0.0/24".into(),
-                kind: allocator::command::ExclusionKind::Untyped,
+                kind: ipam_types::command::ExclusionKind::Untyped,
             }],
             gateway: Some(Gateway::First),
             network_config: sample_network_config(),
-            lifecycle: allocator::lifecycle::PoolLifecycle::default(),
+            lifecycle: ipam_types::lifecycle::PoolLifecycle::default(),
             labels: sample_labels(),
             ..PoolSpec::new(
                 parse_name("acme"),
@@ -117,7 +117,7 @@ pub(crate) fn sample_root_pool() -> PoolView {
         },
         space: parse_name("default"),
         cidrs: vec![PoolCidrView {
-            inherited: allocator::command::Inherited::default(),
+            inherited: ipam_types::command::Inherited::default(),
             gateway_stays: false,
             cidr: parse_prefix("10.0.0.0/16"),
             subnet: parse_prefix("10.0.0.0/16"),
@@ -174,7 +174,7 @@ pub(crate) fn sample_child_pool() -> PoolView {
     view.spec.network_config = NetworkConfig::default();
     view.cidrs[0].cidr = parse_prefix("10.0.1.0/24");
     view.exhausted_since_ms = Some(1_772_366_460_000);
-    view.fullness = Some(allocator::view::Fullness::default());
+    view.fullness = Some(ipam_types::view::Fullness::default());
     view
 }
 
@@ -182,7 +182,7 @@ pub(crate) fn sample_claim() -> ClaimView {
     ClaimView {
         spec: ClaimSpec {
             owner: Some(Owner::new("node-7/eth0").unwrap()),
-            lifecycle: allocator::lifecycle::ClaimLifecycle::default(),
+            lifecycle: ipam_types::lifecycle::ClaimLifecycle::default(),
             labels: sample_labels(),
             ..ClaimSpec::new(
                 parse_name("acme"),

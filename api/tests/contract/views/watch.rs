@@ -1,10 +1,10 @@
 //! Tests of how watch events are encoded as server-sent events.
 
-use allocator::view::{EventId, EventKind};
-use allocator::watch::{WatchedEvent, WatchedObject};
 use api::problem::{Problem, Viewer};
 use api::views::{WatchEvent, WatchObject, WatchType};
 use expect_test::expect;
+use ipam_types::view::{EventId, EventKind};
+use ipam_types::watch::{WatchedEvent, WatchedObject};
 
 use super::assert_json_round_trip;
 use super::samples::{parse_name, sample_claim, sample_root_pool, sample_tenant};

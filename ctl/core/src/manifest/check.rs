@@ -1,8 +1,8 @@
 //! Validates a manifest document as the server would, before any request is sent.
 
-use allocator::name::Name;
 use api::Problem;
 use api::requests::{ClaimCreate, ClassCreate, Naming, PoolCreate, TenantCreate};
+use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use super::unwrapped::UnwrappedDocument;

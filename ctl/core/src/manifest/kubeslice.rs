@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::{NAME_ALLOWED, Name};
 use api::kube::{KUBESLICE, VERSION, slice_ipam};
+use ipam_types::name::{NAME_ALLOWED, Name};
 use serde_json::{Map, Value, json};
 
 use super::unwrapped::{KubernetesEnvelope, UnwrappedDocument};

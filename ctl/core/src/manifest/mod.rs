@@ -17,11 +17,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use allocator::legacy::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
-use allocator::name::Name;
 use api::diff::{self, Fields};
 use api::problem::field_message;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
+use ipam_types::legacy::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
+use ipam_types::name::Name;
 use serde::Serialize;
 use serde_json::{Map, Value};
 

@@ -1,7 +1,7 @@
 //! Decides whether a pool's document needs a resize, which an edit cannot do.
 
-use allocator::prefix::Prefix;
 use api::requests::PoolResize;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 /// The fields that give a pool its blocks.

@@ -11,7 +11,7 @@ use std::env;
 use std::ffi::OsStr;
 use std::io::{self, IsTerminal, Write};
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use crate::args::Format;

@@ -1,10 +1,10 @@
 //! Defines the table columns for each kind of API object.
 
-use allocator::name::Name;
-use allocator::view::Purpose;
 use api::fields::Labels;
 use api::scalar::{Ratio, Time};
 use api::views::{Allocation, Blocks, Claim, Class, Holding, Pool, SearchHit, Tenant};
+use ipam_types::name::Name;
+use ipam_types::view::Purpose;
 
 use super::{Column, Row, age, columns, joined, shown};
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Family, Prefix, address_number, blocks_of};
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Family, Prefix, address_number, blocks_of};
 
 use crate::columns::parse_integer_cell;
 

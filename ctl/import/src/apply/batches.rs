@@ -1,11 +1,11 @@
 //! Sends the claims of an import in batches whose rows succeed or fail independently.
 
-use allocator::command::BATCH_OPERATIONS_MAX;
-use allocator::view::Phase;
 use api::fields::ClaimTarget;
 use api::plural::counted;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use ctl_core::failure::CliError;
+use ipam_types::command::BATCH_OPERATIONS_MAX;
+use ipam_types::view::Phase;
 
 use super::run::{ImportRun, PendingBatch};
 use crate::report::RowOutcome;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::legacy::CLAIM_KEYS;
-use allocator::name::Name;
+use ipam_types::legacy::CLAIM_KEYS;
+use ipam_types::name::Name;
 
-use allocator::view::Phase;
 use api::Problem;
 use api::diff::keep_legacy_keys;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label};
@@ -13,6 +12,7 @@ use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRename};
 use api::views::Claim;
 use ctl_core::failure::CliError;
+use ipam_types::view::Phase;
 use serde_json::{Map, Value};
 
 use super::run::{ImportRun, is_row_block_already_held};

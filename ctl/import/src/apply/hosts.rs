@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use allocator::command::Range;
-use allocator::name::DESCRIPTION_BYTES_MAX;
-use allocator::prefix::{Address, Family, Prefix};
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name};
 use api::plural::counted;
 use api::views::Claim;
 use ctl_core::failure::CliError;
 use ctl_servers::DHCP_RANGE_LABEL;
+use ipam_types::command::Range;
+use ipam_types::name::DESCRIPTION_BYTES_MAX;
+use ipam_types::prefix::{Address, Family, Prefix};
 use serde_json::{Map, Value, json};
 
 use super::run::ImportRun;

@@ -1,12 +1,12 @@
 //! Creates the classes and pools of an import.
 
-use allocator::name::Name;
 use api::problem::Code;
 use api::requests::{Batch, ClassCreate, PoolCreate};
 use api::views::Pool;
 use client::Answer;
 use ctl_core::failure::CliError;
 use ctl_core::pool_notes::next_hop_warning;
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use super::run::ImportRun;

@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem::take;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::Problem;
 use api::fields::{ClaimPurpose, Labels, PoolRef};
 use api::plural::counted;
@@ -16,6 +14,8 @@ use api::views::Pool;
 use client::Filter;
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::json;
 
 use super::run::ImportRun;

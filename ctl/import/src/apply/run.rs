@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::view::Purpose;
 use api::Problem;
 use api::plural::counted;
 use api::problem::Code;
@@ -12,6 +10,8 @@ use api::views::Claim;
 use client::Client;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::view::Purpose;
 use tokio::task::JoinSet;
 
 use crate::args::Import;

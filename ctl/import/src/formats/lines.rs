@@ -3,7 +3,7 @@
 use std::io::{self, BufRead};
 use std::sync::Arc;
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use super::{LEASE_HEADINGS, for_each_line, invalid_line_error, non_comment_lines};
 use crate::address::is_mac;

@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 use crate::address::{self, AddressItem};

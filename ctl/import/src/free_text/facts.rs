@@ -1,7 +1,7 @@
 //! Finds the MAC address and the host name in a statement, and merges them into the facts of an element.
 
-use allocator::prefix::Address;
 use api::host_labels::parse_mac;
+use ipam_types::prefix::Address;
 use quick_xml::XmlVersion;
 use quick_xml::events::attributes::Attributes;
 

@@ -1,7 +1,7 @@
 //! Gives each address of a text the role that the word before it names, such as `routers` or `start`, and joins the two ends of a
 //! range, which may be in different statements. An end without its counterpart stops the import.
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use super::elements::TextStatement;
 use crate::address::{self, AddressItem, AddressSpan};

@@ -7,9 +7,6 @@ mod tables;
 
 use std::collections::VecDeque;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Phase;
 use api::fields::PoolRef;
 use api::plural::counted;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
@@ -19,6 +16,9 @@ use ctl_core::failure::CliError;
 use ctl_core::marks::{self, MarkSupport};
 use ctl_core::progress::Progress;
 use ctl_servers::source::Location;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Phase;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

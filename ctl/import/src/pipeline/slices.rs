@@ -7,13 +7,13 @@
 //!
 //! `--pool` overrides the first two.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::kube::slice_ipam;
 use api::views::Pool;
 use client::{Answer, Filter};
 use ctl_core::failure::CliError;
 use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS, slice_pool_fields};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 use super::ImportPipeline;

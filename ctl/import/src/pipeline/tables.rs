@@ -1,12 +1,12 @@
 //! Checks the tables against the cluster, and turns their rows into steps.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Purpose;
 use api::views::Allocation;
 use client::Filter;
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Purpose;
 
 use super::ImportPipeline;
 use crate::address::AddressSpan;

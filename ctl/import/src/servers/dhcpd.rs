@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use std::path::Path;
 
-use allocator::command::Range;
-use allocator::prefix::Prefix;
 use api::address_range;
 use api::host_labels::parse_mac;
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
 use ctl_servers::source::{Includes, Location};
+use ipam_types::command::Range;
+use ipam_types::prefix::Prefix;
 
 use super::facts::{HostFact, HostSource, ServerFacts, SubnetFact};
 use crate::address::parse_length_or_netmask;

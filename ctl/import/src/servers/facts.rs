@@ -3,10 +3,10 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
 use ctl_servers::source::Location;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::address::AddressItem;
 use crate::grid::ImportTable;

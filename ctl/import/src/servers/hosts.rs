@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use allocator::prefix::{Address, Family};
 use api::host_labels::parse_dns_name;
 use ctl_servers::names::name_and_parent_domains;
 use ctl_servers::source::Location;
+use ipam_types::prefix::{Address, Family};
 
 use super::facts::{HostFact, HostSource, ServerFacts};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name};
 use api::views::{Claim, Pool};
 use ctl_servers::DHCP_RANGE_LABEL;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 
 use super::facts::{HostFact, HostSource, ServerFacts, SubnetFact};
 use super::hosts::merge_hosts;

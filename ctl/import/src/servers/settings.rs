@@ -1,10 +1,10 @@
 //! Compares a DHCP server's subnet with its pool.
 
-use allocator::command::Range;
-use allocator::network_config::SCOPE_LINK;
 use api::address_range;
 use api::views::Pool;
 use ctl_servers::dhcp_option::{OptionCode, OptionValue};
+use ipam_types::command::Range;
+use ipam_types::network_config::SCOPE_LINK;
 use serde_json::{Value, json};
 
 use super::facts::SubnetFact;

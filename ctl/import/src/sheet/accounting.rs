@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use allocator::prefix::{Address, Prefix};
 use api::plural::counted;
+use ipam_types::prefix::{Address, Prefix};
 
 use super::assignment::AddressIntervalMap;
 use super::cells::{AddressRole, RowSkipReason};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use crate::address::AddressSpan;
 

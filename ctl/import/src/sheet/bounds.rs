@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
+use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_number};
 
 use super::classify::{ClassificationBasis, ClassifiedColumns};
 use super::table::{ClassifiedTable, RowCells};

@@ -1,7 +1,7 @@
 //! Reads the addresses in one row of an imported table, and decides whether they are in use.
 
-use allocator::prefix::{Family, Prefix, address_number, address_of_number};
 use ctl_core::output::joined;
+use ipam_types::prefix::{Family, Prefix, address_number, address_of_number};
 
 use super::classify::{ClassificationBasis, ClassifiedColumn};
 use super::status_words::{is_date_or_time, is_free_status, is_no, is_status_word, is_yes};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Purpose;
 use api::plural::counted;
 use api::views::Allocation;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Purpose;
 use serde_json::{Map, Value};
 
 use super::coverage::column_flag_field_name;

@@ -4,7 +4,7 @@
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
 //!    has no better column. Otherwise it is [`ColumnMeaning::Other`], and the coverage check decides whether the import may go on.
 
-use allocator::name::LABEL_KEY_BYTES_MAX;
+use ipam_types::name::LABEL_KEY_BYTES_MAX;
 
 use super::column_statistics::ColumnStatistics;
 use crate::grid::{ImportTable, TableSource};

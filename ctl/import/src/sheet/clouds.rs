@@ -1,6 +1,6 @@
 //! The addresses that AWS, Azure and Google Cloud keep in every subnet, besides its first and last.
 
-use allocator::prefix::{Family, address_number, address_of_number};
+use ipam_types::prefix::{Family, address_number, address_of_number};
 
 use super::cells::{AddressRole, RowAddressSpan};
 use super::status_words::is_aws_id;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use allocator::prefix::address_number;
+use ipam_types::prefix::address_number;
 
 use super::status_words::{is_empty_or_placeholder, is_free_status, is_no, is_status_word, is_yes};
 use crate::address::{self, AddressItem};

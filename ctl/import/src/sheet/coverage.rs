@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::name::Name;
+use ipam_types::name::Name;
 
 use super::assignment::AddressIntervalMap;
 use super::classify::ClassificationBasis;

@@ -1,7 +1,7 @@
 //! Detects rows that cannot be trusted: a spreadsheet has turned an address into a number, a date or an error, an address is
 //! mistyped, or the broadcast address contradicts the network.
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use super::cells::RowAddressSpan;
 use super::classify::{ClassificationBasis, ClassifiedColumn};

@@ -1,6 +1,6 @@
 //! Finds addresses that a row only mentions, in a comment or under an unknown heading. They may be in use, so they are reserved.
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::bounds::{covers_whole_network, is_first_or_last_host};
 use super::cells::{AddressRole, RowAddressSpan};

@@ -38,9 +38,9 @@ mod text_rows;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use allocator::name::Name;
-use allocator::prefix::{Prefix, address_number};
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Prefix, address_number};
 
 use assignment::AddressIntervalMap;
 use cells::{AddressRole, RowAddressSpan, RowSkipReason};

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::{AddressEntry, AddressRole, ImportTables};
 use crate::sanitize_names::{dashed_cidr, default_claim_name, default_pool_name, sanitize_name};

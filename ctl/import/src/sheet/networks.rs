@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use allocator::prefix::{Address, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 use serde_json::{Map, Value, json};
 
 use super::claims::{UnvalidatedRequest, annotate_original_name};

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::table::ClassifiedTable;
 use super::{AddressEntry, AddressRole, ImportTables};

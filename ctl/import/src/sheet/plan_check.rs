@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use allocator::name::LABEL_VALUE_BYTES_MAX;
-use allocator::prefix::Prefix;
 use api::host_labels::macs_in_label;
+use ipam_types::name::LABEL_VALUE_BYTES_MAX;
+use ipam_types::prefix::Prefix;
 
 use super::bounds::covers_whole_network;
 use super::classify::ClassificationBasis;

@@ -1,6 +1,6 @@
 //! Lists the addresses that the tables show in use.
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::ImportTables;
 use super::cells::{AddressRole, RowSkipReason};

@@ -3,9 +3,9 @@
 //! If two columns have the same meaning, the first non-empty one counts. The other one becomes a label with its heading as
 //! the key. Descriptions are joined.
 
-use allocator::name::{DESCRIPTION_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
-use allocator::prefix::Prefix;
 use ctl_core::failure::CliError;
+use ipam_types::name::{DESCRIPTION_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 use super::classify::{ClassificationBasis, ClassifiedColumns, parse_column_meaning};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::cells::{AddressRole, RowAddressSpan, RowAddresses, RowSkipReason};
 use super::table::RowFault;

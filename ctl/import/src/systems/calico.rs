@@ -1,7 +1,7 @@
 //! Imports Calico's IPAM blocks (`kubectl get ipamblocks.crd.projectcalico.org -o json`). Each allocated address becomes a claim
 //! with the owner `NODE/HANDLE`.
 
-use allocator::prefix::{Prefix, address_number, address_of_number};
+use ipam_types::prefix::{Prefix, address_number, address_of_number};
 use serde_json::Value;
 
 use super::{build_claim_fields, join_owner_parts, skip_other_kind, string_at_path};

@@ -11,9 +11,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use allocator::prefix::{Address, Prefix};
 use ctl_core::failure::CliError;
 use ctl_core::input::text::unreadable;
+use ipam_types::prefix::{Address, Prefix};
 use sha2::{Digest, Sha256};
 
 use super::{build_claim_fields, join_owner_parts};
@@ -137,7 +137,7 @@ fn container_claim_name(
     index: usize,
 ) -> String {
     let identity = [network, node, container, interface, &index.to_string()].join("\0");
-    let mut name = allocator::legacy::CNI_CLAIM_PREFIX.to_owned();
+    let mut name = ipam_types::legacy::CNI_CLAIM_PREFIX.to_owned();
     for byte in &Sha256::digest(identity.as_bytes())[..20] {
         write!(name, "{byte:02x}").expect("writing to a string does not fail");
     }

@@ -1,7 +1,7 @@
 //! Imports whereabouts' pools (`kubectl get ippools.whereabouts.cni.cncf.io -A -o json`). Each reservation becomes a claim; its key
 //! is the offset from the first address of the range.
 
-use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
+use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_number};
 use serde_json::Value;
 
 use super::{build_claim_fields, join_owner_parts, skip_other_kind, string_at_path};

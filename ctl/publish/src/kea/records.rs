@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::Range;
 use ctl_servers::kea::{
     self, items, option_code, option_value, pool_range, reserved_address, reserved_mac,
 };
+use ipam_types::command::Range;
 use serde_json::Value;
 
 use crate::served::ServedDhcp;

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use allocator::prefix::Address;
 use ctl_servers::kea::{KeaSubnet, items, reserved_address, reserved_mac};
+use ipam_types::prefix::Address;
 use serde_json::{Value, json};
 
 use crate::dhcp::FixedHost;

@@ -1,7 +1,7 @@
 //! Merges one of ipamd's subnets into its entry in the static file.
 
-use allocator::command::Range;
 use ctl_servers::kea::{KeaSubnet, items, pool_range, reserved_address};
+use ipam_types::command::Range;
 use serde_json::{Value, json};
 
 use super::options::SubnetOptions;

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use allocator::command::Range;
 use ctl_servers::kea::{parse_network, pool_range};
+use ipam_types::command::Range;
 use serde_json::{Value, json};
 
 use crate::draft::generated_text;

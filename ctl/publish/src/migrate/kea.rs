@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use allocator::command::Range;
-use allocator::prefix::Address;
 use api::plural::counted;
 use ctl_servers::dhcp_option::OptionCode;
 use ctl_servers::kea::{
     self, KeaFile, KeaSubnet, TextEdit, items, option_code, pool_range, reserved_address,
     reserved_mac,
 };
+use ipam_types::command::Range;
+use ipam_types::prefix::Address;
 use serde_json::{Map, Value};
 
 use super::static_file::StaticFileDraft;

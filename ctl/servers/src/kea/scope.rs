@@ -1,8 +1,8 @@
 //! Finds the subnets of Kea's configuration, and what each inherits from its shared network and the global scope.
 
-use allocator::command::Range;
-use allocator::prefix::{Address, Prefix};
 use api::host_labels::parse_mac;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 use serde_json::Value;
 
 use crate::dhcp_option::{OptionCode, OptionValue};

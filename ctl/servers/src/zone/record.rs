@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
-use allocator::prefix::Address;
+use ipam_types::prefix::Address;
 
 use super::entry::RecordWords;
 use crate::source::Location;

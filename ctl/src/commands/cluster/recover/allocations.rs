@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::Phase;
 use api::scalar::Time;
 use api::views::Allocation;
 use client::{Client, Filter, Pager};
 use ctl_core::failure::CliError;
 use ctl_import::ImportStep;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::Phase;
 
 use crate::commands::inventory::Inventory;
 

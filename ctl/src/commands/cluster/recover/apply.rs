@@ -1,8 +1,5 @@
 //! Sends the changes that the comparison has found.
 
-use allocator::legacy::{CLAIM_KEYS, declared_claim_manager};
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::problem::{Code, Problem};
@@ -13,6 +10,9 @@ use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use ctl_core::{output, pool_notes};
 use ctl_import::RowKind;
+use ipam_types::legacy::{CLAIM_KEYS, declared_claim_manager};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::Value;
 
 use super::differences::{RecoveryClaim, RecoveryDiff};

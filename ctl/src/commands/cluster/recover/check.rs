@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::Range;
-use allocator::name::Name;
 use client::Client;
 use ctl_core::failure::CliError;
 use ctl_import::Evidence;
+use ipam_types::command::Range;
+use ipam_types::name::Name;
 
 use super::allocations::Allocations;
 use super::report::{RecoveryChange, RecoveryReportRow};

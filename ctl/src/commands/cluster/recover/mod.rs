@@ -21,8 +21,6 @@ mod tenant;
 
 use std::collections::BTreeMap;
 
-use allocator::name::Name;
-use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::plural::counted;
 use client::Consistency;
 use ctl_core::args::Format;
@@ -30,6 +28,8 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_import::{Import, ImportInputs, ImportPipeline, ImportStep};
+use ipam_types::name::Name;
+use ipam_types::owners::RELEASE_BLOCKS_MAX;
 use serde_json::json;
 
 use self::allocations::Allocations;

@@ -4,14 +4,14 @@
 //! 2. Each change of a claim's name, block or owner starts a higher generation. So a row that would replace a restored claim of a
 //!    higher generation had ended before the backup. That does not hold between two restores of one backup, whose counters differ.
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::Phase;
 use api::fields::ClaimTarget;
 use api::requests::ClaimCreate;
 use ctl_core::failure::CliError;
 use ctl_core::output::shown;
 use ctl_import::{ImportStep, RowRef};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Phase;
 
 use crate::commands::inventory::{ClaimSummary, Inventory};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::PRIORITY_DEFAULT;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, ResolvedCidr};
 use ctl_import::leased_ranges;
+use ipam_types::command::PRIORITY_DEFAULT;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
 use serde_json::{Map, Value, json};
 
 use super::reserved::is_typed_export;

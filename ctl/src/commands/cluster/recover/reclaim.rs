@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::name::Name;
 use api::requests::AllocationReclaim;
 use client::Client;
 use ctl_core::failure::CliError;
+use ipam_types::name::Name;
 
 use super::allocations::{Allocations, BlockUse};
 use super::differences::RecoveryDiff;

@@ -1,11 +1,11 @@
 //! Gives a restored pool the exclusions, DHCP ranges and former addresses of its row.
 
-use allocator::command::FormerUse;
 use api::address_range;
 use api::diff::Document;
 use api::fields::Exclusion;
 use api::requests::PoolCreate;
 use api::views::{FormerAddresses, Pool};
+use ipam_types::command::FormerUse;
 use serde_json::json;
 
 /// Deadlines are converted between two clocks, so equal ones can differ slightly.

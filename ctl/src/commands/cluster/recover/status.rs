@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use allocator::command::Manager;
-use allocator::name::Name;
 use api::node_cidrs::node_cidr_cluster;
 use api::plural::counted;
 use api::views::{HostReport, Pool, Recovery, TenantRecovery};
@@ -13,6 +11,8 @@ use ctl_core::args::DryRun;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable};
+use ipam_types::command::Manager;
+use ipam_types::name::Name;
 use serde::Serialize;
 
 use crate::commands::inventory::{Inventory, is_node_block_pool};

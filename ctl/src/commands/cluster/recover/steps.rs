@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use allocator::name::Name;
 use api::fields::PoolRef;
 use ctl_core::failure::CliError;
 use ctl_import::{ImportStep, TerraformResource};
+use ipam_types::name::Name;
 
 use crate::commands::inventory::{
     Inventory, drop_own_tenant, is_node_block_pool, terraform_marker,

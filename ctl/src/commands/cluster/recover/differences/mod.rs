@@ -7,15 +7,15 @@ mod unlisted;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::{Placement, Range};
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::Phase;
 use api::fields::{ClaimTarget, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
 use ctl_import::{Evidence, RowKind, RowRef, is_name_of_row};
+use ipam_types::command::{Placement, Range};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::Phase;
 use serde_json::Value;
 
 use super::allocations::{Allocations, BlockUse};

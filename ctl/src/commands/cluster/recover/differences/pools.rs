@@ -1,13 +1,13 @@
 //! Compares the rows that describe pools with the restored pools.
 
-use allocator::legacy::POOL_KEYS;
-use allocator::prefix::Prefix;
 use api::diff::keep_legacy_keys;
 use api::fields::ClaimPurpose;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::{joined, shown};
 use ctl_import::RowRef;
+use ipam_types::legacy::POOL_KEYS;
+use ipam_types::prefix::Prefix;
 use serde_json::{Map, json};
 
 use super::RecoveryDiff;

@@ -4,12 +4,12 @@
 //! 2. A sighting confirms its holder, and changes nothing about it. Only an address without a holder gets a claim.
 //! 3. A sighting with another MAC address than its claim's is a conflict.
 
-use allocator::command::Range;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use api::address_range;
 use api::requests::ClaimCreate;
 use ctl_import::{Evidence, RowKind, RowRef};
+use ipam_types::command::Range;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use super::{RecoveryClaim, RecoveryDiff};
 use crate::commands::cluster::recover::allocations::BlockUse;

@@ -3,11 +3,11 @@
 //! A state may be older than the backup, so it replaces nothing that is newer than its resource. Generations order claims, and
 //! times of creation order pools.
 
-use allocator::prefix::Prefix;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::shown;
 use ctl_import::{RowRef, leased_ranges};
+use ipam_types::prefix::Prefix;
 
 use super::RecoveryDiff;
 use crate::commands::cluster::recover::allocations::{BlockUse, TakenBlock};

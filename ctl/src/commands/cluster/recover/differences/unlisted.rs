@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::command::Placement;
-use allocator::name::Name;
 use api::requests::ClaimCreate;
 use ctl_import::{Evidence, RowRef, leased_ranges};
+use ipam_types::command::Placement;
+use ipam_types::name::Name;
 
 use super::RecoveryDiff;
 use crate::commands::cluster::recover::check::space_of_evidence;

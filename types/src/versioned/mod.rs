@@ -34,16 +34,16 @@ pub const FIRST: u32 = 1;
 
 /// The marker of a versioned field. It is encoded in a newtype's name, since serde has no other channel for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct VersionMarker {
+pub struct VersionMarker {
     /// The first version that has the field.
-    pub(crate) since_version: u8,
+    pub since_version: u8,
     /// Whether the field has a non-default value.
-    pub(crate) is_set: bool,
+    pub is_set: bool,
 }
 
 impl VersionMarker {
     /// Parses a newtype's name as a marker. No other newtype begins with `+` or `-`.
-    pub(crate) fn parse(name: &str) -> Option<Self> {
+    pub fn parse(name: &str) -> Option<Self> {
         match name.as_bytes() {
             [sign @ (b'+' | b'-'), digit] => Some(Self {
                 since_version: digit.saturating_sub(b'0'),

@@ -304,7 +304,7 @@ impl<'de> Deserialize<'de> for Prefix {
 }
 
 /// 169.254.0.0/16 (RFC 3927) or `fe80::/10` (RFC 4291).
-pub(crate) fn is_link_local(address: Address) -> bool {
+pub fn is_link_local(address: Address) -> bool {
     match address {
         Address::V4(v4) => v4.is_link_local(),
         Address::V6(v6) => v6.is_unicast_link_local(),

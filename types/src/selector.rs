@@ -41,7 +41,7 @@ pub struct PoolSelector {
 
 impl LabelRequirement {
     /// The total size of its strings, in bytes.
-    pub(crate) fn size_bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         match self {
             Self::In(key, values) | Self::NotIn(key, values) => values
                 .iter()
@@ -69,19 +69,19 @@ impl LabelSelector {
     }
 
     /// Whether the labels meet every requirement.
-    pub(crate) fn matches_labels(&self, labels: &Labels) -> bool {
+    pub fn matches_labels(&self, labels: &Labels) -> bool {
         self.matches(|key| labels.get(key).map(|value| &**value))
     }
 }
 
 impl PoolSelector {
     /// Whether a pool with this family and these labels matches. The tenant is not checked.
-    pub(crate) fn matches(&self, family: Family, labels: &Labels) -> bool {
+    pub fn matches(&self, family: Family, labels: &Labels) -> bool {
         self.family.is_none_or(|stated| stated == family) && self.labels.matches_labels(labels)
     }
 
     /// The total size of its strings, in bytes.
-    pub(crate) fn size_bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         let tenant = self.tenant.as_ref().map_or(0, |name| name.as_str().len());
         let requirements = self
             .labels

@@ -55,12 +55,13 @@ impl Sharing {
     }
 
     /// Whether every tenant that this allows is allowed by the other too.
-    pub(crate) fn is_subset_of(&self, other: &Self) -> bool {
+    pub fn is_subset_of(&self, other: &Self) -> bool {
         self.intersection(other) == *self
     }
 
     /// The tenants that both allow.
-    pub(crate) fn intersection(&self, other: &Self) -> Self {
+    #[must_use]
+    pub fn intersection(&self, other: &Self) -> Self {
         match self {
             Self::Private => Self::Private,
             Self::With(tenants) => {
@@ -88,7 +89,7 @@ impl Alias {
     pub const PER_POOL_MAX: usize = 256;
 
     /// Whether the block lies in the alias's addresses.
-    pub(crate) fn covers(&self, block: Prefix) -> bool {
+    pub fn covers(&self, block: Prefix) -> bool {
         self.cidrs.iter().any(|cidr| cidr.contains(block))
     }
 }
@@ -191,7 +192,7 @@ pub enum ChildBlock {
 
 impl ChildBlock {
     /// The block, if it is an exact one.
-    pub(crate) fn cidr(self) -> Option<Prefix> {
+    pub fn cidr(self) -> Option<Prefix> {
         match self {
             Self::Length(_) => None,
             Self::Cidr(cidr) => Some(cidr),

@@ -35,7 +35,7 @@ pub enum ReservationsChange {
 
 impl ReservationsChange {
     /// Applies the changes; `None` removes the reservations.
-    pub(crate) fn apply(changes: Option<&[Self]>, reservations: &mut Option<EndReservations>) {
+    pub fn apply(changes: Option<&[Self]>, reservations: &mut Option<EndReservations>) {
         *reservations = changes.map(|changes| {
             let mut ends = reservations.unwrap_or_default();
             for change in changes {
@@ -61,12 +61,12 @@ pub struct LabelsChange {
 
 impl LabelsChange {
     /// Applies the change.
-    pub(crate) fn apply(&self, labels: &mut Labels) {
+    pub fn apply(&self, labels: &mut Labels) {
         self.apply_keeping(labels, |_| false);
     }
 
     /// Applies the change. The keys to keep are removed only by name.
-    pub(crate) fn apply_keeping(&self, labels: &mut Labels, is_kept: impl Fn(&str) -> bool) {
+    pub fn apply_keeping(&self, labels: &mut Labels, is_kept: impl Fn(&str) -> bool) {
         if self.clear {
             labels.retain(|key, _| is_kept(key));
         }

@@ -166,22 +166,19 @@ impl PoolSpec {
     }
 
     /// The alias of that name.
-    pub(crate) fn alias(&self, name: &Name) -> Option<&Alias> {
+    pub fn alias(&self, name: &Name) -> Option<&Alias> {
         self.aliases.iter().find(|alias| alias.name == *name)
     }
 
     /// Whether the name is the pool's own, or its alias for at least a part of the block.
-    pub(crate) fn matches_name_or_alias(&self, name: &Name, block: Prefix) -> bool {
+    pub fn matches_name_or_alias(&self, name: &Name, block: Prefix) -> bool {
         let overlaps = |alias: &Alias| alias.cidrs.iter().any(|cidr| cidr.overlaps(block));
         self.name == *name || self.alias(name).is_some_and(overlaps)
     }
 
     /// For each field that can be compared without the pool's blocks: its name in the API, and whether `other` has the same
     /// value. A rejection names the first difference, so a new field goes last.
-    pub(crate) fn equality_by_field(
-        &self,
-        other: &Self,
-    ) -> impl Iterator<Item = (&'static str, bool)> {
+    pub fn equality_by_field(&self, other: &Self) -> impl Iterator<Item = (&'static str, bool)> {
         let Self {
             tenant: _,
             name: _,
@@ -399,7 +396,7 @@ pub enum PoolChange {
 #[deny(clippy::wildcard_enum_match_arm)]
 impl PoolChange {
     /// Sets the field in `spec`.
-    pub(crate) fn apply_to(&self, spec: &mut PoolSpec) {
+    pub fn apply_to(&self, spec: &mut PoolSpec) {
         match self {
             // `state::pools::edit` checks or merges these.
             Self::Name(_)

@@ -78,7 +78,7 @@ pub struct Route {
 
 impl Route {
     /// The key that must be unique among a pool's routes, because the kernel accepts only one route for it.
-    pub(crate) fn uniqueness_key(&self) -> (Prefix, Option<u32>, Option<u32>) {
+    pub fn uniqueness_key(&self) -> (Prefix, Option<u32>, Option<u32>) {
         (self.dst, self.table, self.priority)
     }
 }
@@ -98,7 +98,7 @@ pub struct Dns {
 
 impl NetworkConfig {
     /// The next hops that the routes name.
-    pub(crate) fn next_hops(&self) -> impl Iterator<Item = Address> {
+    pub fn next_hops(&self) -> impl Iterator<Item = Address> {
         self.routes
             .iter()
             .flat_map(|routes| routes.iter())
@@ -129,7 +129,7 @@ impl NetworkConfig {
     }
 
     /// Whether all four fields are set, so that nothing remains to be inherited.
-    pub(crate) fn has_all_fields(&self) -> bool {
+    pub fn has_all_fields(&self) -> bool {
         self.routes.is_some()
             && self.dns.is_some()
             && self.mtu.is_some()
@@ -137,7 +137,7 @@ impl NetworkConfig {
     }
 
     /// Fills the absent fields from `above`.
-    pub(crate) fn inherit_unset_fields(&mut self, above: &Self) {
+    pub fn inherit_unset_fields(&mut self, above: &Self) {
         let Self {
             routes,
             dns,

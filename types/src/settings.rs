@@ -61,7 +61,7 @@ impl Default for Settings {
 
 impl SettingChange {
     /// The setting's value after this change.
-    pub(crate) fn value_after_change(self, now: u64, at_first: u64) -> u64 {
+    pub fn value_after_change(self, now: u64, at_first: u64) -> u64 {
         match self {
             Self::Keep => now,
             Self::Reset => at_first,

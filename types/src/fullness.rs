@@ -23,7 +23,8 @@ impl Fullness {
     }
 
     /// The fullness of two pools together.
-    pub(crate) fn sum(self, other: Self) -> Self {
+    #[must_use]
+    pub fn sum(self, other: Self) -> Self {
         Self {
             used: add_counts(self.used, other.used),
             free: add_counts(self.free, other.free),

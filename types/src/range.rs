@@ -71,12 +71,12 @@ impl Range {
     }
 
     /// Whether `next` begins at the address after this range.
-    pub(crate) fn is_followed_by(self, next: Self) -> bool {
+    pub fn is_followed_by(self, next: Self) -> bool {
         offset_address(self.last, 1) == Some(next.first)
     }
 
     /// Whether both ends have one family, and are in order.
-    pub(crate) fn is_well_formed(self) -> bool {
+    pub fn is_well_formed(self) -> bool {
         Family::of(self.first) == Family::of(self.last) && self.first <= self.last
     }
 }

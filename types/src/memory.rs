@@ -20,17 +20,6 @@ pub struct MemoryUse {
     pub history_bytes: u64,
 }
 
-/// A page of a list or a watch ends when its items have this many [`ViewBytes`].
-pub const PAGE_VIEW_BYTES: u64 = 128 << 10;
-
-/// A view whose size depends on what users have stored. Responses with many views are bounded by this size.
-pub trait ViewBytes {
-    /// An estimate of the memory of its metadata and its network configuration.
-    fn view_bytes(&self) -> u64 {
-        0
-    }
-}
-
 impl MemoryBudget {
     /// The size of the objects at which the alarm is raised.
     pub fn objects_bytes_max(self) -> u64 {
@@ -48,8 +37,8 @@ impl MemoryBudget {
         used.objects_bytes >= self.objects_bytes_max()
     }
 
-    /// The most [`ViewBytes`] that the claims may have in the result of one batch.
-    pub(crate) fn batch_result_bytes_max(self) -> u64 {
+    /// The most memory that the claims may take in the result of one batch.
+    pub fn batch_result_bytes_max(self) -> u64 {
         (self.bytes >> 4_u32).max(2 << 20_u32)
     }
 

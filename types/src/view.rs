@@ -26,14 +26,14 @@ pub use super::lifecycle::Phase;
 pub use super::origin::{ClaimOrigin, PoolOrigin};
 
 /// IPv6 quota of a claim: units of a /64, at least one.
-pub(crate) fn ipv6_quota_units(block: Prefix) -> u128 {
+pub fn ipv6_quota_units(block: Prefix) -> u128 {
     1_u128
         .checked_shl(u32::from(64_u8.saturating_sub(block.length())))
         .unwrap_or(1)
 }
 
 /// The usage that a claim of this block adds to its tenant.
-pub(crate) fn block_quota_usage(block: Prefix) -> Usage {
+pub fn block_quota_usage(block: Prefix) -> Usage {
     let (ipv4_addresses, ipv6_prefixes_64) = match block.family() {
         Family::IPv4 => (
             block
@@ -340,6 +340,15 @@ pub struct ClaimView {
     /// In a pool that has taken in claims: whether this is one of them.
     #[serde(with = "crate::versioned::v6")]
     pub taken_in: Option<bool>,
+}
+
+/// One of the blocks that have a claim's name.
+#[derive(Debug, Clone)]
+pub struct ClaimBlock {
+    /// The claim, which may be released.
+    pub view: ClaimView,
+    /// Whether the name stands for another block: an active one, or one that was released later.
+    pub is_superseded: bool,
 }
 
 /// An allocation: the record that a block belongs to a claim, a child pool or a reservation.

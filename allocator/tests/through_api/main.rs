@@ -1,4 +1,5 @@
 //! Tests that decode a request, apply it to the state machine and encode the response, without a server.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod dhcp;
 mod diff;

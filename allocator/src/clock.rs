@@ -12,14 +12,12 @@
 //! 3. Wall clocks never affect `now_ms`.
 //! 4. The amount by which tests have advanced the clock stays recorded in the state.
 
-mod correction;
-
 use serde::{Deserialize, Serialize};
 
 use crate::planted_bugs::{Bug, planted};
 use crate::types::{Position, Stamp};
 
-pub use correction::{Correction, Instant};
+pub use ipam_types::clock::{Correction, Instant};
 
 /// If wall time is ahead of a stamp by at most this, that is jitter, and it pauses until the stamps catch up.
 const CLOCK_JITTER_MAX_MS: u64 = 2_000;

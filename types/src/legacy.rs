@@ -8,7 +8,8 @@
 //! 3. The *marks* of moved blocks, taken-in hosts and former addresses are still written as text for released clients. From
 //!    state version 6 on, that text is read only at the activation and from old exports.
 
-use crate::types::{ClaimSpec, Exclusion, ExclusionKind, FormerUse, Labels, Manager, PoolSpec};
+use crate::command::{ClaimSpec, Exclusion, ExclusionKind, FormerUse, Manager, PoolSpec};
+use crate::name::Labels;
 
 /// The label with the CNI network of a pool.
 pub const CNI_NETWORK_LABEL: &str = "cni.network";

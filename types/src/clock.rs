@@ -42,7 +42,7 @@ pub struct Correction {
 
 impl Instant {
     /// The wall time at another log clock time, assuming that there was a leader throughout.
-    pub(crate) fn extrapolated_wall_ms(self, now_ms: u64) -> u64 {
+    pub fn extrapolated_wall_ms(self, now_ms: u64) -> u64 {
         let ahead = self.wall_ms.saturating_add(now_ms);
         ahead.saturating_sub(self.now_ms)
     }
@@ -86,13 +86,13 @@ impl Correction {
     }
 
     /// By how much a moment is dated later than it can have been.
-    pub(crate) fn timestamp_excess_ms(&self, moment: Instant) -> u64 {
+    pub fn timestamp_excess_ms(&self, moment: Instant) -> u64 {
         let latest = self.at.extrapolated_wall_ms(moment.now_ms);
         moment.wall_ms.saturating_sub(latest)
     }
 
     /// Whether an instant has a wrong timestamp. Tests may have advanced the log clock by `advanced_ms`.
-    pub(crate) fn has_wrong_timestamp(&self, moment: Instant, advanced_ms: u64) -> bool {
+    pub fn has_wrong_timestamp(&self, moment: Instant, advanced_ms: u64) -> bool {
         let age_ms = self.at.now_ms.saturating_sub(moment.now_ms);
         let drift_ms = age_ms.checked_div(CLOCK_DRIFT_DIVISOR).unwrap_or(0);
         let tolerance_ms =

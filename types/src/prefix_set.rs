@@ -6,7 +6,7 @@ use core::iter;
 use super::prefix::{Prefix, address_number, address_of_number, blocks_of};
 
 /// The addresses that are in both lists, as the fewest blocks.
-pub(crate) fn intersect_blocks(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> {
+pub fn intersect_blocks(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> {
     let common = one.iter().flat_map(|one| {
         let overlapping = other.iter().filter(|other| other.overlaps(*one));
         overlapping.map(|other| if one.contains(*other) { *other } else { *one })
@@ -15,7 +15,7 @@ pub(crate) fn intersect_blocks(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> 
 }
 
 /// The same addresses as the fewest blocks, by address.
-pub(crate) fn coalesce_blocks(blocks: impl IntoIterator<Item = Prefix>) -> Vec<Prefix> {
+pub fn coalesce_blocks(blocks: impl IntoIterator<Item = Prefix>) -> Vec<Prefix> {
     let mut sorted: Vec<Prefix> = blocks.into_iter().collect();
     sorted.sort_unstable();
     let mut joined: Vec<Prefix> = Vec::new();
@@ -35,7 +35,7 @@ pub(crate) fn coalesce_blocks(blocks: impl IntoIterator<Item = Prefix>) -> Vec<P
 }
 
 /// The addresses of a block that lie in none of the holes, as the fewest blocks.
-pub(crate) fn subtract_blocks(block: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
+pub fn subtract_blocks(block: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
     let (family, last) = (block.family(), address_number(block.last()));
     let mut next = Some(address_number(block.first()));
     let mut left = Vec::new();
@@ -53,7 +53,7 @@ pub(crate) fn subtract_blocks(block: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
 }
 
 /// The subnets of `cidr` with prefix length `length`, by address.
-pub(crate) fn subnets(cidr: Prefix, length: u8) -> impl Iterator<Item = Prefix> {
+pub fn subnets(cidr: Prefix, length: u8) -> impl Iterator<Item = Prefix> {
     iter::successors(Prefix::around(cidr.first(), length), move |previous| {
         let number = address_number(previous.last()).checked_add(1)?;
         let next = Prefix::around(address_of_number(cidr.family(), number)?, length)?;

@@ -151,12 +151,12 @@ impl EventFilter {
     }
 
     /// Whether the filter has no conditions on owner or labels.
-    pub(crate) fn ignores_owner_and_labels(&self) -> bool {
+    pub fn ignores_owner_and_labels(&self) -> bool {
         self.owner.is_none() && self.labels.requirements.is_empty()
     }
 
     /// Whether an object with this owner and these labels matches the filter.
-    pub(crate) fn matches_owner_and_labels<'a>(
+    pub fn matches_owner_and_labels<'a>(
         &self,
         owner: Option<&Owner>,
         label: impl Fn(&str) -> Option<&'a str>,
@@ -200,12 +200,8 @@ impl WatchedEvent {
 
 impl ClaimView {
     /// The allocation as of one of its events, without later changes.
-    pub(crate) fn rewind_to_event(
-        mut self,
-        id: EventId,
-        kind: EventKind,
-        was_in_use: bool,
-    ) -> Self {
+    #[must_use]
+    pub fn rewind_to_event(mut self, id: EventId, kind: EventKind, was_in_use: bool) -> Self {
         let ended = matches!(
             kind,
             EventKind::Released | EventKind::Expired | EventKind::Reclaimed

@@ -38,7 +38,7 @@ impl Count {
     }
 
     /// 2^`exponent`; `None` above 128.
-    pub(crate) fn power_of_two(exponent: u8) -> Option<Self> {
+    pub fn power_of_two(exponent: u8) -> Option<Self> {
         match exponent {
             0..=127 => 1_u128.checked_shl(u32::from(exponent)).map(Self::new),
             128 => Some(Self::MAX),
@@ -113,7 +113,7 @@ impl Count {
     }
 
     /// `self` / `whole` in ten-thousandths, rounded down, at most 10,000; 0 if `whole` is 0.
-    pub(crate) fn ratio_in_basis_points(self, whole: Self) -> u32 {
+    pub fn ratio_in_basis_points(self, whole: Self) -> u32 {
         if whole.is_zero() {
             return 0;
         }
@@ -182,19 +182,19 @@ impl fmt::Debug for Count {
 }
 
 /// The sum of disjoint parts of one family's address space.
-pub(crate) fn add_counts(sum: Count, part: Count) -> Count {
+pub fn add_counts(sum: Count, part: Count) -> Count {
     sum.checked_add(part)
         .expect("disjoint blocks of a family have at most 2^128 addresses")
 }
 
 /// Subtracts a part from a sum that includes it.
-pub(crate) fn subtract_counts(sum: Count, part: Count) -> Count {
+pub fn subtract_counts(sum: Count, part: Count) -> Count {
     sum.checked_sub(part)
         .expect("a subtracted amount was part of the sum")
 }
 
 /// Converts the length of a collection to `u64`.
-pub(crate) fn len_to_u64(length: usize) -> u64 {
+pub fn len_to_u64(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }
 

@@ -49,7 +49,7 @@ impl Name {
 }
 
 /// Whether two lists have the same names, in any order.
-pub(crate) fn same_name_set(one: &[Name], other: &[Name]) -> bool {
+pub fn same_name_set(one: &[Name], other: &[Name]) -> bool {
     one.iter().collect::<BTreeSet<_>>() == other.iter().collect()
 }
 

@@ -1,0 +1,9 @@
+//! The shared types in one namespace, for the modules of this crate.
+
+pub(crate) use ipam_types::{
+    access::*, answer::*, cascade::*, class::*, command::*, count::*, edit::*, filter::*,
+    history::*, lifecycle::*, name::*, network_config::*, owners::*, plan::*, prefix::*,
+    reconcile::*, recovery::*, settings::*, view::*, watch::*,
+};
+
+pub(crate) use crate::memory::*;

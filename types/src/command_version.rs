@@ -1,0 +1,125 @@
+//! The state version that each command needs.
+
+use crate::command::{ClaimSpec, Command, Conditional, Gateway, Operation, PoolSource, PoolSpec};
+use crate::edit::{ClaimChange, ClaimEdit, PoolChange};
+use crate::versioned::FIRST;
+
+#[deny(clippy::wildcard_enum_match_arm)]
+impl Command {
+    /// The first version of the state that has this command; a field of it may need a later one.
+    pub fn since(&self) -> u32 {
+        match self {
+            // An older binary must fail to decode the entry that activates a newer version.
+            Self::ActivateVersion { version } => *version,
+            Self::IfRevision {
+                change: Conditional::ClaimEdit(edit),
+                ..
+            } => edit.required_state_version().max(2),
+            Self::IfRevision { .. } => 2,
+            Self::ClaimEdit(edit) => edit.required_state_version(),
+            Self::ClaimCreate(spec) => spec.required_state_version(),
+            Self::PoolCreate(spec) => spec.required_state_version(),
+            Self::Batch { operations, .. } => {
+                let versions = operations.iter().map(|operation| match operation {
+                    Operation::CreateClaim(spec) => spec.required_state_version(),
+                    Operation::ReleaseClaim(_) => FIRST,
+                });
+                versions.max().unwrap_or(FIRST)
+            }
+            Self::CredentialCreate(spec) if spec.has_pool_grant() => 6,
+            Self::CredentialCreate(_)
+            | Self::CredentialDelete { .. }
+            | Self::AccessBegin { .. }
+            | Self::AccessRecover { .. }
+            | Self::CredentialsUsed { .. } => 3,
+            Self::PoolRecover(_)
+            | Self::PoolOpen { .. }
+            | Self::RecoveryReport(_)
+            | Self::TimeCorrect
+            | Self::MemoryBudget { .. }
+            | Self::PlanChange(_)
+            | Self::AliasDelete { .. }
+            | Self::ClaimGrow(_)
+            | Self::ClaimHandover(_)
+            | Self::ClassCreate(_)
+            | Self::ClassEdit(_)
+            | Self::ClassDelete { .. }
+            | Self::RecoveryEnd => 4,
+            Self::ClaimRename(_) | Self::ClaimMove(_) => 5,
+            Self::PoolEdit(edit) => edit
+                .changes
+                .iter()
+                .map(PoolChange::min_state_version)
+                .max()
+                .unwrap_or(FIRST),
+            Self::Tick
+            | Self::Form { .. }
+            | Self::TenantCreate(_)
+            | Self::TenantDelete { .. }
+            | Self::TenantEdit(_)
+            | Self::PoolDelete { .. }
+            | Self::PoolCascade(_)
+            | Self::ClaimRelease(_)
+            | Self::ClaimConfirm(_)
+            | Self::ClaimRenew(_)
+            | Self::AllocationReclaim(_)
+            | Self::OwnerRelease(_)
+            | Self::OwnersReconcile(_)
+            | Self::Expire { .. }
+            | Self::ClockAdvance { .. }
+            | Self::SettingsEdit(_) => FIRST,
+        }
+    }
+
+    /// Removes the optional refinements of a command that a state version cannot represent. Essential fields stay.
+    pub fn fit(&mut self, version: u32) {
+        let fit_claim = |spec: &mut ClaimSpec| {
+            spec.ordinary &= version >= 2;
+            spec.exported_marks.selector.take_if(|_| version < 6);
+        };
+        if let Self::ClaimCreate(spec) = self {
+            fit_claim(spec);
+        } else if let Self::Batch { operations, .. } = self {
+            for operation in operations {
+                if let Operation::CreateClaim(spec) = operation {
+                    fit_claim(spec);
+                }
+            }
+        }
+    }
+}
+
+impl PoolSpec {
+    /// The first state version that has its gateway rules.
+    fn required_state_version(&self) -> u32 {
+        let listed = match &self.source {
+            PoolSource::Root { cidrs, .. } => cidrs,
+            PoolSource::Child { .. } => &self.child_cidrs,
+        };
+        let mut rules = listed.iter().map(|one| one.gateway).chain([self.gateway]);
+        if rules.any(|rule| rule == Some(Gateway::Off)) {
+            4
+        } else {
+            FIRST
+        }
+    }
+}
+
+impl ClaimSpec {
+    /// The first state version that has its way of choosing a pool.
+    fn required_state_version(&self) -> u32 {
+        self.class().map_or(FIRST, |_| 4)
+    }
+}
+
+impl ClaimEdit {
+    /// The first state version that has all of its changes.
+    fn required_state_version(&self) -> u32 {
+        let versions = self.changes.iter().map(|change| match change {
+            ClaimChange::Manager(_) | ClaimChange::Router(_) | ClaimChange::InDhcpRange(_) => 6,
+            ClaimChange::Class(_) | ClaimChange::Scope(_) | ClaimChange::Range(_) => 4,
+            _ => FIRST,
+        });
+        versions.max().unwrap_or(FIRST)
+    }
+}

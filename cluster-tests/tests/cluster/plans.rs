@@ -143,7 +143,7 @@ async fn cni_and_cli_keep_working_after_each_address_plan_change() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn previous_release_clients_keep_working_after_each_address_plan_change() -> Result<()> {
     let released = ReleasedBinaries::find(PREVIOUS_VERSION)?;
     check_clients_across_plan_changes(&released.ipamctl(), &released.ipam_cni()).await

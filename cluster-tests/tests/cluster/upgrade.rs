@@ -26,7 +26,7 @@ const CLAIMS_PER_SECOND: u32 = 200;
 const CURRENT_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
     let cluster = TestCluster::unstarted(3, &[], None)?;
     upgrade_under_load(
@@ -39,7 +39,7 @@ async fn rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn rolling_upgrade_and_rollback_work_with_access_control() -> Result<()> {
     let directory = TempDir::with_prefix("ipam-upgrade-")?;
     let file = directory.path().join("token");
@@ -57,7 +57,7 @@ async fn rolling_upgrade_and_rollback_work_with_access_control() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<()> {
     let old = ReleasedBinaries::find(PREVIOUS_VERSION)?.ipamd();
     for old_nodes in [&[1][..], &[2, 3]] {
@@ -292,6 +292,10 @@ async fn check_new_state_is_refused(cluster: &TestCluster, old: &str) -> Result<
     ensure!(detail.starts_with("Nodes 2, 3 "), "{problem}");
     if old == "0.2.0" {
         return super::plans::expect_plan_changes_refused(&mut connection, "upgrade").await;
+    }
+    // No request needs state version 7.
+    if old == "0.5.0" {
+        return Ok(());
     }
     let ranges = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "dhcpRanges": ["10.0.0.128/26"] });
     let mut requests = vec![("pools", ranges)];

@@ -80,7 +80,7 @@ fn unknown_directory_format_is_rejected() {
         &host,
         host.options(),
         &expect![
-            "the data directory /node/data has format 9, but this binary supports formats 2 to 7; use the version of ipamd that wrote it"
+            "the data directory /node/data has format 9, but this binary supports formats 2 to 8; use the version of ipamd that wrote it"
         ],
     );
 }

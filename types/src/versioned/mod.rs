@@ -96,7 +96,7 @@ macro_rules! versions {
     };
 }
 
-versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4", v5: "+5" "-5", v6: "+6" "-6" }
+versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4", v5: "+5" "-5", v6: "+6" "-6", v7: "+7" "-7" }
 
 fn serialize_versioned_field<T, S>(
     names: &VersionMarkerNames,

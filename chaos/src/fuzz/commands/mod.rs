@@ -38,6 +38,9 @@ pub(crate) use single::{COMMANDS_PER_HISTORY, is_known_to};
 pub use single::{random_command, setup_commands};
 pub use user_text::check_user_text_decides_nothing;
 
+/// The last state version whose records an activation converts.
+const UPGRADED_FROM_VERSION: u32 = 5;
+
 /// What a history may contain.
 #[derive(Debug, Clone, Copy)]
 pub struct CommandHistoryOptions {
@@ -83,9 +86,13 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
     let mut choices = FuzzChoices::new(input);
     let (mut replicas, mut history) = (StateMachinePair::default(), CommandHistory::default());
     let mut checker = GatewayChecker::default();
-    // Some histories begin in the previous version, so that the activation finds pools.
+    // Some histories begin in an older version, so that the activations find pools.
     let is_upgraded = !options.is_for_export && choices.one_in(4);
-    let first = options.version.min(rules::NEWEST - u32::from(is_upgraded));
+    let first = options.version.min(if is_upgraded {
+        UPGRADED_FROM_VERSION
+    } else {
+        rules::NEWEST
+    });
     for version in rules::FIRST + 1..=first {
         replicas.apply(Command::ActivateVersion { version });
     }
@@ -105,7 +112,7 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
         let command = match &request {
             _ if step > COMMANDS_PER_HISTORY / 3 && state.version() < options.version => {
                 Some(Command::ActivateVersion {
-                    version: options.version,
+                    version: state.version() + 1,
                 })
             }
             None if options.version == rules::NEWEST && choices.one_in(20) => None,

@@ -305,7 +305,7 @@ async fn a_tenant_sees_no_earlier_value_of_a_guest_or_of_a_former_tenant_of_its_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn values_from_before_an_upgrade_of_0_4_0_are_reported_as_unknown() -> Result<()> {
     let (old, mut cluster) = (
         ReleasedBinaries::find("0.4.0")?,

@@ -59,7 +59,7 @@ async fn with_0_3_0_files_keep_their_marks() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn files_of_0_4_0_keep_their_marks() -> Result<()> {
     check_files_keep_their_marks("0.4.0").await
 }
@@ -104,7 +104,7 @@ async fn check_files_keep_their_marks(version: &'static str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn placeholders_of_0_4_0_are_skipped_in_a_recovery() -> Result<()> {
     let (_lost, mut terminal) = start(&[
         LAN,
@@ -132,7 +132,7 @@ async fn placeholders_of_0_4_0_are_skipped_in_a_recovery() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn state_version_5_takes_new_files_unless_they_use_new_features() -> Result<()> {
     let (new, mut terminal) = start(&[
         OLD_MARKS,
@@ -164,7 +164,7 @@ async fn state_version_5_takes_new_files_unless_they_use_new_features() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released)"]
+#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn ipamctl_0_4_0_leaves_the_new_fields_alone() -> Result<()> {
     let (_cluster, mut terminal) = start(&[LAN, NEW_FIELDS, MARKS]).await?;
     let before = terminal.tenant_contents("t").await?;

@@ -36,6 +36,7 @@ use faults::FaultInjector;
 pub use faults::kinds::FaultKind;
 use ledger::DisasterRecoveryStage;
 use links::{BlockedLinks, DirectedLinks};
+use net::LinkConditions;
 use observe::ClusterObserver;
 use oracle::Oracle;
 pub use scenario::Scenario;
@@ -57,6 +58,8 @@ const PODS_AFTER_RECOVERY_MIN: u64 = 20;
 /// A sync of a slow disk: longer than a follower waits for its leader.
 const SLOW_SYNC_LATENCY_RANGE: (Duration, Duration) =
     (Duration::from_millis(700), Duration::from_millis(900));
+/// The delay of a congested link: longer than the lease.
+const SLOW_LINK_DELAY: Duration = Duration::from_millis(500);
 
 /// The result of a successful run.
 #[derive(Debug, PartialEq, Eq)]
@@ -120,6 +123,42 @@ pub fn run_with_slow_followers(
         );
         let mut faults = FaultInjector::new(run.world.scenario.seed);
         run.heal_and_verify(&mut faults)
+    })
+}
+
+/// Runs a simulation in which the quorum needs a follower that needs a snapshot, over a link that is too slow to renew the lease.
+///
+/// # Errors
+/// The snapshot never arrived, or something that [`run_simulation`] would not accept.
+pub fn run_with_slow_snapshot(scenario: &Scenario) -> Result<SimulationOutcome, SimulationFailure> {
+    let scenario = Scenario {
+        nodes: vec![1, 2, 3],
+        log_kept: 4 << 10,
+        ..scenario.clone()
+    };
+    run_seeded_simulation(&scenario, |run| {
+        let leader = run.world.newest_known_leader().context("somebody leads")?;
+        let (behind, lost) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        run.crash_hosts(&[behind], HostCrashKind::Killed);
+        run.run_for(scenario.duration)?;
+        run.crash_hosts(&[lost], HostCrashKind::Killed);
+        let slow = LinkConditions {
+            delay: SLOW_LINK_DELAY,
+            ..LinkConditions::default()
+        };
+        run.world.net_state.set_link_conditions(leader, slow);
+        run.start_nodes(&[behind]);
+        run.run_until("the snapshot is installed", CONVERGENCE_TIMEOUT, |world| {
+            world
+                .host(behind)
+                .replica()
+                .is_some_and(|it| it.applied().replaced() > 0)
+        })?;
+        run.world
+            .net_state
+            .set_link_conditions(leader, LinkConditions::default());
+        run.start_nodes(&[lost]);
+        run.heal_and_verify(&mut FaultInjector::new(scenario.seed))
     })
 }
 

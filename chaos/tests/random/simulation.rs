@@ -53,6 +53,13 @@ fn slow_follower_disks_cause_no_election() -> Result<()> {
 }
 
 #[test]
+fn snapshot_arrives_although_the_leader_has_no_lease() -> Result<()> {
+    let scenario = Scenario::from_seed(SIMULATION_SEED, Duration::from_secs(15)).without_faults();
+    sim::run_with_slow_snapshot(&scenario).map_err(|failure| failure.error)?;
+    Ok(())
+}
+
+#[test]
 fn simulation_without_faults_answers_every_request() -> Result<()> {
     for seed in SIMULATION_SEED..SIMULATION_SEED + quick_or_full(1, 4) {
         let scenario =

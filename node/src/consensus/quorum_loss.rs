@@ -1,9 +1,9 @@
 //! Detects that a leader is cut off from its quorum. It then sends no appends: a follower that still heard it would refuse to vote,
 //! and a connected majority may need that vote.
 //!
-//! openraft's `quorum_loss_probe_interval` does the same whenever the lease expires. But a lease also expires while followers sync
-//! slowly or a snapshot fills the link, and openraft would then cause an election and restart the snapshot. The replies to a link's
-//! pings wait for no disk, so they tell a slow quorum from a lost one.
+//! openraft's `quorum_loss_probe_interval` does the same whenever the lease expires, and also cancels snapshots. But a lease expires
+//! on a congested link too, so a snapshot that the quorum needs would start over for ever. A late reply still counts as contact
+//! here, which tells a slow quorum from a lost one.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};

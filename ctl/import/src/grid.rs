@@ -192,7 +192,7 @@ impl ImportTable {
         let same = self
             .headings
             .iter()
-            .filter(|it| headings::is_same_heading(it, &heading));
+            .filter(|it| !it.is_empty() && headings::is_same_heading(it, &heading));
         if self.origin == TableSource::Sheet && same.count() > 1 {
             return format!("{heading} ({})", self.position(column));
         }
@@ -201,9 +201,12 @@ impl ImportTable {
 
     /// The positions of the columns that have cells but no heading.
     pub(crate) fn positions_without_heading(&self) -> impl Iterator<Item = String> {
-        let is_filled = |at: usize| {
-            let mut rows = 0..self.len().min(HEADING_SEARCH_ROWS);
-            rows.any(|row| self.cells(row).get(at).is_some_and(|it| !it.is_empty()))
+        let rows: Vec<_> = (0..self.len().min(HEADING_SEARCH_ROWS))
+            .map(|row| self.cells(row))
+            .collect();
+        let is_filled = move |at: usize| {
+            rows.iter()
+                .any(|row| row.get(at).is_some_and(|it| !it.is_empty()))
         };
         (0..self.headings.len())
             .filter(move |at| self.headings[*at].is_empty() && is_filled(*at))

@@ -13,6 +13,8 @@ use super::table::InputRow;
 const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
 /// The most text in a sheet, which may be compressed a thousand times.
 const SHEET_TEXT_BYTES_MAX: usize = 1 << 30;
+/// The width of a sheet in spreadsheet programs. Every column up to the last cell is classified.
+const COLUMNS_MAX: usize = 16_384;
 
 /// Whether these first bytes are those of a ZIP archive or a compound file, as in all workbooks.
 pub(crate) fn has_workbook_signature(head: &[u8]) -> bool {
@@ -168,6 +170,11 @@ impl SheetRowsBuilder {
             return Ok(());
         }
         let line = row + 1;
+        if column >= COLUMNS_MAX {
+            return Err(invalid_workbook_error(format!(
+                "it is damaged: row {line} has more than {COLUMNS_MAX} columns"
+            )));
+        }
         if self.rows.last().is_none_or(|last| last.line != line) {
             let cells = Vec::new();
             self.rows.push(InputRow { line, cells });
@@ -221,4 +228,16 @@ fn a1_cell_reference(row: u32, column: u32) -> String {
 
 fn invalid_workbook_error(reason: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cell_past_the_last_column_is_refused() {
+        let mut rows = SheetRowsBuilder::default();
+        assert!(rows.add_cell(0, 16_383, &Data::Int(1)).is_ok());
+        assert!(rows.add_cell(0, 16_384, &Data::Int(1)).is_err());
+    }
 }

@@ -120,6 +120,7 @@ impl ClassifiedColumns {
     /// Numbers under an unknown heading are prefix lengths if each makes a network of its row's address.
     fn find_column_of_lengths(&mut self, rows: &[Vec<&str>]) {
         use ColumnMeaning::{Address, Mask, Network, Other, Unknown};
+        let addresses: Vec<usize> = self.indexes_with(&[Address, Network, Other]).collect();
         let are_lengths = |lengths: &usize| {
             let is_network = |row: &Vec<&str>, at: usize| {
                 let [address, length] = [at, *lengths].map(|at| *row.get(at).unwrap_or(&""));
@@ -127,8 +128,10 @@ impl ClassifiedColumns {
                 !address.contains('/')
                     && matches!(items[..], [AddressItem::Network(it)] if it.length() >= 8)
             };
-            let mut addresses = self.indexes_with(&[Address, Network, Other]);
-            rows.len() > 2 && addresses.any(|at| rows.iter().all(|row| is_network(row, at)))
+            rows.len() > 2
+                && addresses
+                    .iter()
+                    .any(|at| rows.iter().all(|row| is_network(row, *at)))
         };
         let found = self.indexes_with(&[Unknown]).find(are_lengths);
         if let Some(at) = found.filter(|_| !self.has_column_meaning(&Mask)) {

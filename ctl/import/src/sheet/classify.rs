@@ -316,8 +316,13 @@ impl ClassifiedColumn {
         stated: &[(String, String)],
     ) -> Self {
         let heading = grid.heading(index);
-        let flag = headings::column_flag_override(&grid.flag_name(index), stated)
-            .or(headings::column_flag_override(&heading, stated));
+        // `flag_name` compares all headings, and a sheet may have thousands.
+        let flag = if stated.is_empty() {
+            None
+        } else {
+            headings::column_flag_override(&grid.flag_name(index), stated)
+                .or(headings::column_flag_override(&heading, stated))
+        };
         let known = match (&grid.origin, headings::known_heading_meaning(&heading)) {
             (TableSource::Infoblox(_), _) if normalize_heading(&heading).starts_with("header") => {
                 Some(ColumnMeaning::Ignored)

@@ -160,7 +160,7 @@ catalogue! {
     InternalError "internal_error" 500 false "Internal server error"
         "The node's log has the cause. Repeat the request with the same name to find out whether it was applied.";
     NoLeader "no_leader" 503 true "The cluster has no leader"
-        "No leader was found before the deadline. Nothing was changed; retry after `Retry-After` seconds.";
+        "This node found no leader with a majority. Nothing was changed; try another node, or retry after `Retry-After` seconds.";
     Stale "stale" 503 true "This node's state is stale or damaged"
         "The node's state is older than `If-Min-Revision` or `maxStalenessMs` allow, or it is damaged. Try another node, or retry after `Retry-After` seconds.";
     PoolClosed "pool_closed" 503 true "The pool is closed after a restore"

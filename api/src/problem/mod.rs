@@ -406,7 +406,7 @@ constant_problems! {
     /// A server fault. The cause appears only in the log.
     internal_error InternalError "An internal error occurred. The node's log has the cause.";
     /// No leader before the deadline; nothing was proposed.
-    no_leader NoLeader "The cluster had no leader before the deadline. Nothing was changed.";
+    no_leader NoLeader "This node found no leader with a majority. Nothing was changed.";
     /// The node's state is damaged and must not be served.
     state_damaged Stale "This node's state is damaged, so it serves no requests. Try another node.";
     /// The node could not write a backup to its disk.

@@ -109,7 +109,7 @@ impl Consensus {
         self.status.clone()
     }
 
-    /// Resolves when this node leads but cannot reach a quorum. Requests should then fail, so that clients try another node.
+    /// Resolves when this node is cut off from the quorum or its leader. Requests should then fail, so that clients try another node.
     pub(crate) async fn quorum_lost(&self) {
         self.quorum.lost.notified().await;
     }

@@ -1,22 +1,27 @@
 //! Detects that a leader is cut off from its quorum. It then sends no appends: a follower that still heard it would refuse to vote,
 //! and a connected majority may need that vote.
 //!
+//! Such a leader also fails its requests, as does a follower that has long had no leader, so that clients try another node.
+//!
 //! openraft's `quorum_loss_probe_interval` does the same whenever the lease expires, and also cancels snapshots. But a lease expires
 //! on a congested link too, so a snapshot that the quorum needs would start over for ever. A late reply still counts as contact
 //! here, which tells a slow quorum from a lost one.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use allocator::planted_bugs::{Bug, planted};
 use tokio::sync::{Notify, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{RaftStatus, Timers};
 use crate::peers::{PING_INTERVAL, PeerLinkRegistry};
 
 /// A voter counts as unreachable after this many ping intervals without a reply, unless the lease is longer.
 const SILENT_PING_INTERVALS: u32 = 3;
+/// A follower waits for a cut-off leader to fall silent, and for this many leases more, which allows two elections.
+const ELECTION_LEASES: u32 = 4;
 /// Requests fail only after this many checks in a row, because a process that was suspended has yet to read its replies.
 const FAILED_CHECKS_MIN: u32 = 3;
 
@@ -28,21 +33,24 @@ pub(super) struct QuorumLossDetector {
     pub(super) peers: Arc<PeerLinkRegistry>,
     /// Set once Raft has started.
     pub(super) status: OnceLock<watch::Receiver<Arc<RaftStatus>>>,
-    /// Notified once per heartbeat interval while this leader is cut off.
+    /// Notified once per heartbeat interval while this node is cut off from the quorum or its leader.
     pub(super) lost: Notify,
 }
 
 impl QuorumLossDetector {
-    /// Notifies `lost`, and logs a warning at the start of each loss.
+    /// Notifies `lost`, and logs a warning when a leader is cut off.
     pub(super) async fn announce_losses(&self) -> Infallible {
-        let mut failed_checks = 0_u32;
+        let leaderless_max = self.silence_max() + self.timers.lease() * ELECTION_LEASES;
+        let (mut failed_checks, mut led_at) = (0_u32, Instant::now());
         loop {
-            failed_checks = if self.is_cut_off() {
+            led_at = self.last_led_at().map_or(led_at, |at| at.max(led_at));
+            let is_cut_off = self.is_cut_off();
+            failed_checks = if is_cut_off || led_at.elapsed() > leaderless_max {
                 failed_checks.saturating_add(1)
             } else {
                 0
             };
-            if failed_checks == FAILED_CHECKS_MIN {
+            if is_cut_off && failed_checks == FAILED_CHECKS_MIN {
                 tracing::warn!(
                     "this leader cannot reach a quorum, and pauses its heartbeats so that the others can elect a new leader"
                 );
@@ -64,12 +72,26 @@ impl QuorumLossDetector {
         {
             return false;
         }
-        let silence_max = lease.max(PING_INTERVAL * SILENT_PING_INTERVALS);
         let mut reachable = status.members.voter_ids();
         reachable.retain(|id| {
             let heard = self.peers.last_raft_contact(*id);
-            *id == self.node_id || heard.is_some_and(|at| at.elapsed() < silence_max)
+            *id == self.node_id || heard.is_some_and(|at| at.elapsed() < self.silence_max())
         });
         !status.members.is_quorum(&reachable)
+    }
+
+    /// When this node last heard its leader. A leader misses none, nor does a node that is in no cluster yet.
+    fn last_led_at(&self) -> Option<Instant> {
+        let status = self.status.get()?.borrow();
+        if status.leadership.is_me || status.members.all.is_empty() {
+            return Some(Instant::now());
+        }
+        status.leader_contact_at
+    }
+
+    fn silence_max(&self) -> Duration {
+        self.timers
+            .lease()
+            .max(PING_INTERVAL * SILENT_PING_INTERVALS)
     }
 }

@@ -274,7 +274,7 @@ pub(crate) enum NotProposed {
     NotLeader,
     /// Its queue is full.
     TooBusy,
-    /// Its deadline has passed, or the leader cannot reach a quorum.
+    /// Its deadline has passed, or the node is cut off from the quorum.
     Late,
     /// The command is too large for an entry.
     TooLarge {

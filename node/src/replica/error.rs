@@ -9,7 +9,7 @@ pub enum ProposeError {
     /// The queue of commands is full. The command was not proposed.
     #[error("too many commands are waiting")]
     TooBusy,
-    /// No leader was found before the deadline. The command was not proposed.
+    /// No leader with a quorum was found in time. The command was not proposed.
     #[error("no leader within the deadline")]
     NoLeader,
     /// The command was proposed but not confirmed: it may still be applied. The caller retries with the same name to get the
@@ -63,7 +63,7 @@ pub enum UpgradeError {
         /// Those members.
         nodes: Vec<u64>,
     },
-    /// No leader was found before the deadline. Nothing was activated.
+    /// No leader with a quorum was found in time. Nothing was activated.
     #[error("no leader within the deadline")]
     NoLeader,
     /// The activation was proposed but not confirmed.
@@ -122,7 +122,7 @@ pub enum ReadError {
 /// Why the membership was not changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MemberError {
-    /// No leader was found before the deadline. Nothing was changed.
+    /// No leader with a quorum was found in time. Nothing was changed.
     #[error("no leader within the deadline")]
     NoLeader,
     /// The change was proposed but not confirmed.

@@ -169,10 +169,11 @@ impl ReplicaInner {
                 if Instant::now() >= deadline {
                     return Err(ProposeError::NoLeader);
                 }
-                self.router
-                    .wait_for_leader_change(RETRY_DELAY, deadline)
-                    .await;
-                Ok(())
+                tokio::select! {
+                    biased;
+                    () = self.consensus.quorum_lost() => Err(ProposeError::NoLeader),
+                    () = self.router.wait_for_leader_change(RETRY_DELAY, deadline) => Ok(()),
+                }
             }
         }
     }

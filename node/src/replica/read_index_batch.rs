@@ -79,13 +79,14 @@ impl ReadIndexTask {
     pub(super) async fn run(mut self) {
         while let Some(first) = self.arriving.recv().await {
             let mut waiting = vec![first];
+            let mut quorum_lost = std::pin::pin!(self.consensus.quorum_lost());
             loop {
                 // The request is sent after these readers arrived, so it serves them too.
                 waiting.extend(std::iter::from_fn(|| self.arriving.try_recv().ok()));
                 let round = tokio::select! {
                     biased;
+                    () = &mut quorum_lost => break,
                     round = self.run_round() => round,
-                    () = self.consensus.quorum_lost() => break,
                 };
                 if let Some(point) = round {
                     // The reader may have been cancelled.

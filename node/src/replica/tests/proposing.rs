@@ -176,14 +176,26 @@ async fn leader_without_a_quorum_proposes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_without_a_quorum_fails_requests_before_their_deadline_and_serves_again() {
+async fn leader_without_a_quorum_fails_requests_before_their_deadline() {
     let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
+    check_lone_node_fails_early_and_serves_again(&mut cluster, leader).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_without_a_leader_fails_requests_before_their_deadline() {
+    let mut cluster = TestCluster::start_new(3).await;
+    cluster.create_tenant_and_pool().await;
+    let follower = cluster.follower().await;
+    check_lone_node_fails_early_and_serves_again(&mut cluster, follower).await;
+}
+
+async fn check_lone_node_fails_early_and_serves_again(cluster: &mut TestCluster, id: u64) {
     (1..=3)
-        .filter(|id| *id != leader)
-        .for_each(|id| cluster.kill(id));
-    let (replica, deadline) = (cluster.replica(leader), Duration::from_hours(1));
+        .filter(|other| *other != id)
+        .for_each(|other| cluster.kill(other));
+    let (replica, deadline) = (cluster.replica(id), Duration::from_hours(1));
     let claim = |name| test_envelope(create_claim_command("t", "p", name));
     let requests = async {
         // It may have entered the log, or even reached a follower.
@@ -204,8 +216,8 @@ async fn leader_without_a_quorum_fails_requests_before_their_deadline_and_serves
         .await
         .expect("no request waits for its deadline");
 
-    let follower = leader % 3 + 1;
-    cluster.start(follower).await;
-    cluster.wait_until_ready(follower).await;
-    cluster.claim_block(leader, "b").await;
+    let other = id % 3 + 1;
+    cluster.start(other).await;
+    cluster.wait_until_ready(other).await;
+    cluster.claim_block(id, "b").await;
 }

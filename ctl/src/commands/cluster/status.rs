@@ -75,19 +75,30 @@ fn cluster_warnings(cluster: &Cluster) -> Vec<String> {
     let is_voter = |member: &&Member| member.role == MemberRole::Voter;
     let voters = cluster.members.iter().filter(is_voter).count();
     let responsive = cluster.members.iter().filter(is_voter);
-    let responsive = responsive.filter(|member| {
-        member
-            .last_contact_ms
-            .is_some_and(|ms| ms <= QUORUM_CONTACT_TIMEOUT_MS)
-    });
+    let responsive: Vec<u64> = responsive
+        .filter(|member| {
+            member
+                .last_contact_ms
+                .is_some_and(|ms| ms <= QUORUM_CONTACT_TIMEOUT_MS)
+        })
+        .map(|member| member.id)
+        .collect();
+    let reachable_leader = cluster
+        .leader
+        .filter(|id| *id != cluster.node && responsive.contains(id));
     // A node still names the last leader after the quorum is lost.
-    let has_quorum = responsive.count() * 2 > voters;
+    let has_quorum = responsive.len() * 2 > voters;
     let mut advice = Vec::new();
     if cluster.cluster_id.is_none() {
         advice.push(
             "This node is not in a cluster yet. A new cluster forms once all listed members are running, if none of them has data."
                 .to_owned(),
         );
+    } else if let Some(leader) = reachable_leader.filter(|_| !has_quorum) {
+        advice.push(format!(
+            "Node {} reaches only {} of {voters} voters. Writes work if the leader reaches a majority: ask node {leader}.",
+            cluster.node, responsive.len()
+        ));
     } else if !has_quorum && voters > 0 {
         let misconfigured = cluster.members.iter().any(|member| {
             member
@@ -96,7 +107,7 @@ fn cluster_warnings(cluster: &Cluster) -> Vec<String> {
                 .is_some_and(|error| error.contains("TLS"))
         });
         advice.push(format!(
-            "No leader with a majority, so nothing can be written: node {} needs {} of {voters} voters.",
+            "No leader with a majority, so nothing can be written through node {}: it needs {} of {voters} voters.",
             cluster.node,
             voters / 2 + 1
         ));
@@ -204,6 +215,29 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn node_that_reaches_only_its_leader_reports_no_outage() {
+        let members = [(1, 0), (2, 20), (3, 5_000), (4, 5_000), (5, 5_000)].map(
+            |(id, ms)| json!({ "id": id, "role": "voter", "address": "", "lastContactMs": ms }),
+        );
+        let warnings_under = |leader: u64| {
+            let cluster = json!({
+                "clusterId": "00000000000000000000000000000007", "node": 1, "leader": leader, "term": 3, "lastLogIndex": 40,
+                "appliedIndex": 40, "revision": 17, "members": members,
+            });
+            cluster_warnings(&serde_json::from_value(cluster).unwrap())
+        };
+        assert_eq!(
+            warnings_under(2),
+            [
+                "Node 1 reaches only 2 of 5 voters. Writes work if the leader reaches a majority: ask node 2."
+            ]
+        );
+        for leader in [1, 3] {
+            assert!(warnings_under(leader)[0].contains("nothing can be written through node 1"));
+        }
+    }
 
     #[test]
     fn status_shows_leader_and_member_progress() {

@@ -24,7 +24,7 @@ const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndl
 /// The bugs that the simulation detects, each with the first seed to try and the expected message.
 const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len()] = [
     (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
-    (Bug::VoteNotSynced, 1, "votes are kept"),
+    (Bug::VoteNotSynced, 3, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),
     (Bug::AppliedTwice, 15, "the same state at the same index"),
     (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
@@ -39,14 +39,14 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
         "the log's clock is not ahead of time",
     ),
     (Bug::LeaseForgotten, 4, "the applying thread has stopped"),
-    (Bug::CheckpointSplit, 8, "the same state at the same index"),
+    (Bug::CheckpointSplit, 10, "the same state at the same index"),
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
     (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),
     (Bug::HeartbeatNotAwaited, 6, "reads reach what they must"),
     (
         Bug::TimeCountedTwice,
-        20,
+        22,
         "the log's clock is not ahead of time",
     ),
     (Bug::CutOffLeaderSends, 1, "a connected majority serves"),

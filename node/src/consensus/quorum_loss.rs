@@ -3,7 +3,7 @@
 //!
 //! Such a leader also fails its requests, as does a follower that has long had no leader, so that clients try another node.
 //!
-//! openraft's `quorum_loss_probe_interval` does the same whenever the lease expires, and also cancels snapshots. But a lease expires
+//! openraft's `quorum_loss_probe_interval` silences a leader whenever its lease expires, and cancels snapshots. But a lease expires
 //! on a congested link too, so a snapshot that the quorum needs would start over for ever. A late reply still counts as contact
 //! here, which tells a slow quorum from a lost one.
 

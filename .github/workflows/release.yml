@@ -141,5 +141,5 @@ jobs:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
         run: |
           [[ -n $CARGO_REGISTRY_TOKEN ]] || { echo "::warning::The crates are not uploaded: CARGO_REGISTRY_TOKEN is not set"; exit; }
-          sed -i "/^\[package\]/a repository = \"$REPOSITORY_URL\"" {allocator,api,client}/Cargo.toml
+          sed -i "/^\[package\]/a repository = \"$REPOSITORY_URL\"" {types,allocator,api,client}/Cargo.toml
           cargo publish --locked --allow-dirty --no-verify --package ipam-types --package ipam-allocator --package ipam-api --package ipam-client

@@ -18,15 +18,10 @@ from restore.node import Node
 from restore.operator import Operator
 from restore.pods import Pods
 from restore.record import Record
-from restore.site import TENANT, Site
+from restore.site import Site
 from restore.terraform import Terraform
 
 FIRST, LAST = map(int, os.environ.get("RESTORE_HISTORIES", "1-3").split("-"))
-FIRST_POOLS = [
-    {"name": "lan", "cidrs": ["10.0.0.0/27"], "gateway": "first"},
-    {"name": "pods", "cidrs": ["10.1.0.0/26"], "subnet": "10.1.0.0/26", "gateway": "first"},
-    {"name": "vpcs", "cidrs": ["10.2.0.0/25"]},
-]
 
 
 class History:
@@ -46,56 +41,31 @@ class History:
         recovering = clients | {http.repeat: 6, pods.run_agent: 4, operator.open_new_pools: 3, terraform.change: 1}
 
         site.node.start("original")
-        for request in FIRST_POOLS:
-            http.send_pool(site.pod_tenant if request["name"] == "pods" else TENANT, dict(request))
+        http.create_first_pools()
         dhcp.add_range()
-        self.act("before the backup", usual | dict.fromkeys(releases, 0.5), 40, terraform.change)
+        site.act("before the backup", usual | dict.fromkeys(releases, 0.5), 40, terraform.change)
         operator.back_up()
-        self.act("releases that the backup lacks", releases, 10)
-        self.act("after the backup", usual | {terraform.change: 0.5}, 50, terraform.change)
+        site.act("releases that the backup lacks", releases, 10)
+        site.act("after the backup", usual | {terraform.change: 0.5}, 50, terraform.change)
         operator.lose_cluster()
-        self.act("without a cluster", offline, 2)
+        site.act("without a cluster", offline, 2)
         operator.restore()
-        self.act("after the restore", recovering, 12, site.pick([terraform.apply, terraform.change, http.repeat]))
+        site.act("after the restore", recovering, 12, site.pick([terraform.apply, terraform.change, http.repeat]))
         for _ in operator.recover():
-            self.act("during the recovery", recovering, 6)
+            site.act("during the recovery", recovering, 6)
 
         self.record.note("== the recovery has ended")
         with pods.all_agents():
             terraform.check()
-        self.act("after the recovery", clients | {terraform.change: 1}, 20)
+        site.act("after the recovery", clients | {terraform.change: 1}, 20)
         self.record.note("== final checks")
         http.check()
         pods.check()
         dhcp.check()
         while dhcp.lease():
             pass
-        for tenant in site.tenants:
-            for pool in site.node.items(f"tenants/{tenant}/pools"):
-                self.fill(tenant, pool)
-        recovery = site.node.request("GET", "cluster/recovery")[1]
-        assert (recovery["active"], recovery["closedPools"]) == (False, 0), f"unfinished: {recovery}"
-
-    def act(self, phase, weights, count_max, *certain):
-        self.record.note(f"== {phase}")
-        random = self.site.random
-        count = random.randint(count_max // 5, count_max)
-        actions = [*certain, *random.choices(list(weights), list(weights.values()), k=count)]
-        random.shuffle(actions)
-        for action in actions:
-            action()
-
-    def fill(self, tenant, pool):
-        """Claims every address that ipamd takes for free."""
-        [block] = map(ip_network, pool["status"]["allocatedCIDRs"])
-        request = {"pool": pool["name"], "prefixLength": block.max_prefixlen}
-        names = [f"filler-{next(self.site.serial)}" for _ in range(block.num_addresses + 1)]
-        batch = {"atomic": False, "operations": [{"createClaim": request | {"name": name}} for name in names]}
-        results = self.site.node.request("POST", f"tenants/{tenant}/batch", batch)[1]["results"]
-        for name, result in zip(names, results, strict=True):
-            if "problem" not in result:
-                self.record.use(f"{name} in {pool['name']}", result["body"]["status"]["allocatedCIDR"], block)
-        assert results[-1]["problem"]["code"] == "pool_exhausted", f"unfinished: {results[-1]}"
+        site.fill_pools()
+        operator.check_recovery_ended()
 
 
 @pytest.mark.parametrize("seed", range(FIRST, LAST + 1))

@@ -5,6 +5,12 @@ from ipaddress import ip_network
 
 from .site import CLAIM_NAMES, OTHER_TENANT, POOL_NAMES, TENANT, Pool
 
+FIRST_POOLS = [
+    {"name": "lan", "cidrs": ["10.0.0.0/27"], "gateway": "first"},
+    {"name": "pods", "cidrs": ["10.1.0.0/26"], "subnet": "10.1.0.0/26", "gateway": "first"},
+    {"name": "vpcs", "cidrs": ["10.2.0.0/25"]},
+]
+
 
 @dataclass(eq=False)
 class Claim:
@@ -35,6 +41,10 @@ class Claim:
 class HttpClients:
     def __init__(self, site):
         self.site, self.claims = site, []
+
+    def create_first_pools(self):
+        for request in FIRST_POOLS:
+            self.send_pool(self.site.pod_tenant if request["name"] == "pods" else TENANT, dict(request))
 
     def claim(self):
         site = self.site

@@ -76,6 +76,10 @@ class Operator:
         yield from self.wait_for_hosts()
         self.ipamctl("cluster", "recover", "--end", "--yes")
 
+    def check_recovery_ended(self):
+        recovery = self.site.node.request("GET", "cluster/recovery")[1]
+        assert (recovery["active"], recovery["closedPools"]) == (False, 0), f"unfinished: {recovery}"
+
     def repeat_changes(self):
         site = self.site
         existing = [tenant["name"] for tenant in site.node.items("tenants")]

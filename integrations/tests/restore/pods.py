@@ -44,7 +44,7 @@ class Pods:
 
     def call(self, command, pod):
         node = self.site.node
-        ipam = {"type": "ipam-cni", "endpoints": [node.url], "tenant": self.site.pod_tenant, "nodeName": pod.host}
+        ipam = {"type": "ipam-cni", "tenant": self.site.pod_tenant, "nodeName": pod.host} | node.cni_connection
         ipam["stateDir"] = str(node.directory / pod.host / "state")
         config = {"cniVersion": "1.0.0", "name": pod.network, "ipam": ipam | pod.ipam}
         done = node.run(

@@ -49,6 +49,35 @@ class Site:
         assert status not in (400, 500, 504), answer
         return answer if status < 300 else None
 
+    def act(self, phase, weights, count_max, *certain):
+        for action in self.draw_actions(phase, weights, count_max, *certain):
+            action()
+
+    def draw_actions(self, phase, weights, count_max, *certain):
+        self.record.note(f"== {phase}")
+        count = self.random.randint(count_max // 5, count_max)
+        actions = [*certain, *self.random.choices(list(weights), list(weights.values()), k=count)]
+        self.random.shuffle(actions)
+        return actions
+
+    def fill_pools(self):
+        for tenant in self.tenants:
+            for user, address, block in self.claim_free_addresses(tenant):
+                self.record.use(user, address, block)
+
+    def claim_free_addresses(self, tenant):
+        """Claims every address that ipamd takes for free. Yields the user, the address and its pool's block."""
+        for pool in self.node.items(f"tenants/{tenant}/pools"):
+            [block] = map(ip_network, pool["status"]["allocatedCIDRs"])
+            request = {"pool": pool["name"], "prefixLength": block.max_prefixlen}
+            names = [f"filler-{next(self.serial)}" for _ in range(block.num_addresses + 1)]
+            batch = {"atomic": False, "operations": [{"createClaim": request | {"name": name}} for name in names]}
+            results = self.node.request("POST", f"tenants/{tenant}/batch", batch)[1]["results"]
+            for name, result in zip(names, results, strict=True):
+                if "problem" not in result:
+                    yield f"{name} in {pool['name']}", result["body"]["status"]["allocatedCIDR"], block
+            assert results[-1]["problem"]["code"] == "pool_exhausted", f"unfinished: {results[-1]}"
+
     def pick(self, choices):
         choices = list(choices)
         return self.random.choice(choices) if choices else None

@@ -16,6 +16,10 @@ pub const IPAM_REVISION: &str = "ipam-revision";
 pub const IPAM_LEADER: &str = "ipam-leader";
 /// In responses to local reads: an upper bound on the age of the state, in milliseconds. Absent if unknown.
 pub const IPAM_STALENESS_MS: &str = "ipam-staleness-ms";
+/// In a backup: the cluster's id.
+pub const IPAM_CLUSTER_ID: &str = "ipam-cluster-id";
+/// In a backup: the index of the last log entry in it.
+pub const IPAM_LOG_INDEX: &str = "ipam-log-index";
 /// In a read: answer from a state of at least this revision.
 pub const IF_MIN_REVISION: &str = "if-min-revision";
 /// In an edit or delete: only if the object has this revision.

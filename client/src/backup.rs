@@ -1,18 +1,23 @@
-//! A streaming download of a cluster backup, read chunk by chunk and checked for truncation.
+//! A streaming download of a cluster backup, read chunk by chunk and checked for truncation, and the log that follows it.
 
 use std::time::Duration;
 
+use api::headers::{IPAM_CLUSTER_ID, IPAM_LOG_INDEX};
+use api::requests::query::LogCursor;
+use api::scalar::Hex128;
 use bytes::Bytes;
 use tokio::time::timeout;
 
 use crate::request::Request;
 use crate::stream::StreamRequest;
-use crate::{Client, Error};
+use crate::{Client, Consistency, Error};
 
 /// Timeout for the response headers. A node encodes the whole state before it responds; 0.2.0 also writes it to disk, slowly.
 const HEADERS_TIMEOUT: Duration = Duration::from_mins(10);
 /// Idle timeout of the download.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(35);
+/// Both timeouts for log entries. It is short, since the backup falls behind while it waits for a hung node.
+const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A backup being downloaded. Its last four bytes are the little-endian CRC-32C of all preceding bytes.
 #[derive(Debug)]
@@ -21,6 +26,7 @@ pub struct Backup {
     response: reqwest::Response,
     size: u64,
     read: u64,
+    idle_timeout: Duration,
 }
 
 impl Client {
@@ -31,11 +37,40 @@ impl Client {
     pub async fn backup_show(&self) -> Result<Backup, Error> {
         let request = Request::get("/v1/cluster/backup".to_owned())
             .query("consistency", Some("linearizable"));
+        self.download(&request, HEADERS_TIMEOUT, IDLE_TIMEOUT).await
+    }
+
+    /// Downloads the committed log entries after a cursor, as one frame of a continuous backup.
+    ///
+    /// # Errors
+    /// `compacted` if the node's log does not continue there, or another [`Error`] if no node serves it.
+    pub async fn backup_log_show(&self, cursor: Option<LogCursor>) -> Result<Vec<u8>, Error> {
+        let is_linearizable = self.consistency == Consistency::Linearizable;
+        let request = Request::get("/v1/cluster/backup/log".to_owned())
+            .query("consistency", is_linearizable.then_some("linearizable"))
+            .query("clusterId", cursor.map(|it| it.cluster_id))
+            .query("after", cursor.map(|it| it.after))
+            .query("checksum", cursor.map(|it| it.checksum))
+            .query("completeUntil", cursor.and_then(|it| it.complete_until));
+        let mut download = self.download(&request, LOG_TIMEOUT, LOG_TIMEOUT).await?;
+        let mut frame = Vec::new();
+        while let Some(bytes) = download.next().await? {
+            frame.extend_from_slice(&bytes);
+        }
+        Ok(frame)
+    }
+
+    async fn download(
+        &self,
+        request: &Request,
+        attempt_timeout: Duration,
+        idle_timeout: Duration,
+    ) -> Result<Backup, Error> {
         let opening = StreamRequest {
-            request: &request,
+            request,
             last_event_id: None,
             media_type: "application/octet-stream",
-            attempt_timeout: HEADERS_TIMEOUT,
+            attempt_timeout,
         };
         let (endpoint, response) = self
             .open_stream(opening, &mut self.shared.endpoint_schedule())
@@ -45,6 +80,7 @@ impl Client {
             size: response.content_length().unwrap_or(0),
             response,
             read: 0,
+            idle_timeout,
         })
     }
 }
@@ -53,6 +89,15 @@ impl Backup {
     /// The total size in bytes.
     pub fn size(&self) -> u64 {
         self.size
+    }
+
+    /// Its cluster, and the index of its last log entry. `None` from a node that runs 0.5.0 or older.
+    pub fn position(&self) -> Option<(Hex128, u64)> {
+        let header = |name| self.response.headers().get(name)?.to_str().ok();
+        Some((
+            header(IPAM_CLUSTER_ID)?.parse().ok()?,
+            header(IPAM_LOG_INDEX)?.parse().ok()?,
+        ))
     }
 
     /// The next chunk; `None` after the last.
@@ -65,7 +110,7 @@ impl Backup {
             status: 200,
             reason,
         };
-        match timeout(IDLE_TIMEOUT, self.response.chunk()).await {
+        match timeout(self.idle_timeout, self.response.chunk()).await {
             Ok(Ok(Some(bytes))) => {
                 self.read += bytes.len() as u64;
                 Ok(Some(bytes))

@@ -34,7 +34,7 @@ pub fn ipamd_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamd",
         variable: IPAMD_PATH_ENV_VAR,
-        sources: &["allocator", "raft-store", "api", "node"],
+        sources: &["allocator", "raft-store", "api", "backup-dir", "node"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {
@@ -52,7 +52,7 @@ pub fn ipamctl_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamctl",
         variable: IPAMCTL_PATH_ENV_VAR,
-        sources: &["allocator", "api", "client", "ctl"],
+        sources: &["allocator", "api", "backup-dir", "client", "ctl"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {

@@ -13,22 +13,26 @@ pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Cli
         let reason = format!("{what}: confirm it with --yes, since stdin is not a terminal");
         return Err(CliError::Usage(reason));
     }
-    let prompt = format!("{what}. Type {word} to continue: ");
-    let answer = tokio::task::spawn_blocking(move || {
-        read_answer(&prompt, &mut io::stderr(), &mut io::stdin().lock())
-    })
-    .await;
-    let line = answer
-        .unwrap_or_else(|error| Err(io::Error::other(error)))
-        .map_err(|source| CliError::Local {
-            what: "cannot read the confirmation".to_owned(),
-            source,
-        })?;
+    let line = ask(format!("{what}. Type {word} to continue: ")).await?;
     if line.trim() == word {
         Ok(())
     } else {
         Err(CliError::Aborted)
     }
+}
+
+/// Reads one line from the terminal.
+pub(crate) async fn ask(prompt: String) -> Result<String, CliError> {
+    let answer = tokio::task::spawn_blocking(move || {
+        read_answer(&prompt, &mut io::stderr(), &mut io::stdin().lock())
+    })
+    .await;
+    answer
+        .unwrap_or_else(|error| Err(io::Error::other(error)))
+        .map_err(|source| CliError::Local {
+            what: "cannot read the confirmation".to_owned(),
+            source,
+        })
 }
 
 fn read_answer(prompt: &str, to: &mut impl Write, from: &mut impl BufRead) -> io::Result<String> {

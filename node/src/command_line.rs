@@ -31,8 +31,10 @@ enum IpamdSubcommand {
     /// Check the health of the local node; the exit code is 0 if it is healthy
     Health(HealthFlags),
     /// Check the integrity of a backup, or of a stopped node's data directory
-    Verify(offline::VerifyFlags),
-    /// Back up a stopped node's data (for a running cluster, use ipamctl cluster backup)
+    Verify(offline::SourceFlags),
+    /// Write a backup file from a stopped node's data, or from a continuous backup
+    ///
+    /// For a running cluster, use ipamctl cluster backup.
     Backup(offline::BackupFlags),
     /// Restore a backup into an empty data directory, to start a new cluster
     Restore(offline::RestoreFlags),
@@ -64,7 +66,7 @@ pub fn run() -> ExitCode {
             block_on_current_thread(offline::write_offline_backup(save))
                 .map(|report| drop(std::io::stderr().write_all(report.as_bytes())))
         }
-        IpamdSubcommand::Restore(restore) => offline::run_restore_command(restore)
+        IpamdSubcommand::Restore(restore) => offline::run_restore_command(&restore)
             .map_err(failure_exit_error)
             .and_then(|report| print_command_output(&report)),
         IpamdSubcommand::Cert(what) => run_cert_command(&what),
@@ -82,13 +84,15 @@ pub fn run() -> ExitCode {
 
 /// Parses the command line. An empty environment variable counts as unset: that is how a manifest overrides one.
 fn parse_arguments() -> IpamdArguments {
-    // `verify --from` excludes `--data-dir`, but not the variable, which the container image always sets.
+    // In `verify` and `backup`, `--from` excludes `--data-dir`, but not the variable, which the container image always sets.
     let has_from = std::env::args_os().any(|word| word.as_encoded_bytes().starts_with(b"--from"));
     let command = IpamdArguments::command().mut_subcommands(|subcommand| {
         let name = subcommand.get_name().to_owned();
         subcommand.mut_args(|flag| {
             let value = flag.get_env().and_then(std::env::var_os);
-            let is_overridden = name == "verify" && flag.get_id() == "data_dir" && has_from;
+            let is_overridden = ["verify", "backup"].contains(&name.as_str())
+                && flag.get_id() == "data_dir"
+                && has_from;
             if is_overridden || value.is_some_and(|value| value.is_empty()) {
                 flag.env(None)
             } else {

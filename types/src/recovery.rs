@@ -16,6 +16,8 @@ pub const CONFLICT_MESSAGES_MAX: usize = 1_000;
 pub const CONFLICT_MESSAGE_BYTES_MAX: usize = 256;
 /// Maximum number of entries in each list of [`HostDetails`].
 pub const HOST_DETAILS_MAX: usize = 256;
+/// Maximum number of pools that [`RestoredTail`] names.
+pub const RECENT_POOLS_MAX: usize = 200;
 
 /// A restore from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +34,26 @@ pub struct Restore {
     pub revision: u64,
     /// Wall time of the restore.
     pub at_ms: u64,
+}
+
+/// How far the replay of a continuous backup reaches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Completeness {
+    /// The state has every write that was acknowledged before this wall time.
+    pub until_ms: u64,
+    /// The backup shows that the cluster committed entries which the state lacks.
+    pub omits_entries: bool,
+}
+
+/// What is known about the end of the state that was restored last.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoredTail {
+    /// `None` unless it came from a continuous backup.
+    pub completeness: Option<Completeness>,
+    /// The tenants and names of the pools that were written in its last minute; at most [`RECENT_POOLS_MAX`].
+    pub recent_pools: Vec<(Name, Name)>,
+    /// The number of all those pools.
+    pub recent_pool_count: u64,
 }
 
 /// The recovery state of the cluster.

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clock, Correction};
 use crate::rules;
-use crate::types::{Activated, EventId, MemoryBudget, Restore, Settings, SpaceMove, TokenHash};
+use crate::types::{
+    Activated, EventId, MemoryBudget, Restore, RestoredTail, Settings, SpaceMove, TokenHash,
+};
 
 /// The state's metadata, of which there is one record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +63,9 @@ pub(crate) struct Meta {
     /// The changes after this revision keep the records that they replace.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) keeps_replaced_after: Option<u64>,
+    /// The end of the state that was restored last.
+    #[serde(with = "crate::versioned::v7")]
+    pub(crate) restored_tail: Option<Arc<RestoredTail>>,
 }
 
 /// The limits on event retention. Events are dropped as soon as any limit is exceeded.
@@ -98,6 +103,7 @@ impl Meta {
             access_since: None,
             restores: Vec::new(),
             recovering: false,
+            restored_tail: None,
             recovery_tokens: None,
             space_moves: None,
             memory_budgets: Vec::new(),

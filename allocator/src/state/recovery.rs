@@ -16,7 +16,8 @@ use crate::record::{Allocation, Tenant};
 use crate::rules::VersionedRule;
 use crate::types::{
     CONFLICT_MESSAGES_MAX, Compacted, HOST_DETAILS_MAX, HostDetails, HostReport, Name, Outcome,
-    PresentedCredential, REPORTS_MAX, RecoveryReport, RecoveryView, Rejection, Restore, len_to_u64,
+    PresentedCredential, REPORTS_MAX, RecoveryReport, RecoveryView, Rejection, Restore,
+    RestoredTail, len_to_u64,
 };
 
 use super::State;
@@ -49,6 +50,11 @@ impl State {
     /// The latest restores, oldest first.
     pub fn restores(&self) -> &[Restore] {
         &self.meta.restores
+    }
+
+    /// The end of the restored state; it names pools only during the recovery. A restore before state version 7 has none.
+    pub fn restored_tail(&self) -> Option<&RestoredTail> {
+        self.meta.restored_tail.as_deref()
     }
 
     /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller

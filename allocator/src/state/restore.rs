@@ -5,13 +5,17 @@
 //! claims (see [`super::recovery`]).
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, Tenant};
 use crate::rules;
-use crate::types::{Activated, Command, CredentialKind, Envelope, Name, Restore};
+use crate::types::{
+    Activated, Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, Restore,
+    RestoredTail,
+};
 
 use super::State;
 use super::store::RequestActor;
@@ -24,6 +28,10 @@ const COUNTER_JUMP_MIN: u64 = 1_000_000_000_000;
 const COUNTER_JUMP_RANGE_DIVISOR: u64 = 32;
 /// Maximum number of restores that the state lists.
 const RESTORE_RECORDS_MAX: usize = 64;
+/// A pool that was written this shortly before the end of a backup is the most likely to lack a write.
+const RECENT_WRITE_MS: u64 = 60_000;
+/// The state version that stores a [`RestoredTail`].
+const RESTORED_TAIL_VERSION: u32 = 7;
 /// The actor in the history.
 const RESTORE_ACTOR_NAME: &str = "restore";
 /// The value of `access_since` while access control is on and there is no token yet.
@@ -60,6 +68,27 @@ impl State {
 
     /// Like [`State::restore`] in the release whose newest state version is `version`.
     pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
+        self.restore_with_tail(options, version, None)
+    }
+
+    /// Like [`State::restore`], for the state of a continuous backup.
+    pub fn restore_replayed(
+        &mut self,
+        options: RestoreOptions,
+        completeness: Completeness,
+    ) -> Restored {
+        self.restore_with_tail(options, rules::NEWEST, Some(completeness))
+    }
+
+    fn restore_with_tail(
+        &mut self,
+        options: RestoreOptions,
+        version: u32,
+        completeness: Option<Completeness>,
+    ) -> Restored {
+        if version >= RESTORED_TAIL_VERSION {
+            self.meta.restored_tail = Some(Arc::new(self.describe_tail(completeness)));
+        }
         let secured_since = self.meta.access_since;
         let backup_version = self.meta.version;
         self.jump_counters_after_restore(options, version);
@@ -101,6 +130,50 @@ impl State {
     /// cluster.
     pub fn awaits_first_token(&self) -> bool {
         self.meta.access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
+    }
+
+    /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what
+    /// the previous backup lacked.
+    pub fn restorable_completeness(&self, backup: Option<Completeness>) -> Option<Completeness> {
+        let Some(restore) = self.meta.restores.last().filter(|_| self.meta.recovering) else {
+            return backup;
+        };
+        let previous = self
+            .meta
+            .restored_tail
+            .as_ref()
+            .and_then(|it| it.completeness);
+        Some(Completeness {
+            until_ms: previous.map_or(restore.backup_at_ms, |it| it.until_ms),
+            omits_entries: previous.iter().chain(&backup).any(|it| it.omits_entries),
+        })
+    }
+
+    fn describe_tail(&self, completeness: Option<Completeness>) -> RestoredTail {
+        let end_ms = completeness.map_or(self.meta.clock.wall_ms(), |it| it.until_ms);
+        let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
+        // Before state version 6, only the history dates a pool's last allocation.
+        let events = &self.tables.events;
+        let first = events.get(events.partition_point(|event| event.at_ms < since_ms));
+        let written = self.tables.pools.iter().filter(|(id, pool)| {
+            pool.updated_at_ms >= since_ms
+                || self.tables.pool_statuses.get(*id).is_some_and(|content| {
+                    content.changed_at_ms >= Some(since_ms)
+                        || first.is_some_and(|event| content.revision >= event.id().revision)
+                })
+        });
+        let specs = written.map(|(_, pool)| match pool.parent {
+            Some((parent, _)) if pool.is_host_block() => &self.tables.pool(parent).spec,
+            _ => &pool.spec,
+        });
+        let names: BTreeSet<_> = specs
+            .map(|it| (it.tenant.clone(), it.name.clone()))
+            .collect();
+        RestoredTail {
+            completeness: self.restorable_completeness(completeness),
+            recent_pool_count: crate::types::len_to_u64(names.len()),
+            recent_pools: names.into_iter().take(RECENT_POOLS_MAX).collect(),
+        }
     }
 
     fn jump_counters_after_restore(&mut self, options: RestoreOptions, version: u32) {

@@ -2,7 +2,7 @@
 
 use allocator::access::{Bearer, TokenHash};
 use allocator::plan::{PlanAction, PlanChange, PoolPlace};
-use allocator::recovery::{HostDetails, RecoveryReport};
+use allocator::recovery::{Completeness, HostDetails, RecoveryReport};
 use allocator::state::RestoreOptions;
 
 use crate::prelude::*;
@@ -73,6 +73,41 @@ fn pool_open_command(pool: &str) -> Command {
 
 fn is_pool_closed(harness: &StateHarness, pool: &str) -> bool {
     harness.pool_view(pool).closed_since_ms.is_some()
+}
+
+#[test]
+fn a_restore_names_the_pools_of_its_last_minute_and_remembers_an_unfinished_recovery() {
+    for version in [5, 7] {
+        let mut harness = StateHarness::at_version(version);
+        harness.create_pool(root_pool_spec("idle", "10.0.0.0/24"));
+        harness.create_pool(root_pool_spec("busy", "10.0.1.0/24"));
+        harness.claim(claim_request("a", "idle", ""));
+        // The wall time of the harness follows its index.
+        harness.index += HOUR_MS;
+        harness.claim(claim_request("b", "busy", ""));
+        harness.create_pool(root_pool_spec("new", "10.0.2.0/24"));
+        let state = &mut harness.state;
+        let completeness = Completeness {
+            until_ms: state.clock().wall_ms() + 30_000,
+            omits_entries: false,
+        };
+        state.restore_replayed(restore_options(1), completeness);
+        let tail = state.restored_tail().unwrap();
+        let pools: Vec<&str> = tail.recent_pools.iter().map(|it| it.1.as_str()).collect();
+        assert_eq!(
+            (pools, tail.completeness),
+            (vec!["busy", "new"], Some(completeness))
+        );
+        let later = Completeness {
+            until_ms: completeness.until_ms + HOUR_MS,
+            ..completeness
+        };
+        state.restore_replayed(restore_options(2), later);
+        assert_eq!(
+            state.restored_tail().unwrap().completeness,
+            Some(completeness)
+        );
+    }
 }
 
 #[test]

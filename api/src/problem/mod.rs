@@ -410,7 +410,7 @@ constant_problems! {
     /// The node's state is damaged and must not be served.
     state_damaged Stale "This node's state is damaged, so it serves no requests. Try another node.";
     /// The node could not write a backup to its disk.
-    backup_failed BackupFailed "This node could not write a copy of the state to its disk. Its log has the cause; another node may have enough space.";
+    backup_failed BackupFailed "This node could not read or encode the backup. Its log has the cause; try another node.";
     /// The node is stopping; nothing was done.
     stopping Stopping "This node is stopping and accepts no new requests. Try another node.";
     /// The write was proposed and its outcome was not known before the deadline.

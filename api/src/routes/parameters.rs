@@ -48,6 +48,7 @@ groups! {
     IN_SPACE = ONE_SPACE;
     AT = MOMENT;
     REVISION = DIGEST_REVISION;
+    LOG_CURSOR = LOG_CLUSTER LOG_AFTER LOG_CHECKSUM LOG_MARK;
     FREE = FREE_LENGTH FREE_LIMIT COUNT;
     LAYOUT = CELL_LENGTH FROM_ADDRESS RUNS;
     GRID = GRID_CIDR GRID_LENGTH;
@@ -98,6 +99,14 @@ parameters! {
         "Start after this event, `revision.ordinal`, or after a whole revision; at the oldest event by default.";
     DIGEST_REVISION Query "revision" REVISION_RANGE,
         "Hash the state after the first log entry with this revision, waiting for it if necessary. Defaults to the latest revision.";
+    LOG_CLUSTER Query "clusterId" Text,
+        "Required with `after`: the cluster that the backup belongs to.";
+    LOG_AFTER Query "after" REVISION_RANGE,
+        "The index of the backup's last entry. Without it, the response has no entries, and only names the cluster.";
+    LOG_CHECKSUM Query "checksum" number_range_up_to(0xFFFF_FFFF),
+        "The checksum of that entry, from the previous response.";
+    LOG_MARK Query "completeUntil" Text,
+        "The time up to which the backup is synced (RFC 3339), for the cluster's status and metrics.";
     FREE_LENGTH Query "prefixLength" PREFIX_LENGTH_RANGE,
         "List blocks of this prefix length, by address: 0 to 32 in an IPv4 pool.";
     FREE_LIMIT Query "limit" PAGE_LIMIT_RANGE,

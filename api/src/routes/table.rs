@@ -6,8 +6,8 @@
 
 use super::parameters::{
     ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, EVENTS, FREE, FROM,
-    GENERATION, GRID, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
-    POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
+    GENERATION, GRID, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, LOG_CURSOR,
+    PAGING, POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
 };
 use ipam_types::access::Permission;
 
@@ -404,6 +404,10 @@ operations! {
         "Downloads the cluster's state as one file for `ipamd restore`."
         200 "application/octet-stream" "The backup."
         fails BackupFailed;
+    backup_log_show Get "/v1/cluster/backup/log" needs Administer takes [LOG_CURSOR READING]
+        "Downloads the next committed log entries for `ipamctl cluster backup --follow`. After 410, take a new full backup."
+        200 "application/octet-stream" "About 1 MiB of entries at most. A linearizable read that reaches the end of the log also has a time up to which they are complete."
+        fails Compacted BackupFailed;
     member_rebuild Post "/v1/cluster/members/{id}/rebuild" needs Administer takes [DRY_RUN]
         "Rebuilds a member's state from the leader's state and its own log. The rebuild runs in the background: repeat the request until `done`."
         200 Rebuild "The progress of the rebuild."

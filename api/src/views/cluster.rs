@@ -44,9 +44,30 @@ pub struct Cluster {
     pub test_clock: bool,
     /// The members, by id.
     pub members: Vec<Member>,
+    /// The latest backups. Absent if the node runs 0.5.0 or older.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
     /// A follow-up step for the operator, if one is needed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+}
+
+/// The latest backups that were taken from any node of this cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupStatus {
+    /// When a full backup was last downloaded. Absent if none was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_full_at: Option<Time>,
+    /// How long ago that was, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_full_age_ms: Option<u64>,
+    /// Up to when the continuous backup is complete. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_until: Option<Time>,
+    /// How long ago that was, in milliseconds. Up to three seconds are normal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follower_lag_ms: Option<u64>,
 }
 
 /// The result of advancing the replicated clock in a test.

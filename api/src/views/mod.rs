@@ -51,7 +51,9 @@ pub use change::Change;
 pub use change_log::{FieldChange, ObjectChange};
 pub use claim::{Claim, ClaimStatus, ExportedStatus};
 pub use class::{Class, ClassStatus};
-pub use cluster::{ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild};
+pub use cluster::{
+    BackupStatus, ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild,
+};
 pub use events::{
     Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, LoggedMove, LoggedPool,
     LoggedPoolChange, TimeCorrection,
@@ -64,7 +66,9 @@ pub use plan::{
     HolderChange, HolderNetwork, PlanChange, PlanPool, RoutesChange, SettingDifference,
 };
 pub use reconcile::{Reconciled, ReleasedHolding, Suspect};
-pub use recovery::{HostDetails, HostGateway, HostReport, Recovery, Restore, TenantRecovery};
+pub use recovery::{
+    HostDetails, HostGateway, HostReport, Recovery, Restore, RestoredTail, TenantRecovery,
+};
 pub use search::{FoundKind, SearchHit};
 pub use settings::Settings;
 pub use succession::HoldingChange;

@@ -18,6 +18,38 @@ pub struct Recovery {
     pub closed_pools: u64,
     /// The last 64 restores, oldest first.
     pub restores: Vec<Restore>,
+    /// The end of the state that was restored last. Only in reads, and absent after a restore by 0.5.0 or older.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail: Option<RestoredTail>,
+}
+
+/// The end of a restored state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoredTail {
+    /// The state has every write that was acknowledged before this time. Absent unless it came from a continuous backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_until: Option<Time>,
+    /// The continuous backup shows that the old cluster went on after that time.
+    pub omits_entries: bool,
+    /// During the recovery: up to 200 of the pools that were written in the state's last minute, as `TENANT/POOL`.
+    pub recent_pools: Vec<String>,
+    /// The number of all those pools.
+    pub recent_pool_count: u64,
+}
+
+impl From<&recovery::RestoredTail> for RestoredTail {
+    fn from(tail: &recovery::RestoredTail) -> Self {
+        let pools = tail.recent_pools.iter();
+        Self {
+            complete_until: tail.completeness.map(|it| Time(it.until_ms)),
+            omits_entries: tail.completeness.is_some_and(|it| it.omits_entries),
+            recent_pools: pools
+                .map(|(tenant, pool)| format!("{tenant}/{pool}"))
+                .collect(),
+            recent_pool_count: tail.recent_pool_count,
+        }
+    }
 }
 
 /// A restore from a backup. The revisions between `backupRevision` and `revision` were skipped.
@@ -118,6 +150,7 @@ impl From<&recovery::RecoveryView> for Recovery {
             active: view.active,
             closed_pools: view.closed_pools,
             restores: view.restores.iter().map(restore).collect(),
+            tail: None,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! End-to-end tests of backing up a running cluster and restoring the backup into a new one.
 
+mod continuous;
 mod recovery;
 
 use std::fs;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use ctl_core::args::{ConfirmFlags, DryRun};
 use ctl_core::values::duration;
 use ctl_import::Import;
@@ -36,10 +36,16 @@ pub(crate) enum ClusterCommand {
         /// Keep only this many of the newest backups in the directory
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
         keep: Option<u16>,
+        /// Keep a continuous backup in the directory, until the command is stopped
+        #[arg(long, conflicts_with = "keep")]
+        follow: bool,
+        /// With --follow: how far back a restore can go
+        #[arg(long, value_parser = duration::<u64>, value_name = "DURATION", default_value = "7d", requires = "follow", conflicts_with = "keep")]
+        keep_for: u64,
     },
-    /// After a restore: record the addresses that are in use, and open their pools
+    /// After a restore: show how far the state reaches, and open the pools
     ///
-    /// The addresses come from any files that import reads, such as exports, tables, DHCP leases and Terraform states.
+    /// If the backup lacks addresses, record them from any files that import reads, such as exports, tables, DHCP leases and Terraform states.
     #[command(
         mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
         mut_arg("dry_run", |flag| flag.help("Show the differences without changing anything; a pool may still refuse a row")),
@@ -55,13 +61,16 @@ pub(crate) enum ClusterCommand {
         /// Do not open the pools
         #[arg(long, conflicts_with_all = ["status", "end"])]
         keep_closed: bool,
-        /// Show the closed pools and the hosts' recovery reports, in all tenants
+        /// Show up to when the state is complete, the closed pools and the hosts' reports
         #[arg(long, conflicts_with_all = ["files", "end"])]
         status: bool,
         /// Open all closed pools of all tenants, and end the recovery
         #[arg(long, conflicts_with = "files")]
         end: bool,
-        /// With --end: do not ask for confirmation
+        /// With --end: whether the old cluster went on serving after the time that --status shows
+        #[arg(long, value_name = "ANSWER", conflicts_with_all = ["files", "status"])]
+        served_after: Option<ServedAfter>,
+        /// With --end: ask nothing, even if hosts are silent or have conflicts
         #[arg(long, short, conflicts_with_all = ["files", "status"])]
         yes: bool,
     },
@@ -104,6 +113,19 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "REVISION")]
         revision: Option<u64>,
     },
+}
+
+/// Whether the old cluster went on serving after the restored state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ServedAfter {
+    /// It stopped then: open the pools
+    No,
+    /// It went on: open nothing
+    Yes,
+    /// Nobody knows: open nothing
+    Unknown,
+    /// Agents or files have reported all that it allocated: open the pools
+    Recorded,
 }
 
 /// `cluster add`

@@ -120,7 +120,9 @@ pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
         Command::Import(import) => ctl_import::import(&context, &import).await,
         Command::Compare(asked) => compare::run_compare_command(&context, &asked).await,
         Command::Publish(asked) => ctl_publish::run(&context, &asked.config, asked.mode()).await,
-        Command::Cluster(command) => cluster::run_cluster_command(&context, command).await,
+        Command::Cluster(command) => {
+            cluster::run_cluster_command(&context, &cli.global, command).await
+        }
         Command::Token(command) => access::run_token_command(&context, command).await,
         Command::Binding(command) => access::run_binding_command(&context, command).await,
         Command::Kubeconfig => kubeconfig::run_kubeconfig_command(&context).await,

@@ -7,6 +7,7 @@
 //! 3. Cardinality is bounded: 1,000 pools have their own series, and the rest are summed as `other`.
 
 pub(crate) mod allocations;
+pub(crate) mod backup;
 mod cardinality;
 pub(crate) mod exhaustion;
 mod exposition;
@@ -100,6 +101,7 @@ pub(crate) fn describe_metrics() {
     allocations::describe_metrics();
     lifecycle::describe_metrics();
     memory::describe_metrics();
+    backup::describe_metrics();
     history::describe_metrics();
     http::describe_metrics();
     issuers::describe_metrics();

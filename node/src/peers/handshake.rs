@@ -26,7 +26,8 @@ use serde::{Deserialize, Serialize};
 /// | 2 | digests are compared, a node sends its state to one that has lost its own, nodes stop in turn, and one can be made to lead |
 /// | 3 | nodes report their version and address; a node whose log has diverged can be rebuilt |
 /// | 4 | a follower syncs consecutive appends together, so a leader may send it several at once |
-pub(crate) const PROTOCOL_VERSION_RANGE: (u16, u16) = (1, 4);
+/// | 5 | nodes share the times of the last backups |
+pub(crate) const PROTOCOL_VERSION_RANGE: (u16, u16) = (1, 5);
 
 /// What a connection is for. Each kind has its own socket, so that none delays another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -123,6 +123,17 @@ pub(crate) enum Request {
         /// The last entry that the sender has applied.
         index: u64,
     },
+    /// The latest backups that the sender knows. It needs protocol version 5.
+    BackedUp(BackupTimes),
+}
+
+/// The wall times of the cluster's latest backups; 0 if there was none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BackupTimes {
+    /// When a full backup was downloaded.
+    pub(crate) full_ms: u64,
+    /// Up to when a continuous backup is complete.
+    pub(crate) mark_ms: u64,
 }
 
 /// A reply to a peer.

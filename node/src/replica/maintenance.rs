@@ -16,10 +16,12 @@ use super::shutdown_lock::SHUTDOWN_LOCK_PROTOCOL_MIN;
 use crate::members;
 use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
-use crate::peers::wire::{Reply, Request};
+use crate::peers::wire::{BackupTimes, Reply, Request};
 
 /// The first peer protocol version in which nodes exchange their binary version and address.
 pub(super) const BINARY_VERSION_PROTOCOL_MIN: u16 = 3;
+/// The first one in which they exchange the times of backups.
+const BACKUP_TIMES_PROTOCOL_MIN: u16 = 5;
 /// Interval of the rounds.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval until the majority's wall time is known. Anything written before then has no usable timestamp.
@@ -55,6 +57,9 @@ pub(super) async fn run_maintenance(replica: Weak<ReplicaInner>) {
         gauges.set(&inner.consensus.status(), applied_index, skew_seconds);
         let reach = inner.applied.read(allocator::State::history_reach);
         crate::metrics::history::set_history_gauges(&reach, inner.state_time_ahead_ms());
+        inner.backups.save();
+        let backups = inner.backups.times();
+        crate::metrics::backup::set_backup_gauges(backups.full_ms, backups.mark_ms);
         pause = if inner.clock.skew_seconds().is_some() {
             MAINTENANCE_ROUND_INTERVAL
         } else {
@@ -101,6 +106,13 @@ impl ReplicaInner {
                     let introduction = Request::Introduce(self.local.version_and_address());
                     // If it is lost, the next round repeats it.
                     drop(link.send_oneway(&introduction, Instant::now() + PEER_REPORT_TIMEOUT));
+                }
+                let backups = self.backups.times();
+                let protocol = link.peer_node_info().map(|info| info.protocol_max);
+                if backups != BackupTimes::default() && protocol >= Some(BACKUP_TIMES_PROTOCOL_MIN)
+                {
+                    let deadline = Instant::now() + PEER_REPORT_TIMEOUT;
+                    drop(link.send_oneway(&Request::BackedUp(backups), deadline));
                 }
                 if is_reported {
                     let activity = Request::ActiveTenants { tenants, tokens };

@@ -10,6 +10,7 @@
 
 pub(crate) mod active_tenants;
 mod addresses;
+mod backup_times;
 mod damage;
 mod dedicated_runtime;
 mod divergence;
@@ -69,6 +70,7 @@ pub use status::{
 };
 
 use self::active_tenants::ClusterRequesterActivity;
+use self::backup_times::BackupTracker;
 use self::damage::StateCheckResult;
 use self::dedicated_runtime::DedicatedRuntime;
 use self::freshness::FreshnessTracker;
@@ -107,6 +109,7 @@ struct ReplicaInner {
     freshness: FreshnessTracker,
     clock: Arc<LogClock>,
     reports: PeerReports,
+    backups: Arc<BackupTracker>,
     shutdown_lock: ShutdownLock,
     active_tenants: Arc<ClusterRequesterActivity>,
     check: StateCheckResult,
@@ -223,6 +226,16 @@ impl Replica {
     /// The applied state.
     pub fn applied(&self) -> &AppliedState {
         &self.inner.applied
+    }
+
+    /// The store, unless the replica has stopped.
+    pub(crate) fn store(&self) -> Option<StoreControl> {
+        Some(self.inner.store.lock().as_ref()?.control.clone())
+    }
+
+    /// When the cluster was last backed up.
+    pub(crate) fn backups(&self) -> &Arc<BackupTracker> {
+        &self.inner.backups
     }
 
     /// The cluster as this node sees it.

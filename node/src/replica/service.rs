@@ -244,6 +244,10 @@ impl ReplicaInner {
                 self.local.record_version_and_address(peer, introduction);
                 Reply::Noted
             }
+            Request::BackedUp(times) => {
+                self.backups.merge(times);
+                Reply::Noted
+            }
             Request::StateRebuild => Reply::StateRebuild(self.start_local_rebuild()),
         }
     }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::backup_times::BackupTracker;
 use super::damage::StateCheckResult;
 use super::dedicated_runtime::DedicatedRuntime;
 use super::freshness::FreshnessTracker;
@@ -103,6 +104,7 @@ async fn start_replica(
         raft: runtime,
         request_runtime,
     } = runtimes;
+    let backups = BackupTracker::load(Arc::clone(&env), options.store.dir.clone());
     let store_options = StoreOptions {
         observer: Arc::new(StoreMetricsObserver),
         ..options.store
@@ -210,6 +212,7 @@ async fn start_replica(
         freshness: freshness.clone(),
         clock,
         reports: PeerReports::default(),
+        backups: Arc::new(backups),
         shutdown_lock: ShutdownLock::default(),
         active_tenants: Arc::default(),
         check: StateCheckResult::default(),

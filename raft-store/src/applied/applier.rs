@@ -29,16 +29,16 @@ pub(crate) struct ApplyError {
     pub(crate) source: DecodeError,
 }
 
-pub(super) struct PartlyAppliedEntry {
+pub(crate) struct PartlyAppliedEntry {
     pub(super) id: LogId,
-    pub(super) entry: Entry,
+    pub(crate) entry: Entry,
     /// Encoded size.
     bytes: u64,
     answers: Vec<Answer>,
 }
 
 /// A decoded entry.
-pub(super) enum DecodedEntry {
+pub(crate) enum DecodedEntry {
     Commands(PartlyAppliedEntry),
     Membership(LogId, Membership),
     Blank(LogId),
@@ -180,7 +180,7 @@ fn is_quick(command: &Command) -> bool {
     }
 }
 
-pub(super) fn decode_entry(entry: LogEntry) -> Result<DecodedEntry, ApplyError> {
+pub(crate) fn decode_entry(entry: LogEntry) -> Result<DecodedEntry, ApplyError> {
     let id = entry.log_id;
     match entry.payload {
         EntryPayload::Blank => Ok(DecodedEntry::Blank(id)),

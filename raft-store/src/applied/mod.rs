@@ -24,7 +24,7 @@ use allocator::snapshot::Snapshot;
 use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 
-pub(crate) use self::applier::EntryApplier;
+pub(crate) use self::applier::{DecodedEntry, EntryApplier, decode_entry};
 pub(crate) use self::core::{ApplyHandle, ApplyWorker};
 pub use self::digests::{DigestAnswer, DigestMark};
 pub(crate) use self::replay::RebuiltState;

@@ -26,24 +26,32 @@ impl RebuiltState {
 
     /// Applies the next entry.
     pub(crate) fn apply(&mut self, entry: LogEntry) -> Result<(), ApplyError> {
-        let state = &mut self.loaded.state;
-        let id = match decode_entry(entry)? {
-            DecodedEntry::Blank(id) => id,
-            DecodedEntry::Membership(id, membership) => {
-                self.loaded.membership = StoredMembership::new(Some(id), membership);
-                id
-            }
-            DecodedEntry::Commands(open) => {
-                state.apply(log_id_to_position(open.id), &open.entry);
-                open.id
-            }
-        };
-        self.loaded.last = Some(id);
+        let id = self.loaded.apply(decode_entry(entry)?);
+        let state = &self.loaded.state;
         self.digests.push(DigestMark {
             revision: state.revision(),
             index: id.index,
             digest: state.digest(),
         });
         Ok(())
+    }
+}
+
+impl LoadedState {
+    /// Applies the next entry, and returns its id.
+    pub(crate) fn apply(&mut self, entry: DecodedEntry) -> LogId {
+        let id = match entry {
+            DecodedEntry::Blank(id) => id,
+            DecodedEntry::Membership(id, membership) => {
+                self.membership = StoredMembership::new(Some(id), membership);
+                id
+            }
+            DecodedEntry::Commands(open) => {
+                self.state.apply(log_id_to_position(open.id), &open.entry);
+                open.id
+            }
+        };
+        self.last = Some(id);
+        id
     }
 }

@@ -45,6 +45,7 @@ impl BackgroundWorker {
                 &meta,
                 capture.digest_mark,
                 capture.state.digest(),
+                None,
             )?;
             Ok((file, writer))
         };

@@ -120,6 +120,7 @@ impl Backup {
         Ok(Found {
             identity,
             backup: Backup {
+                completeness: None,
                 loaded: LoadedState {
                     state,
                     last: last_applied,

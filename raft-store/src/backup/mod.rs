@@ -9,6 +9,7 @@
 //!    leader. It keeps no reference to the old cluster's members or log.
 
 mod directory;
+mod log;
 mod pending_restore;
 mod stream;
 
@@ -17,6 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
+use allocator::recovery::Completeness;
 
 use crate::applied::LoadedState;
 use crate::env::{File, Fs};
@@ -24,6 +26,7 @@ use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotWriter, format};
 use crate::types::{CommittedLeaderId, LogId, Member, Membership, SnapshotMeta, StoredMembership};
 
 pub use self::directory::{DirectoryError, Found, LogEnd};
+pub use self::log::LogBatch;
 pub use self::pending_restore::PendingRestore;
 pub use self::stream::BackupStream;
 
@@ -31,6 +34,8 @@ pub use self::stream::BackupStream;
 #[derive(Debug)]
 pub struct Backup {
     loaded: LoadedState,
+    /// How far it reaches, if it comes from a continuous backup.
+    pub completeness: Option<Completeness>,
 }
 
 impl Backup {
@@ -47,7 +52,10 @@ impl Backup {
         })?;
         let file = SnapshotFile::new_complete(path.to_owned(), file);
         let (_, loaded) = format::load_snapshot_file(&file)?;
-        Ok(Self { loaded })
+        Ok(Self {
+            loaded,
+            completeness: format::read_completeness(&file)?,
+        })
     }
 
     /// The state.
@@ -107,6 +115,7 @@ impl Backup {
             &meta,
             self.loaded.digest_mark,
             capture.digest(),
+            self.completeness,
         )?;
         for (key, page) in capture.pages() {
             writer.add_page(key, page)?;

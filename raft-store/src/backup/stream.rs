@@ -22,6 +22,7 @@ pub struct BackupStream {
     encoder: Option<SnapshotEncoder>,
     /// Shared with the live state until it changes them; each is freed once it is encoded.
     pages: vec::IntoIter<(PageKey, Page)>,
+    last_index: u64,
 }
 
 impl BackupStream {
@@ -38,13 +39,25 @@ impl BackupStream {
             last_membership: capture.membership,
         };
         Ok(Self {
+            last_index: capture.last.map_or(0, |id| id.index),
             encoder: Some(SnapshotEncoder::begin(
                 &meta,
                 capture.digest_mark,
                 capture.state.digest(),
+                None,
             )?),
             pages: capture.state.pages().collect::<Vec<_>>().into_iter(),
         })
+    }
+
+    /// Index of the last entry in it.
+    pub fn last_index(&self) -> u64 {
+        self.last_index
+    }
+
+    /// Whether the last chunk was taken.
+    pub fn is_finished(&self) -> bool {
+        self.encoder.is_none()
     }
 
     /// The size of all remaining chunks, found by encoding them once.

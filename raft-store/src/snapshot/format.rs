@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
+use allocator::recovery::Completeness;
 use allocator::snapshot::{Page, PageKey};
 use serde::{Deserialize, Serialize};
 
@@ -43,10 +44,13 @@ pub(super) struct HeaderRecord {
     pub(super) mark: Option<DigestMark>,
     /// Digest of the state.
     pub(super) digest: u128,
+    /// Only in a backup that was made from a continuous one.
+    #[serde(with = "allocator::versioned::v7")]
+    pub(super) completeness: Option<Completeness>,
 }
 
 impl Record for HeaderRecord {
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 7;
     const SIZE_MAX: usize = 2 << 20;
 }
 
@@ -81,11 +85,13 @@ impl SnapshotEncoder {
         meta: &SnapshotMeta,
         mark: Option<DigestMark>,
         digest: u128,
+        completeness: Option<Completeness>,
     ) -> io::Result<Self> {
         let header = HeaderRecord {
             meta: meta.clone().into(),
             mark,
             digest,
+            completeness,
         };
         let mut encoder = Self {
             pages: 0,
@@ -148,11 +154,12 @@ impl SnapshotWriter {
         meta: &SnapshotMeta,
         mark: Option<DigestMark>,
         digest: u128,
+        completeness: Option<Completeness>,
     ) -> io::Result<Self> {
         let mut writer = Self {
             file,
             offset: 0,
-            encoder: SnapshotEncoder::begin(meta, mark, digest)?,
+            encoder: SnapshotEncoder::begin(meta, mark, digest, completeness)?,
         };
         writer.flush()?;
         Ok(writer)
@@ -345,6 +352,13 @@ pub(super) fn verify_snapshot_file(snapshot: &SnapshotFile) -> Result<HeaderReco
     Ok(header)
 }
 
+/// How far a backup reaches, according to its header.
+pub(crate) fn read_completeness(
+    snapshot: &SnapshotFile,
+) -> Result<Option<Completeness>, SnapshotError> {
+    Ok(SnapshotReader::new(snapshot).read_header()?.completeness)
+}
+
 /// Verifies a whole file and builds the state from it.
 pub(crate) fn load_snapshot_file(
     snapshot: &SnapshotFile,
@@ -354,6 +368,7 @@ pub(crate) fn load_snapshot_file(
         meta,
         mark: digest_mark,
         digest,
+        ..
     } = reading.read_header()?;
     let mut read = 0;
     let mut failed = None;

@@ -165,6 +165,11 @@ impl SharedLogState {
         self.entries.lock().purged
     }
 
+    /// Whether the log has this very entry.
+    pub(crate) fn has_entry(&self, id: LogId) -> bool {
+        self.entries.lock().id_at(id.index) == Some(id)
+    }
+
     /// The last committed id that was saved.
     pub(crate) fn committed(&self) -> Option<LogId> {
         self.entries.lock().committed

@@ -1,6 +1,7 @@
 //! The audit log: lists which client made which change, for as long as the events are retained.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use crate::record::Event;
 use crate::state::State;
@@ -42,6 +43,15 @@ impl State {
             builder.add_examined_row(event.id(), is_wanted.then(|| self.audit_change_view(event)));
         }
         builder.into_page(more)
+    }
+
+    /// The newest changes, oldest first.
+    pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
+        let ring = &self.tables.events;
+        let end = ring.next_sequence_number();
+        let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
+        let events = numbers.filter_map(|number| ring.get(number));
+        events.map(|event| self.audit_change_view(event)).collect()
     }
 
     pub(super) fn audit_change_view(&self, event: &Event) -> ChangeView {

@@ -6,6 +6,7 @@
 //! installed under running pods.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::legacy;
@@ -71,6 +72,10 @@ impl State {
         if self.meta.recovering {
             self.ensure_command_revision();
             self.meta.recovering = false;
+            // The digest of every entry covers this record, so the list of pools must not stay.
+            if let Some(tail) = &mut self.meta.restored_tail {
+                Arc::make_mut(tail).recent_pools = Vec::new();
+            }
             let pools = self.tables.pools.iter().map(|(id, _)| id).collect();
             self.pools_open(actor, pools);
         }

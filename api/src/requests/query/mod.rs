@@ -4,6 +4,7 @@
 //! 2. Lists are paginated by key, not by offset, so concurrent creates and deletes neither repeat nor hide other items.
 
 mod access;
+mod backup;
 mod history;
 mod lists;
 mod map;
@@ -24,6 +25,7 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::routes::{DRY_RUN, READING, RECOVERY};
 pub use access::{ChangeList, PassList};
+pub use backup::{BackupLog, LogCursor};
 pub use history::{ChangeLog, EventList, HistoryList, Lookup};
 pub use lists::{
     AllocationList, AllocationListAll, ClaimList, ClaimListAll, ClassList, PoolList, PoolListAll,

@@ -274,6 +274,7 @@ fn list_free_digest_and_health_views_are_rendered_as_json() {
 fn cluster_is_rendered_as_json() {
     assert_json_round_trip(
         &views::Cluster {
+            backup: None,
             cluster_id: Some(Hex128(7)),
             node: 1,
             leader: Some(2),

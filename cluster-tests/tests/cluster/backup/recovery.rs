@@ -111,7 +111,7 @@ async fn download_backup(cluster: &TestCluster, folder: &TempDir) -> Result<Path
     Ok(file)
 }
 
-async fn start_restored_cluster(file: &Path, size: u64) -> Result<TestCluster> {
+pub(super) async fn start_restored_cluster(file: &Path, size: u64) -> Result<TestCluster> {
     let cluster = unstarted_cluster(size)?;
     let mut restore = Command::new(binary::ipamd_path()?);
     restore.args(["restore", "--from"]).arg(file);
@@ -124,7 +124,7 @@ async fn start_restored_cluster(file: &Path, size: u64) -> Result<TestCluster> {
 }
 
 /// Runs `ipamctl cluster recover` with a file of this content, if there is any. Returns the exit code and all output.
-fn run_cluster_recover(
+pub(super) fn run_cluster_recover(
     cluster: &TestCluster,
     content: &str,
     flags: &[&str],
@@ -239,7 +239,7 @@ async fn recovery_file_overrides_backup_and_invalid_row_keeps_pool_closed() -> R
     ensure!(code == 5 && text.contains("no pool was opened"), "{text}");
     ensure!(holders.claim(&tenant, &mut to, "new").await? == 503);
     let (code, text) = run_cluster_recover(&cluster, "", &["--end"])?;
-    ensure!(code == 2 && text.contains("still closed: p"), "{text}");
+    ensure!(code == 2 && text.contains("go on serving after"), "{text}");
 
     let (code, text) = run_cluster_recover(&cluster, &rows.replace("xx", "x"), &[])?;
     ensure!(code == 0 && text.contains("1 unlisted and kept"), "{text}");

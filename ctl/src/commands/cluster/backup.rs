@@ -82,11 +82,7 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
     let unfinished = PathBuf::from(unfinished);
     // A service manager or a Job ends a backup with this signal; by default it would leave the file behind.
     let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
-    let mut options = File::options();
-    // A backup has all allocations and the hashes of all tokens.
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(&unfinished).map_err(failed)?;
-    let unfinished = FileRemovedOnDrop(unfinished);
+    let (mut file, unfinished) = PartialBackup::create(unfinished).map_err(failed)?;
     let size = tokio::select! {
         size = stream_backup(context, &mut file, failed) => size?,
         _ = terminated.recv() => return Err(CliError::Aborted),
@@ -100,16 +96,25 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
 }
 
 /// A file that must not stay if the command fails or is interrupted.
-struct FileRemovedOnDrop(PathBuf);
+pub(super) struct PartialBackup(PathBuf);
 
-impl Drop for FileRemovedOnDrop {
+impl PartialBackup {
+    pub(super) fn create(path: PathBuf) -> io::Result<(File, Self)> {
+        let mut options = File::options();
+        // A backup has all allocations and the hashes of all tokens.
+        options.write(true).create(true).truncate(true).mode(0o600);
+        Ok((options.open(&path)?, Self(path)))
+    }
+}
+
+impl Drop for PartialBackup {
     fn drop(&mut self) {
         // After success it has been renamed.
         std::fs::remove_file(&self.0).ok();
     }
 }
 
-/// Streams the backup, verifies its checksum and returns its size.
+/// Downloads a backup with a progress bar, and returns its size.
 async fn stream_backup(
     context: &Context,
     to: &mut impl Write,
@@ -121,6 +126,22 @@ async fn stream_backup(
     progress.end();
     let progress = Progress::for_bytes(backup.size());
     let read = progress.counter();
+    let on_chunk = |bytes| {
+        read.fetch_add(bytes, std::sync::atomic::Ordering::Relaxed);
+        progress.set_status("copied".to_owned());
+    };
+    copy_backup(&mut backup, to, failed, on_chunk).await?;
+    progress.end();
+    Ok(backup.size())
+}
+
+/// Copies a download, and verifies its checksum.
+pub(super) async fn copy_backup(
+    backup: &mut client::Backup,
+    to: &mut impl Write,
+    failed: impl Fn(io::Error) -> CliError,
+    on_chunk: impl Fn(u64),
+) -> Result<(), CliError> {
     // The last bytes are kept back until it is known that nothing follows them.
     let (mut held, mut sum) = (Vec::new(), 0);
     while let Some(bytes) = backup.next().await? {
@@ -129,10 +150,8 @@ async fn stream_backup(
         sum = crc32c::crc32c_append(sum, &held[..sure]);
         to.write_all(&held[..sure]).map_err(&failed)?;
         held.drain(..sure);
-        read.fetch_add(bytes.len() as u64, std::sync::atomic::Ordering::Relaxed);
-        progress.set_status("copied".to_owned());
+        on_chunk(bytes.len() as u64);
     }
-    progress.end();
     if held != sum.to_le_bytes() {
         return Err(CliError::File(
             "the backup was damaged in transit: its checksum does not match; try again".to_owned(),
@@ -140,8 +159,7 @@ async fn stream_backup(
     }
     to.write_all(&held)
         .and_then(|()| to.flush())
-        .map_err(&failed)?;
-    Ok(backup.size())
+        .map_err(&failed)
 }
 
 #[cfg(test)]

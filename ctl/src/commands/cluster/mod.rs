@@ -3,6 +3,7 @@
 mod backup;
 mod correct_time;
 mod digest;
+mod follow;
 mod members;
 mod readiness;
 mod recover;
@@ -12,7 +13,7 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use api::views::Cluster;
-use ctl_core::args::{ConfirmFlags, DryRun};
+use ctl_core::args::{ConfirmFlags, DryRun, Global};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
@@ -25,6 +26,7 @@ use self::status::print_cluster_status;
 
 pub(super) async fn run_cluster_command(
     context: &Context,
+    global: &Global,
     command: ClusterCommand,
 ) -> Result<(), CliError> {
     match command {
@@ -38,7 +40,13 @@ pub(super) async fn run_cluster_command(
         ClusterCommand::Transfer { id, dry_run } => {
             members::transfer_leadership(context, id, dry_run).await
         }
-        ClusterCommand::Backup { file, keep } => {
+        ClusterCommand::Backup {
+            file,
+            follow: true,
+            keep_for,
+            ..
+        } => follow::follow_cluster(context, global, &file, keep_for).await,
+        ClusterCommand::Backup { file, keep, .. } => {
             backup::run_backup_command(context, &file, keep).await
         }
         ClusterCommand::Recover { status: true, .. } => {
@@ -47,9 +55,10 @@ pub(super) async fn run_cluster_command(
         ClusterCommand::Recover {
             end: true,
             yes,
+            served_after,
             import,
             ..
-        } => recover::status::end_recovery(context, yes, import.dry_run).await,
+        } => recover::status::end_recovery(context, served_after, yes, import.dry_run).await,
         ClusterCommand::Recover {
             import,
             release_unlisted,

@@ -1,6 +1,6 @@
 //! `ipamctl cluster status`: the members, and what an operator should do about them.
 
-use api::views::{Cluster, Member, MemberRole};
+use api::views::{BackupStatus, Cluster, Member, MemberRole};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{Column, age, columns, shown, table};
@@ -43,17 +43,20 @@ fn format_cluster_status(cluster: &Cluster, readiness_lines: &[String], wide: bo
     let state = cluster
         .state_version
         .map(|active| format_state_version(cluster, active));
+    let backup = cluster.backup.filter(|_| cluster.cluster_id.is_some());
     let mut advice = cluster_warnings(cluster);
     advice.extend_from_slice(readiness_lines);
+    advice.extend(backup.and_then(backup_warning).map(str::to_owned));
     let advice = if advice.is_empty() {
         String::new()
     } else {
         format!("\n{}\n", advice.join("\n"))
     };
     format!(
-        "Cluster:  {id}\nLeader:   {leader}, term {}\n{}Seen by:  node {}, applied {} of {}, revision {}\n\n{}{}",
+        "Cluster:  {id}\nLeader:   {leader}, term {}\n{}{}Seen by:  node {}, applied {} of {}, revision {}\n\n{}{}",
         cluster.term,
         state.unwrap_or_default(),
+        backup.map(format_backup_status).unwrap_or_default(),
         cluster.node,
         cluster.applied_index,
         cluster.last_log_index,
@@ -61,6 +64,33 @@ fn format_cluster_status(cluster: &Cluster, readiness_lines: &[String], wide: bo
         table::render(MEMBER_COLUMNS, &rows, wide, false),
         advice
     )
+}
+
+fn format_backup_status(backup: BackupStatus) -> String {
+    let full = backup.last_full_age_ms.map(|ms| age::since(0, ms));
+    let text = match (backup.follower_lag_ms.map(|ms| age::since(0, ms)), full) {
+        (Some(lag), Some(full)) => format!("continuous, lag {lag}; last full backup {full} ago"),
+        (Some(lag), None) => format!("continuous, lag {lag}"),
+        (None, Some(full)) => format!("last full backup {full} ago; not continuous"),
+        (None, None) => "none; 'ipamctl cluster backup --follow DIR' keeps one".to_owned(),
+    };
+    format!("Backup:   {text}\n")
+}
+
+/// A backup follower with this lag gets a warning. After a week it counts as retired. The alerts have the same limits.
+const BACKUP_LAG_WARNING_MS: std::ops::Range<u64> = 60_000..7 * 86_400_000;
+const BACKUP_AGE_WARNING_MS: u64 = 26 * 3_600_000;
+
+fn backup_warning(backup: BackupStatus) -> Option<&'static str> {
+    let lag_ms = backup.follower_lag_ms;
+    if lag_ms.is_some_and(|ms| BACKUP_LAG_WARNING_MS.contains(&ms)) {
+        return Some(
+            "The continuous backup is behind: check that 'ipamctl cluster backup --follow' runs, and check its log and its clock.",
+        );
+    }
+    let age_ms = lag_ms.into_iter().chain(backup.last_full_age_ms).min()?;
+    (age_ms > BACKUP_AGE_WARNING_MS)
+        .then_some("The last backup is more than a day old: check the job that takes it.")
 }
 
 /// A member that has been silent for longer gets a warning.
@@ -215,6 +245,26 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn stale_backups_get_a_warning() {
+        let hours = |hours: u64| Some(hours * 3_600_000);
+        for (last_full_age_ms, follower_lag_ms, expected) in [
+            (hours(30), Some(2_000), None),
+            (hours(1), None, None),
+            (hours(1), hours(200), None),
+            (hours(1), hours(1), Some("The continuous")),
+            (hours(27), None, Some("The last backu")),
+            (hours(200), hours(200), Some("The last backu")),
+        ] {
+            let backup = BackupStatus {
+                last_full_age_ms,
+                follower_lag_ms,
+                ..BackupStatus::default()
+            };
+            assert_eq!(backup_warning(backup).map(|it| &it[..14]), expected);
+        }
+    }
 
     #[test]
     fn node_that_reaches_only_its_leader_reports_no_outage() {

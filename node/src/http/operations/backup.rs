@@ -1,10 +1,13 @@
 //! The HTTP handler that streams a backup of the cluster's state.
 
 use std::io;
+use std::sync::Arc;
 
 use allocator::State;
+use api::headers::{IPAM_CLUSTER_ID, IPAM_LOG_INDEX};
 use api::problem::Problem;
 use api::requests::query::Reading;
+use api::scalar::Hex128;
 use axum::body::Body;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, HeaderValue};
@@ -44,7 +47,20 @@ pub(super) async fn backup_show(server: &Server, call: ApiRequest) -> HandlerRes
     let sized = spawn_blocking(move || backup.size().map(|size| ((backup, slots), size))).await;
     let sized = sized.map_err(|error| backup_failed_problem(&error))?;
     let (backup, size) = sized.map_err(|error| backup_failed_problem(&error))?;
-    let chunks = futures::stream::unfold(backup, encode_next_backup_chunk);
+    let (index, backups) = (
+        backup.0.last_index(),
+        Arc::clone(server.replica().backups()),
+    );
+    let chunks = futures::stream::unfold(backup, move |backup| {
+        let backups = Arc::clone(&backups);
+        async move {
+            let (chunk, backup) = encode_next_backup_chunk(backup).await?;
+            if chunk.is_ok() && backup.0.is_finished() {
+                backups.record_full();
+            }
+            Some((chunk, backup))
+        }
+    });
     let kind = HeaderValue::from_static("application/octet-stream");
     let mut response = answer::raw_response(StatusCode::OK, kind, Body::from_stream(chunks));
     let headers = response.headers_mut();
@@ -55,12 +71,17 @@ pub(super) async fn backup_show(server: &Server, call: ApiRequest) -> HandlerRes
     stamp.add_to_headers(headers);
     let name = HeaderValue::from_static("attachment; filename=\"ipamd.backup\"");
     headers.insert(CONTENT_DISPOSITION, name);
+    if let Some(id) = server.replica().applied().read(State::cluster_id) {
+        let id = HeaderValue::from_str(&Hex128(id).to_string()).expect("hex digits are valid");
+        headers.insert(IPAM_CLUSTER_ID, id);
+        headers.insert(IPAM_LOG_INDEX, HeaderValue::from(index));
+    }
     headers.insert(CONTENT_LENGTH, HeaderValue::from(size));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
 }
 
-fn backup_failed_problem(error: &dyn std::error::Error) -> Problem {
+pub(super) fn backup_failed_problem(error: &dyn std::error::Error) -> Problem {
     let reason = format_error_chain(error);
     tracing::error!(%reason, "the backup failed");
     Problem::backup_failed()

@@ -4,7 +4,7 @@ use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, Reading};
 use api::requests::{ClockAdvance, MemberAdd, path};
 use api::scalar::{Hex128, Time};
-use api::views::{Cluster, Digest, Member, MemberRole, Rebuild};
+use api::views::{BackupStatus, Cluster, Digest, Member, MemberRole, Rebuild};
 use axum::response::Response;
 use hyper::StatusCode;
 use raft_store::DigestAnswer;
@@ -221,7 +221,21 @@ fn cluster_document(server: &Server, status: &ClusterStatus, revision: u64) -> C
         clock_advanced_ms: Some(advanced_ms).filter(|ms| *ms > 0),
         test_clock: server.limits().test_clock,
         members: status.members.iter().map(member_document).collect(),
+        backup: Some(backup_status(server)),
         note: None,
+    }
+}
+
+fn backup_status(server: &Server) -> BackupStatus {
+    let backups = server.replica().backups();
+    let times = backups.times();
+    let [full, mark] = [times.full_ms, times.mark_ms].map(|ms| (ms > 0).then_some(Time(ms)));
+    let age_ms = |time: Time| backups.now_ms().saturating_sub(time.0);
+    BackupStatus {
+        last_full_at: full,
+        last_full_age_ms: full.map(age_ms),
+        complete_until: mark,
+        follower_lag_ms: mark.map(age_ms),
     }
 }
 

@@ -5,6 +5,7 @@ mod access;
 mod all_tenants;
 mod allocations;
 mod backup;
+mod backup_log;
 mod batch;
 mod claims;
 mod classes;
@@ -127,6 +128,7 @@ handlers! {
     "member_remove" Mutation cluster::member_remove;
     "member_lead" Mutation cluster::member_lead;
     "backup_show" Read backup::backup_show;
+    "backup_log_show" Read backup_log::backup_log_show;
     "member_rebuild" Mutation cluster::member_rebuild;
     "cluster_upgrade" Mutation cluster::cluster_upgrade;
     "clock_advance" Mutation cluster::clock_advance;

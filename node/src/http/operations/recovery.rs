@@ -16,14 +16,13 @@ use crate::http::write::propose_command;
 pub(super) async fn recovery_show(server: &Server, call: ApiRequest) -> HandlerResult {
     let reading = Reading::parse(call.query())?;
     let (view, stamp) = read_state(server, &call, reading, Viewer::Admin, |state| {
-        Ok(state.recovery())
+        Ok(Recovery {
+            tail: state.restored_tail().map(Into::into),
+            ..Recovery::from(&state.recovery())
+        })
     })
     .await?;
-    Ok(answer::json_response(
-        StatusCode::OK,
-        &Recovery::from(&view),
-        stamp,
-    ))
+    Ok(answer::json_response(StatusCode::OK, &view, stamp))
 }
 
 pub(super) async fn recovery_end(server: &Server, call: ApiRequest) -> HandlerResult {

@@ -9,6 +9,7 @@
 mod allocations;
 mod apply;
 mod check;
+mod decision;
 mod differences;
 mod origin;
 mod outdated;

@@ -5,16 +5,20 @@ use std::fmt::Write as _;
 
 use api::node_cidrs::node_cidr_cluster;
 use api::plural::counted;
-use api::views::{HostReport, Pool, Recovery, TenantRecovery};
+use api::scalar::Time;
+use api::views::{HostReport, Pool, Recovery, RestoredTail, TenantRecovery};
 use client::Filter;
 use ctl_core::args::DryRun;
+use ctl_core::clock;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
-use ctl_core::output::{self, printable};
+use ctl_core::output::{self, age, printable};
 use ipam_types::command::Manager;
 use ipam_types::name::Name;
 use serde::Serialize;
 
+use super::decision::{describe_recent_pools, require_nothing_missing};
+use crate::args::ServedAfter;
 use crate::commands::inventory::{Inventory, is_node_block_pool};
 use crate::confirm::confirm;
 
@@ -27,12 +31,30 @@ const NAMES_SHOWN_MAX: usize = 10;
 struct RecoveryStatus {
     #[serde(flatten)]
     cluster: Recovery,
+    #[serde(flatten)]
+    tail: Option<RestoredTail>,
     tenants: Vec<TenantRecoveryStatus>,
 }
 
 impl RecoveryStatus {
     fn is_active(&self) -> bool {
         self.cluster.active || self.tenants.iter().any(|tenant| tenant.roll_call)
+    }
+
+    /// The last mark of a continuous backup.
+    fn marked_time(&self) -> Option<Time> {
+        self.tail.as_ref()?.complete_until
+    }
+
+    fn complete_until(&self) -> Option<Time> {
+        let restore = self.cluster.restores.last()?;
+        Some(self.marked_time().unwrap_or(restore.backup_at))
+    }
+
+    /// A nightly backup always lacks writes. No question remains once files or agents have reported on every pool.
+    fn needs_decision(&self) -> bool {
+        let is_unreported = |it: &TenantRecoveryStatus| !it.pools_without_agents.is_empty();
+        self.marked_time().is_some() || self.tenants.iter().any(is_unreported)
     }
 }
 
@@ -82,6 +104,7 @@ pub(in crate::commands::cluster) async fn show_recovery_status(
 
 pub(in crate::commands::cluster) async fn end_recovery(
     context: &Context,
+    served_after: Option<ServedAfter>,
     yes: bool,
     dry_run: DryRun,
 ) -> Result<(), CliError> {
@@ -97,6 +120,26 @@ pub(in crate::commands::cluster) async fn end_recovery(
         .collect();
     for doubt in &open_blockers {
         output::note(&format!("warning: {doubt}"));
+    }
+    if let Some(complete_until) = status.complete_until().filter(|_| status.cluster.active) {
+        output::note(&format!(
+            "The restored state is complete up to {complete_until} ({} ago).",
+            age::since(complete_until.0, clock::now_ms())
+        ));
+        if let Some(tail) = &status.tail {
+            output::note(&printable(&describe_recent_pools(tail)));
+        }
+        if yes && served_after.is_none() && status.needs_decision() {
+            output::note(
+                "warning: --yes assumes that the old cluster allocated nothing after that time; --served-after states whether it did",
+            );
+        }
+        let is_unasked = yes || dry_run.dry_run || !status.needs_decision();
+        let answer = served_after.or(is_unasked.then_some(ServedAfter::No));
+        require_nothing_missing(complete_until, status.tail.as_ref(), answer).await?;
+    } else if served_after.is_some() {
+        let reason = "--served-after applies only after a restore, and this is a roll call";
+        return Err(CliError::Usage(reason.to_owned()));
     }
     let what = "addresses that are in use may be allocated again";
     confirm(
@@ -214,7 +257,11 @@ async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliEr
         let is_done = tenant.closed_pools.is_empty() && tenant.waiting_for.is_empty();
         tenants.extend((!is_done || !tenant.hosts.is_empty()).then_some(tenant));
     }
-    Ok(RecoveryStatus { cluster, tenants })
+    Ok(RecoveryStatus {
+        tail: cluster.tail.take(),
+        cluster,
+        tenants,
+    })
 }
 
 fn tenant_recovery_status(
@@ -248,7 +295,6 @@ fn reasons_to_stay_closed(tenant: &TenantRecoveryStatus) -> Vec<String> {
     let conflicts: BTreeSet<String> = conflicts.map(|host| host.node.to_string()).collect();
     let (silent, clusters) = (&tenant.waiting_for, &tenant.clusters);
     [
-        (&tenant.pools_without_agents, "pools that are still closed"),
         (&(silent - clusters), "hosts that have not reported"),
         (&(silent & clusters), "clusters that have not reported"),
         (&(&conflicts - clusters), "hosts with conflicts"),
@@ -289,6 +335,11 @@ fn format_recovery_status(status: &RecoveryStatus) -> String {
         let is_active = status.cluster.active;
         let state = if is_active { "active" } else { "ended" };
         line(format!("Recovery:  {state}"));
+        let complete_until = status.complete_until().unwrap_or(backup_at);
+        line(format!("Complete:  up to {complete_until}"));
+        if let Some(tail) = status.tail.as_ref().filter(|_| is_active) {
+            line(describe_recent_pools(tail));
+        }
     } else {
         line("This cluster was not restored from a backup.".to_owned());
     }

@@ -1,0 +1,36 @@
+//! The error of reading or writing a backup directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Why a backup directory cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupDirError {
+    /// The operating system failed.
+    #[error("cannot {action} {}", path.display())]
+    Io {
+        /// What was tried.
+        action: &'static str,
+        /// On what.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// Another process has the lock.
+    #[error("another 'ipamctl cluster backup --follow' is writing to {}", .0.display())]
+    Locked(PathBuf),
+    /// A log file has an unknown format.
+    #[error("{} was written by a newer release; use its binaries", .0.display())]
+    NewerFormat(PathBuf),
+}
+
+pub(crate) fn io_error<'a>(
+    action: &'static str,
+    path: &'a Path,
+) -> impl Fn(io::Error) -> BackupDirError + 'a {
+    move |source| BackupDirError::Io {
+        action,
+        path: path.to_owned(),
+        source,
+    }
+}

@@ -1,0 +1,128 @@
+//! Reads the log that follows a full backup, and tells a torn tail from damage.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::Path;
+
+use crate::error::{BackupDirError, io_error};
+use crate::files::{BackupFile, has_valid_checksum};
+use crate::frame::{Frame, FrameError};
+
+/// The frames that continue a full backup without a gap. It holds one file in memory.
+#[derive(Debug)]
+pub struct LogReader<'a> {
+    cluster_id: u128,
+    unread: VecDeque<&'a BackupFile>,
+    path: &'a Path,
+    bytes: Vec<u8>,
+    offset: usize,
+    /// The last entry so far.
+    pub index: u64,
+    /// The damage so far, as clauses. The reader continues after damage that has cost no entry.
+    pub damage: Vec<String>,
+    /// Reading has stopped, although the cluster had further entries.
+    pub has_gap: bool,
+    /// The size of the torn frame at the end of the last file.
+    pub torn_bytes: usize,
+}
+
+impl<'a> LogReader<'a> {
+    /// Starts after `full`, which is one of `files`.
+    pub fn new(files: &'a [BackupFile], full: &'a BackupFile, cluster_id: u128) -> Self {
+        Self {
+            cluster_id,
+            unread: full.logs(files).into(),
+            path: &full.path,
+            bytes: Vec::new(),
+            offset: 0,
+            index: full.index,
+            damage: Vec::new(),
+            has_gap: false,
+            torn_bytes: 0,
+        }
+    }
+
+    /// The next frame, whose first entries may be known already. `None` at the end, or at a gap.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn next_frame(&mut self) -> Result<Option<Frame>, BackupDirError> {
+        while !self.has_gap {
+            let expected = self.offset;
+            let Some((start, frame)) = self.find_frame()? else {
+                self.torn_bytes = self.bytes.len() - expected;
+                let Some(file) = self.unread.pop_front() else {
+                    break;
+                };
+                if self.continues_after(file.index) {
+                    self.bytes = fs::read(&file.path).map_err(io_error("read", &file.path))?;
+                    (self.path, self.offset) = (&file.path, 0);
+                }
+                continue;
+            };
+            let path = self.path.display();
+            if frame.cluster_id != self.cluster_id {
+                self.damage.push(format!("{path} is from another cluster"));
+                self.has_gap = true;
+            } else if frame.last >= self.index {
+                if start > expected {
+                    self.damage
+                        .push(format!("{path} has a wrong checksum at byte {expected}"));
+                }
+                if self.continues_after(frame.after) {
+                    self.index = frame.last;
+                    return Ok(Some(frame));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next valid frame of this file, with its offset.
+    fn find_frame(&mut self) -> Result<Option<(usize, Frame)>, BackupDirError> {
+        for start in self.offset..self.bytes.len() {
+            match Frame::decode(&self.bytes[start..]) {
+                Ok((frame, size)) => {
+                    self.offset = start + size;
+                    return Ok(Some((start, frame)));
+                }
+                Err(FrameError::Invalid) => {}
+                Err(FrameError::NewerFormat) => {
+                    return Err(BackupDirError::NewerFormat(self.path.to_owned()));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn continues_after(&mut self, index: u64) -> bool {
+        self.has_gap = index > self.index;
+        if self.has_gap {
+            let (first, path) = (self.index + 1, self.path.display());
+            self.damage.push(format!(
+                "the log has a gap from entry {first} on, in or after {path}"
+            ));
+        }
+        !self.has_gap
+    }
+}
+
+/// Checks every full backup of a cluster, and the log that follows it. Returns the damage, as clauses.
+///
+/// # Errors
+/// A file cannot be read.
+pub fn find_damage(files: &[BackupFile], cluster_id: u128) -> Result<Vec<String>, BackupDirError> {
+    let (mut damage, mut checked) = (Vec::new(), None);
+    for full in files.iter().filter(|file| file.is_full()) {
+        if !has_valid_checksum(&full.path)? {
+            damage.push(format!("{} has a wrong checksum", full.path.display()));
+        }
+        if checked < Some((full.timeline, full.index)) {
+            let mut reader = LogReader::new(files, full, cluster_id);
+            while reader.next_frame()?.is_some() {}
+            checked = Some((full.timeline, reader.index));
+            damage.append(&mut reader.damage);
+        }
+    }
+    Ok(damage)
+}

@@ -1,0 +1,428 @@
+//! Tests of the continuous backup, with real nodes and a real `ipamctl cluster backup --follow`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use api::scalar::Time;
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
+use cluster_tests::process::Process;
+use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
+use cluster_tests::tenant::Tenant;
+use cluster_tests::{TestCluster, binary, wait};
+use raft_store::backup::Backup;
+use raft_store::env::{Env, RealEnv};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::recovery::{run_cluster_recover, start_restored_cluster};
+use super::{download_backup, ipamd_fails, ipamd_ok, path_as_str};
+
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// A backup directory, with room next to it for other files.
+struct Backups {
+    scratch: TempDir,
+    dir: String,
+}
+
+impl Backups {
+    fn new() -> Result<Self> {
+        let scratch = TempDir::with_prefix("ipam-follow-")?;
+        let dir = path_as_str(&scratch.path().join("backups"))?.to_owned();
+        Ok(Self { scratch, dir })
+    }
+
+    fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.scratch.path().display())
+    }
+
+    fn follow(&self, cluster: &TestCluster, flags: &[&str]) -> Result<Process> {
+        let mut command = Command::new(binary::ipamctl_path()?);
+        command.args(
+            cluster
+                .addresses()
+                .iter()
+                .map(|it| format!("--endpoint=http://{it}")),
+        );
+        command
+            .args(["cluster", "backup", "--follow", &self.dir])
+            .args(flags);
+        Process::start(&mut command, self.path("log").as_ref())
+    }
+
+    /// The files of all clusters that have this extension, in order.
+    fn files(&self, extension: &str) -> Result<Vec<PathBuf>> {
+        let mut paths = Vec::new();
+        for cluster in backup_dir::list_clusters(self.dir.as_ref())? {
+            paths.extend(
+                backup_dir::list_files(&cluster)?
+                    .into_iter()
+                    .map(|it| it.path),
+            );
+        }
+        paths.retain(|path| path.extension().is_some_and(|it| it == extension));
+        Ok(paths)
+    }
+
+    /// Replays the backup into the file `replayed`, and returns the names of the claims in its last writes.
+    fn replay(&self, flags: &[&str]) -> Result<String> {
+        let file = self.path("replayed");
+        ipamd_ok(&[&["backup", "--from", &self.dir, "--to", &file], flags].concat())?;
+        let report = ipamd_ok(&["verify", "--from", &file])?;
+        let names = report
+            .split("allocated  t/p/")
+            .skip(1)
+            .map(|rest| &rest[..1]);
+        Ok(names.collect())
+    }
+
+    fn replayed(&self) -> Result<Backup> {
+        Ok(Backup::read(
+            RealEnv::new().fs().as_ref(),
+            self.path("replayed").as_ref(),
+        )?)
+    }
+}
+
+async fn create_tenant(cluster: &TestCluster) -> Result<Tenant> {
+    let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/16"] });
+    Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await
+}
+
+async fn claim(cluster: &TestCluster, tenant: &Tenant, name: &str) -> Result<()> {
+    wait::until("the claim succeeds", WAIT_TIMEOUT, || async {
+        let mut leader = cluster.connection(cluster.leader().await.ok()?.0);
+        let reply = tenant
+            .claim(&mut leader, &json!({ "name": name, "pool": "p" }))
+            .await;
+        (reply.ok()?.status < 300).then_some(())
+    })
+    .await
+}
+
+/// Waits until every running node reports a mark after now, and returns the time between the two.
+async fn wait_for_mark(cluster: &TestCluster) -> Result<String> {
+    let after = Time(RealEnv::new().wall_ms() + 100);
+    for id in cluster
+        .ids()
+        .into_iter()
+        .filter(|id| cluster.process_id(*id).is_some())
+    {
+        wait::until("the node reports a mark", WAIT_TIMEOUT, || async {
+            let status = cluster.status(id).await.ok()?;
+            let mark: Time = status["backup"]["completeUntil"].as_str()?.parse().ok()?;
+            (mark.0 > after.0 + 100).then_some(())
+        })
+        .await?;
+    }
+    Ok(after.to_string())
+}
+
+async fn wait_for_output(process: &Process, text: &str) -> Result<()> {
+    wait::until(text, WAIT_TIMEOUT, || async {
+        process.output().contains(text).then_some(())
+    })
+    .await
+}
+
+fn copy_dir(from: &Path, to: &Path) -> Result<()> {
+    ensure!(
+        Command::new("cp")
+            .arg("-aT")
+            .args([from, to])
+            .status()?
+            .success()
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_survives_crashes_and_one_answer_ends_the_recovery() -> Result<()> {
+    let (mut cluster, backups) = (TestCluster::three_nodes().await?, Backups::new()?);
+    let tenant = create_tenant(&cluster).await?;
+    ensure!(cluster.status(2).await?["backup"] == json!({}));
+    let follower = backups.follow(&cluster, &[])?;
+    wait_for_mark(&cluster).await?;
+    let mut second = backups.follow(&cluster, &[])?;
+    ensure!(second.wait_for_exit(WAIT_TIMEOUT).await?.code() == Some(1));
+    claim(&cluster, &tenant, "a").await?;
+    drop(follower);
+    claim(&cluster, &tenant, "b").await?;
+    let mut follower = backups.follow(&cluster, &[])?;
+    wait_for_mark(&cluster).await?;
+    cluster.kill(1)?;
+    claim(&cluster, &tenant, "c").await?;
+    wait_for_mark(&cluster).await?;
+    let held = tenant.claims(&mut cluster.connection(2)).await?;
+    cluster.kill_all()?;
+    ensure!(follower.stop(WAIT_TIMEOUT).await?.success());
+    ensure!(backups.files("full")?.len() == 1 && backups.replay(&[])? == "abc");
+
+    // The file has the directory's mark.
+    let report = ipamd_ok(&["verify", "--from", &backups.dir])?;
+    let complete = report
+        .lines()
+        .find(|it| it.starts_with("Complete:"))
+        .context("a time")?;
+    let restored = start_restored_cluster(backups.path("replayed").as_ref(), 1).await?;
+    ensure!(tenant.claims(&mut restored.connection(1)).await? == held);
+    for (flags, expected_code, expected) in [
+        ("--status", 0, complete),
+        ("--end", 2, "go on serving after"),
+        ("--end --served-after yes --yes", 5, "No pool was opened"),
+        ("--end --served-after unknown", 5, "surviving disk"),
+        ("--status", 0, "pool p: closed"),
+        ("--end --served-after no", 0, "1 pool opened"),
+    ] {
+        let (code, text) =
+            run_cluster_recover(&restored, "", &flags.split(' ').collect::<Vec<_>>())?;
+        ensure!(
+            code == expected_code && text.contains(expected),
+            "{flags}: {text}"
+        );
+        ensure!(text.contains("last minute: t/p"), "{flags}: {text}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_stops_the_restore_and_until_gives_an_earlier_state() -> Result<()> {
+    let (cluster, backups) = (TestCluster::single_node().await?, Backups::new()?);
+    let tenant = create_tenant(&cluster).await?;
+    let mut follower = backups.follow(&cluster, &[])?;
+    let mut times = vec![wait_for_mark(&cluster).await?];
+    for name in ["a", "broken", "c"] {
+        claim(&cluster, &tenant, name).await?;
+        times.push(wait_for_mark(&cluster).await?);
+    }
+    follower.stop(WAIT_TIMEOUT).await?;
+    for (time, expected) in times[1..].iter().zip(["a", "ab", "abc"]) {
+        ensure!(backups.replay(&["--until", time])? == expected);
+    }
+    for (year, expected) in [(2001, "too early"), (2999, "its log ends at")] {
+        let until = format!("--until={year}-01-01T00:00:00Z");
+        ensure!(ipamd_fails(&["verify", "--from", &backups.dir, &until])?.contains(expected));
+    }
+
+    let log = backups.files("log")?.pop().context("a log")?;
+    let mut bytes = fs::read(&log)?;
+    bytes.truncate(bytes.len() - 3);
+    fs::write(&log, &bytes)?;
+    ensure!(backups.replay(&[])? == "abc");
+    let at = bytes
+        .windows(6)
+        .position(|it| it == b"broken")
+        .context("the claim")?;
+    bytes[at] ^= 1;
+    fs::write(&log, &bytes)?;
+    let target = backups.path("node");
+    let refusal = ipamd_fails(&["restore", "--from", &backups.dir, "--data-dir", &target])?;
+    ensure!(!Path::new(&target).exists());
+    let (_, good) = refusal
+        .trim()
+        .split_once("--until ")
+        .context("a way forward")?;
+    ensure!(backups.replay(&["--until", good])? == "a");
+    let restored = start_restored_cluster(backups.path("replayed").as_ref(), 1).await?;
+    for (flag, code) in [
+        ("--yes", 5),
+        ("--served-after=no", 5),
+        ("--served-after=recorded", 0),
+    ] {
+        ensure!(
+            run_cluster_recover(&restored, "", &["--end", flag])?.0 == code,
+            "{flag}"
+        );
+    }
+
+    // The follower does not build on a damaged log.
+    let _follower = backups.follow(&cluster, &[])?;
+    wait_for_mark(&cluster).await?;
+    ensure!(backups.replay(&[])? == "abc");
+    ensure!(ipamd_fails(&["verify", "--from", &backups.dir])?.contains("other files are damaged"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reinstalled_cluster_gets_its_own_backup_once_the_token_is_replaced() -> Result<()> {
+    let ((mut cluster, _files), backups) = (start_secured_cluster(1, &[]).await?, Backups::new()?);
+    cluster.use_token(ADMIN_TOKEN);
+    let (tenant, token) = (create_tenant(&cluster).await?, backups.path("token"));
+    let flags = ["--token-file", &token, "--keep-for", "1s"];
+    let mut admin = cluster.connection(1);
+    fs::write(
+        &token,
+        create_token(&mut admin, "v", json!([{ "role": "viewer" }])).await?,
+    )?;
+    ensure!(
+        backups
+            .follow(&cluster, &flags)?
+            .wait_for_exit(WAIT_TIMEOUT)
+            .await?
+            .code()
+            == Some(3)
+    );
+    fs::write(
+        &token,
+        create_token(&mut admin, "a", json!([{ "role": "admin" }])).await?,
+    )?;
+    let mut follower = backups.follow(&cluster, &flags)?;
+    claim(&cluster, &tenant, "a").await?;
+    wait_for_mark(&cluster).await?;
+    cluster.kill(1)?;
+    cluster.wipe(1)?;
+    cluster.start(1)?;
+    wait_for_output(&follower, "valid token").await?;
+    let old = [backups.files("full")?, backups.files("log")?].concat();
+    fs::write(&token, ADMIN_TOKEN)?;
+    wait_for_mark(&cluster).await?;
+    let first = backups
+        .files("full")?
+        .into_iter()
+        .find(|it| !old.contains(it))
+        .context("a new backup")?;
+    wait::until("it is pruned", WAIT_TIMEOUT, || async {
+        (!first.exists()).then_some(())
+    })
+    .await?;
+    follower.stop(WAIT_TIMEOUT).await?;
+    ensure!(old.iter().all(|path| path.exists()));
+    let refusal = ipamd_fails(&["verify", "--from", &backups.dir])?;
+    let choice = refusal
+        .lines()
+        .find(|it| it.ends_with(", 1 claim"))
+        .context("a choice")?;
+    let path = choice.split_whitespace().next().context("a path")?;
+    ensure!(ipamd_ok(&["verify", "--from", path])?.contains("t/p/a"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_nothing()
+-> Result<()> {
+    let (mut cluster, backups) = (TestCluster::single_node().await?, Backups::new()?);
+    let (tenant, image) = (create_tenant(&cluster).await?, backups.path("image"));
+    cluster.stop(1).await?;
+    copy_dir(cluster.data_dir(1), image.as_ref())?;
+    // Both runs from the image have the same term and indexes.
+    for names in ["a", "bcde", "f"] {
+        cluster.wipe(1)?;
+        copy_dir(image.as_ref(), cluster.data_dir(1))?;
+        cluster.start(1)?;
+        for name in names.chars() {
+            claim(&cluster, &tenant, &name.to_string()).await?;
+        }
+        let _follower = backups.follow(&cluster, &[])?;
+        wait_for_mark(&cluster).await?;
+        ensure!(backups.replay(&[])? == names);
+        let saved = cluster.data_dir(1).join("last-backup");
+        wait::until("the times are saved", WAIT_TIMEOUT, || async {
+            saved.exists().then_some(())
+        })
+        .await?;
+        cluster.kill(1)?;
+    }
+    cluster.start(1)?;
+    cluster.wait_ready(1).await?;
+    ensure!(cluster.status(1).await?["backup"]["lastFullAt"].is_string());
+    let follower = backups.follow(&cluster, &[])?;
+    wait_for_mark(&cluster).await?;
+    fs::rename(&backups.dir, backups.path("moved"))?;
+    wait_for_mark(&cluster).await?;
+    let nightly = Path::new(&backups.dir).join("ipamd-1.backup");
+    download_backup(&mut cluster.connection(1), &nightly).await?;
+    claim(&cluster, &tenant, "g").await?;
+    wait_for_mark(&cluster).await?;
+    drop(follower);
+    ensure!(backups.replay(&[])? == "fg");
+    claim(&cluster, &tenant, "h").await?;
+    download_backup(&mut cluster.connection(1), &nightly).await?;
+    ensure!(backups.replay(&[])? == "fgh");
+
+    // Neither a renamed file nor a renamed directory is passed over, and the nightly backup is offered.
+    let log = backups.files("log")?.pop().context("a log")?;
+    fs::rename(&log, log.with_added_extension("gz"))?;
+    fs::rename(
+        log.parent().context("a directory")?,
+        format!("{}/prod", backups.dir),
+    )?;
+    let refusal = ipamd_fails(&["verify", "--from", &backups.dir])?;
+    ensure!(
+        refusal.contains("decompress") && refusal.contains("3 claims"),
+        "{refusal}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_is_behind_the_log_takes_a_new_full_backup() -> Result<()> {
+    let (cluster, backups) = (TestCluster::single_node().await?, Backups::new()?);
+    let tenant = create_tenant(&cluster).await?;
+    download_backup(&mut cluster.connection(1), backups.path("file").as_ref()).await?;
+    // The log of a restored cluster begins after its snapshot.
+    let cluster = start_restored_cluster(backups.path("file").as_ref(), 1).await?;
+    ensure!(run_cluster_recover(&cluster, "", &["--end", "--yes"])?.0 == 0);
+    let id = u128::from_str_radix(
+        cluster.status(1).await?["clusterId"]
+            .as_str()
+            .context("an ID")?,
+        16,
+    )?;
+    let mut writer = backup_dir::BackupWriter::open(backups.dir.as_ref(), id)?;
+    fs::copy(backups.path("file"), writer.partial_path())?;
+    writer.add_full(1, 1)?;
+    drop(writer);
+    let follower = backups.follow(&cluster, &[])?;
+    wait_for_output(&follower, "no longer has the log after entry 1").await?;
+    claim(&cluster, &tenant, "a").await?;
+    wait_for_mark(&cluster).await?;
+    ensure!(backups.replay(&[])? == "a");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of the previous release (.ci/released)"]
+async fn one_log_spans_a_rolling_upgrade_and_the_activation_of_its_state_version() -> Result<()> {
+    let (mut cluster, backups) = (TestCluster::unstarted(3, &[], None)?, Backups::new()?);
+    for id in cluster.ids() {
+        cluster.set_binary(id, Some(ReleasedBinaries::find(PREVIOUS_VERSION)?.ipamd()));
+    }
+    let mut cluster = cluster.start_and_wait().await?;
+    let tenant = create_tenant(&cluster).await?;
+    let follower = backups.follow(&cluster, &[])?;
+    for (id, name) in [(3, "a"), (2, "b"), (1, "c")] {
+        cluster.kill(id)?;
+        cluster.set_binary(id, None);
+        cluster.start(id)?;
+        cluster.wait_ready(id).await?;
+        wait_for_output(&follower, "following cluster").await?;
+        claim(&cluster, &tenant, name).await?;
+    }
+    wait::until("the version is active", WAIT_TIMEOUT, || async {
+        let reply = cluster
+            .connection(1)
+            .send(hyper::Method::POST, "/v1/cluster/upgrade", None)
+            .await;
+        (reply.ok()?.status == 200).then_some(())
+    })
+    .await?;
+    claim(&cluster, &tenant, "d").await?;
+    wait_for_mark(&cluster).await?;
+    let fulls = backups.files("full")?;
+    let first = Backup::read(RealEnv::new().fs().as_ref(), &fulls[0])?;
+    ensure!(fulls.len() == 1 && backups.replay(&[])? == "abcd");
+    ensure!(backups.replayed()?.state().version() == first.state().version() + 1);
+    wait::until(
+        "the replayed state has the cluster's digest",
+        WAIT_TIMEOUT,
+        || async {
+            backups.replay(&[]).ok()?;
+            let digest = format!("{:032x}", backups.replayed().ok()?.state().digest());
+            (cluster.digest(1, None).await.ok()?["digest"] == digest).then_some(())
+        },
+    )
+    .await
+}

@@ -1,0 +1,434 @@
+//! `ipamctl cluster backup --follow`: polls the cluster's log into a [`backup_dir`], and takes full backups meanwhile.
+//!
+//! 1. A mark is the earlier of this host's and the node's time, both taken before the ReadIndex. One wrong clock can thus only
+//!    understate how far the backup reaches.
+//! 2. The cluster learns of a mark only after it is synced.
+//! 3. A failure of the cluster is retried forever, with the credentials read again. A failure to write the log ends the command.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use api::plural::counted;
+use api::problem::Code;
+use api::requests::query::LogCursor;
+use api::scalar::{Hex128, Time};
+use backup_dir::{BackupDirError, BackupWriter, Frame};
+use client::{Client, Consistency};
+use ctl_core::args::Global;
+use ctl_core::context::Context;
+use ctl_core::failure::CliError;
+use ctl_core::settings::Settings;
+use ctl_core::{clock, output};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::backup::{PartialBackup, copy_backup};
+
+/// It bounds both the lag and the number of syncs.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// After a frame of this size, the node probably has more.
+const BACKLOG_BYTES: usize = 128 << 10;
+/// The interval of marks in an idle cluster. After entries, the next poll asks for one.
+const MARK_INTERVAL: Duration = Duration::from_millis(900);
+const REQUEST_DEADLINE: Duration = Duration::from_secs(4);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a failed full backup, while the log continues.
+const FULL_RETRY_INTERVAL: Duration = Duration::from_mins(1);
+const DAY_MS: u64 = 86_400_000;
+
+struct Follower<'a> {
+    global: &'a Global,
+    root: &'a Path,
+    keep_ms: u64,
+    client: Client,
+    stream: Option<ClusterStream>,
+}
+
+/// The backup of one cluster.
+struct ClusterStream {
+    /// At most one download. These two come first, so that they are dropped before the lock.
+    downloads: JoinSet<Result<FullBackup, FollowError>>,
+    /// It waits until the log has reached it.
+    downloaded: Option<FullBackup>,
+    writer: BackupWriter,
+    mark_due: Instant,
+    full_allowed: Instant,
+    is_announced: bool,
+}
+
+/// A verified and synced download.
+struct FullBackup {
+    _file: PartialBackup,
+    index: u64,
+    mark_ms: u64,
+}
+
+enum FollowError {
+    /// Another attempt or another node may succeed.
+    Cluster(CliError),
+    Disk(CliError),
+}
+
+pub(super) async fn follow_cluster(
+    context: &Context,
+    global: &Global,
+    root: &Path,
+    keep_seconds: u64,
+) -> Result<(), CliError> {
+    if root == Path::new("-") || root.is_file() {
+        let reason = format!(
+            "--follow needs a directory, and {} is not one",
+            root.display()
+        );
+        return Err(CliError::Usage(reason));
+    }
+    if keep_seconds == 0 {
+        return Err(CliError::Usage(
+            "--keep-for must be longer than 0".to_owned(),
+        ));
+    }
+    BackupWriter::create_dir(root).map_err(disk_error)?;
+    if !backup_dir::list_files(root).map_err(disk_error)?.is_empty() {
+        let reason = format!(
+            "{} is the subdirectory of one cluster; name its parent",
+            root.display()
+        );
+        return Err(CliError::Usage(reason));
+    }
+    let mut terminated = signal(SignalKind::terminate()).map_err(|source| CliError::Local {
+        what: "cannot listen for SIGTERM".to_owned(),
+        source,
+    })?;
+    let mut follower = Follower {
+        global,
+        root,
+        keep_ms: keep_seconds.saturating_mul(1_000),
+        client: context.client.with_deadline(REQUEST_DEADLINE),
+        stream: None,
+    };
+    tokio::select! {
+        error = follower.run(context.settings.token.is_some()) => return Err(error),
+        _ = terminated.recv() => {}
+    }
+    // A last mark, if the cluster still runs.
+    if let Some(stream) = &mut follower.stream {
+        stream.mark_due = Instant::now();
+        let polled = timeout(MARK_INTERVAL, stream.poll(&follower.client)).await;
+        if let Ok(Err(FollowError::Disk(error))) = polled {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+impl Follower<'_> {
+    async fn run(&mut self, has_token: bool) -> CliError {
+        let (mut failures, mut reported, mut has_worked) = (0, None, false);
+        loop {
+            let error = match self.step().await {
+                Ok(()) => {
+                    has_worked = true;
+                    reported.take_if(|_| self.stream.as_ref().is_some_and(|it| it.is_announced));
+                    continue;
+                }
+                Err(FollowError::Disk(error)) => return error,
+                Err(FollowError::Cluster(error)) => error,
+            };
+            let status = refusal(&error).map(|problem| problem.status);
+            // A token may be replaced, as after a restore. Too low a role, or no credential, is a mistake in the setup.
+            if !has_worked && (status == Some(403) || (status == Some(401) && !has_token)) {
+                return error;
+            }
+            if reported.replace(error.exit_code()) != Some(error.exit_code()) {
+                print_retried_error(
+                    &error,
+                    match status {
+                        Some(401) => {
+                            "the backup is interrupted until the token file has a valid token"
+                        }
+                        Some(404) => "the backup is interrupted until a node runs 0.6.0 or later",
+                        _ => "the backup is interrupted; retrying",
+                    },
+                );
+            }
+            if let Some(stream) = &mut self.stream {
+                stream.is_announced = false;
+            }
+            sleep(RETRY_INTERVAL).await;
+            failures += 1;
+            // A token file that is being replaced cannot be read for a moment.
+            if let Ok(client) = self.reconnect(failures) {
+                self.client = client;
+            }
+        }
+    }
+
+    /// A client with the current credentials, which starts at another endpoint after each failure.
+    fn reconnect(&self, failures: usize) -> Result<Client, CliError> {
+        let mut settings = Settings::load(self.global)?;
+        let first = failures % settings.endpoints.len();
+        settings.endpoints.rotate_left(first);
+        Ok(settings.client()?.with_deadline(REQUEST_DEADLINE))
+    }
+
+    async fn step(&mut self) -> Result<(), FollowError> {
+        if self
+            .stream
+            .take_if(|it| it.writer.has_lost_files())
+            .is_some()
+        {
+            output::note("warning: the newest files of the backup have disappeared");
+        }
+        let Some(stream) = &mut self.stream else {
+            return self.start_stream(None).await;
+        };
+        let started = Instant::now();
+        let bytes = match stream.poll(&self.client).await {
+            Err(FollowError::Cluster(error)) => {
+                let gone = refusal(&error).filter(|it| it.known_code() == Some(Code::Compacted));
+                let Some(problem) = gone else {
+                    return Err(FollowError::Cluster(error));
+                };
+                output::note(&format!(
+                    "the log cannot be continued: {}",
+                    output::printable(&problem.detail)
+                ));
+                let ended = stream.writer.cluster_id();
+                return self.start_stream(Some(ended)).await;
+            }
+            polled => polled?,
+        };
+        stream.maintain_full_backups(&self.client, self.keep_ms)?;
+        if bytes < BACKLOG_BYTES {
+            sleep_until(started + POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Opens the backup of the cluster that answers. It takes a full backup if there is none, or if that cluster's log has `ended`.
+    async fn start_stream(&mut self, ended: Option<u128>) -> Result<(), FollowError> {
+        if let Some(mut stream) = self.stream.take() {
+            stream.downloads.shutdown().await;
+        }
+        let position = read_frame(&self.client, Consistency::Linearizable, None).await?;
+        let (cluster_id, mark_ms) = (position.cluster_id, position.mark_ms.unwrap_or(0));
+        let mut writer = BackupWriter::open(self.root, cluster_id)?;
+        if ended != Some(cluster_id)
+            && let Some(damage) = writer.resume()?
+        {
+            output::note(&format!("warning: {damage}; taking a new full backup"));
+        }
+        prune(&writer, self.keep_ms)?;
+        if writer.cursor().is_none() {
+            let full = download_full(
+                self.client.clone(),
+                writer.partial_path(),
+                cluster_id,
+                mark_ms,
+            )
+            .await?;
+            add_full(&mut writer, &full, self.keep_ms)?;
+        }
+        self.stream = Some(ClusterStream {
+            downloads: JoinSet::new(),
+            downloaded: None,
+            writer,
+            mark_due: Instant::now(),
+            full_allowed: Instant::now(),
+            is_announced: false,
+        });
+        Ok(())
+    }
+}
+
+impl ClusterStream {
+    fn cursor(&self) -> LogCursor {
+        let cursor = self.writer.cursor().expect("a stream has a full backup");
+        LogCursor {
+            cluster_id: Hex128(self.writer.cluster_id()),
+            after: cursor.index,
+            checksum: cursor.checksum,
+            complete_until: Some(Time(cursor.mark_ms)),
+        }
+    }
+
+    /// Appends the next frame, and returns the size of its entries.
+    async fn poll(&mut self, client: &Client) -> Result<usize, FollowError> {
+        let now = Instant::now();
+        let consistency = if now >= self.mark_due {
+            Consistency::Linearizable
+        } else {
+            Consistency::Local
+        };
+        let frame = read_frame(client, consistency, Some(self.cursor())).await;
+        // Without a quorum there is no mark, but a local read still gets the last entries.
+        let frame = frame
+            .inspect_err(|_| self.mark_due = Instant::now() + RETRY_INTERVAL + POLL_INTERVAL * 2)?;
+        if frame.mark_ms.is_none() && frame.entries.is_empty() {
+            return Ok(0);
+        }
+        self.writer.append(&frame)?;
+        self.mark_due = frame.mark_ms.map_or(now, |_| now + MARK_INTERVAL);
+        if frame.mark_ms.is_some() && !std::mem::replace(&mut self.is_announced, true) {
+            let (id, dir) = (Hex128(frame.cluster_id), self.writer.dir().display());
+            output::note(&format!("following cluster {id} in {dir}"));
+        }
+        Ok(frame.entries.len())
+    }
+
+    fn maintain_full_backups(&mut self, client: &Client, keep_ms: u64) -> Result<(), FollowError> {
+        if let Some(joined) = self.downloads.try_join_next() {
+            match joined.expect("the download does not panic") {
+                Ok(full) => self.downloaded = Some(full),
+                Err(FollowError::Cluster(error) | FollowError::Disk(error)) => {
+                    print_retried_error(
+                        &error,
+                        "the log continues; the next full backup follows in a minute",
+                    );
+                    self.full_allowed = Instant::now() + FULL_RETRY_INTERVAL;
+                    prune(&self.writer, keep_ms)?;
+                }
+            }
+        }
+        let cursor = self.cursor();
+        if let Some(full) = self.downloaded.take_if(|full| full.index <= cursor.after) {
+            add_full(&mut self.writer, &full, keep_ms)?;
+        }
+        let is_idle = self.downloads.is_empty() && self.downloaded.is_none();
+        // While the log catches up, its last mark would date the full backup too early.
+        let is_allowed = self.is_announced && Instant::now() >= self.full_allowed;
+        if is_idle && is_allowed && self.writer.is_full_due(keep_ms.min(DAY_MS)) {
+            let mark_ms = cursor.complete_until.map_or(0, |time| time.0);
+            let path = self.writer.partial_path();
+            self.downloads.spawn(download_full(
+                client.clone(),
+                path,
+                cursor.cluster_id.0,
+                mark_ms,
+            ));
+        }
+        Ok(())
+    }
+}
+
+async fn read_frame(
+    client: &Client,
+    consistency: Consistency,
+    cursor: Option<LogCursor>,
+) -> Result<Frame, FollowError> {
+    let asked_ms = clock::now_ms();
+    let bytes = client
+        .with_consistency(consistency)
+        .backup_log_show(cursor)
+        .await?;
+    let decoded = Frame::decode(&bytes);
+    let (mut frame, _) =
+        decoded.map_err(|error| unexpected(client, &format!("the log cannot be read: {error}")))?;
+    if cursor.is_some_and(|it| (it.cluster_id.0, it.after) != (frame.cluster_id, frame.after)) {
+        return Err(unexpected(
+            client,
+            "it has other entries than were requested",
+        ));
+    }
+    frame.mark_ms = frame.mark_ms.map(|ms| ms.min(asked_ms));
+    Ok(frame)
+}
+
+async fn download_full(
+    client: Client,
+    path: PathBuf,
+    cluster_id: u128,
+    mark_ms: u64,
+) -> Result<FullBackup, FollowError> {
+    let failed = |source| CliError::Local {
+        what: format!("cannot write {}", path.display()),
+        source,
+    };
+    let (mut file, partial) = PartialBackup::create(path.clone()).map_err(failed)?;
+    let mut backup = client.backup_show().await?;
+    let Some((_, index)) = backup.position().filter(|(id, _)| id.0 == cluster_id) else {
+        return Err(unexpected(
+            &client,
+            "the full backup is from another cluster, or from a node before 0.6.0",
+        ));
+    };
+    copy_backup(&mut backup, &mut file, failed, |_| {}).await?;
+    let synced = spawn_blocking(move || file.sync_all()).await;
+    synced.expect("the sync does not panic").map_err(failed)?;
+    Ok(FullBackup {
+        _file: partial,
+        index,
+        mark_ms,
+    })
+}
+
+fn add_full(
+    writer: &mut BackupWriter,
+    full: &FullBackup,
+    keep_ms: u64,
+) -> Result<(), BackupDirError> {
+    writer.add_full(full.index, full.mark_ms)?;
+    output::note(&format!("full backup saved, up to entry {}", full.index));
+    prune(writer, keep_ms)
+}
+
+/// Ages count from the last mark, so neither an outage nor one wrong clock deletes anything.
+fn prune(writer: &BackupWriter, keep_ms: u64) -> Result<(), BackupDirError> {
+    let mark_ms = writer.cursor().map_or(0, |cursor| cursor.mark_ms);
+    let count = writer.prune(mark_ms.saturating_sub(keep_ms))?;
+    if count > 0 {
+        output::note(&format!("{} deleted", counted(count, "old file")));
+    }
+    Ok(())
+}
+
+fn refusal(error: &CliError) -> Option<&api::Problem> {
+    match error {
+        CliError::Client(error) => error.problem(),
+        _ => None,
+    }
+}
+
+fn print_retried_error(error: &CliError, next: &str) {
+    // A failure to write to stderr cannot be reported.
+    error.print(&mut std::io::stderr().lock()).ok();
+    output::note(next);
+}
+
+fn unexpected(client: &Client, reason: &str) -> FollowError {
+    FollowError::from(client::Error::Unexpected {
+        endpoint: client.endpoint_answering().to_owned(),
+        status: 200,
+        reason: reason.to_owned(),
+    })
+}
+
+fn disk_error(error: BackupDirError) -> CliError {
+    let what = error.to_string();
+    match error {
+        BackupDirError::Io { source, .. } => CliError::Local { what, source },
+        BackupDirError::Locked(_) | BackupDirError::NewerFormat(_) => CliError::File(what),
+    }
+}
+
+impl From<BackupDirError> for FollowError {
+    fn from(error: BackupDirError) -> Self {
+        Self::Disk(disk_error(error))
+    }
+}
+
+impl From<client::Error> for FollowError {
+    fn from(error: client::Error) -> Self {
+        Self::Cluster(error.into())
+    }
+}
+
+impl From<CliError> for FollowError {
+    fn from(error: CliError) -> Self {
+        match error {
+            CliError::Local { .. } => Self::Disk(error),
+            _ => Self::Cluster(error),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The decision that ends a recovery: whether the old cluster went on serving after the restored state.
+
+use std::io::{self, IsTerminal};
+
+use api::scalar::Time;
+use api::views::RestoredTail;
+use clap::ValueEnum;
+use ctl_core::failure::CliError;
+
+use crate::args::ServedAfter;
+use crate::confirm::ask;
+
+const ANSWERS: &str = "  no        it stopped then, give or take two seconds
+  yes       it went on
+  unknown   nobody knows
+  recorded  it went on, but agents or files have reported all that it allocated";
+
+const WAYS_FORWARD: &str = "No pool was opened, since addresses in use could be allocated again. In order of preference:
+  1. Restore again from a later copy of the continuous backup.
+  2. Restore again from a surviving disk or a learner: ipamd backup --data-dir DIR --to FILE
+  3. Record what was allocated later, with 'ipamctl cluster recover FILE' (docs/guides/recover-from-files.md).
+     Then run 'ipamctl cluster recover --end --served-after recorded'";
+
+/// Succeeds if nothing after `complete_until` is missing. Asks the operator, unless there is an answer already.
+pub(super) async fn require_nothing_missing(
+    complete_until: Time,
+    tail: Option<&RestoredTail>,
+    answer: Option<ServedAfter>,
+) -> Result<(), CliError> {
+    let refusal = |reason: &str| Err(CliError::Partial(format!("{reason}. {WAYS_FORWARD}")));
+    if answer != Some(ServedAfter::Recorded) && tail.is_some_and(|tail| tail.omits_entries) {
+        return refusal("the backup shows that the old cluster went on after the restored state");
+    }
+    let answer = match answer {
+        Some(answer) => answer,
+        None => ask_operator(complete_until).await?,
+    };
+    match answer {
+        ServedAfter::No | ServedAfter::Recorded => Ok(()),
+        ServedAfter::Yes | ServedAfter::Unknown => refusal(&format!(
+            "the restored state may lack writes after {complete_until}"
+        )),
+    }
+}
+
+async fn ask_operator(complete_until: Time) -> Result<ServedAfter, CliError> {
+    let question = format!("Did the old cluster go on serving after {complete_until}?\n{ANSWERS}");
+    if !io::stdin().is_terminal() {
+        return Err(CliError::Usage(format!(
+            "stdin is not a terminal, so answer with --served-after ANSWER\n{question}"
+        )));
+    }
+    let line = ask(format!("{question}\nAnswer: ")).await?;
+    Ok(ServedAfter::from_str(line.trim(), true).unwrap_or(ServedAfter::Unknown))
+}
+
+/// Names the pools in which the last writes before a loss are the most likely.
+pub(super) fn describe_recent_pools(tail: &RestoredTail) -> String {
+    let named = tail.recent_pools.join(", ");
+    let pools = match tail
+        .recent_pool_count
+        .saturating_sub(tail.recent_pools.len() as u64)
+    {
+        0 if named.is_empty() => "none".to_owned(),
+        0 => named,
+        more => format!("{named} and {more} more"),
+    };
+    format!(
+        "The last moments before a loss can be missing. Pools written in the last minute: {pools}"
+    )
+}

@@ -1,0 +1,103 @@
+//! The HTTP handler that serves committed log entries to a continuous backup.
+//!
+//! The follower polls, so a node keeps nothing for it and never delays a purge.
+
+use allocator::State;
+use api::problem::{Code, Problem};
+use api::requests::query::{BackupLog, Consistency, LogCursor};
+use backup_dir::Frame;
+use hyper::StatusCode;
+use hyper::header::{CACHE_CONTROL, HeaderValue};
+use raft_store::types::LogId;
+use tokio::task::spawn_blocking;
+
+use super::backup::backup_failed_problem;
+use crate::http::answer::{self, HandlerResult, RevisionHeaders};
+use crate::http::call::ApiRequest;
+use crate::http::read::wait_until_fresh;
+use crate::http::server::Server;
+
+/// A response has entries up to this size, or one larger entry.
+const ENTRIES_BYTES_MAX: u64 = 1 << 20;
+/// The largest entry, as it is read and as it is sent.
+const RESERVATION_BYTES: usize = 4 << 20;
+
+pub(super) async fn backup_log_show(server: &Server, call: ApiRequest) -> HandlerResult {
+    let BackupLog { reading, cursor } = BackupLog::parse(call.query())?;
+    let (applied, backups) = (server.replica().applied(), server.replica().backups());
+    // Before the ReadIndex, which then covers every write that was acknowledged before this time.
+    let mark_ms = (reading.consistency == Consistency::Linearizable).then(|| backups.now_ms());
+    let granted = wait_until_fresh(server, &call, reading).await?;
+    let position = applied.read(State::cluster_id).zip(applied.last());
+    let (cluster_id, last) = position.ok_or_else(Problem::no_leader)?;
+    let mut frame = match cursor {
+        None => Frame {
+            cluster_id,
+            after: last.index,
+            last: last.index,
+            ..Frame::default()
+        },
+        Some(cursor) if cursor.cluster_id.0 != cluster_id => {
+            return Err(
+                Problem::new(Code::Compacted, "This node belongs to another cluster.").into(),
+            );
+        }
+        Some(cursor) if cursor.after > last.index && mark_ms.is_some() => {
+            return Err(rolled_back_problem().into());
+        }
+        Some(cursor) => {
+            call.meter.reserve(RESERVATION_BYTES).await?;
+            let frame = read_frame(server, cursor, last).await?;
+            backups.record_mark(cursor.complete_until.map_or(0, |time| time.0));
+            frame
+        }
+    };
+    frame.mark_ms = mark_ms.filter(|_| frame.last == last.index);
+    let kind = HeaderValue::from_static("application/octet-stream");
+    let mut response =
+        answer::raw_response(StatusCode::OK, kind, axum::body::Body::from(frame.encode()));
+    let stamp = RevisionHeaders {
+        staleness_ms: granted.staleness_ms,
+        ..server.revision_headers()
+    };
+    let headers = response.headers_mut();
+    stamp.add_to_headers(headers);
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+async fn read_frame(server: &Server, cursor: LogCursor, applied: LogId) -> Result<Frame, Problem> {
+    let (after, known) = (cursor.after, cursor.checksum);
+    let mut frame = Frame {
+        cluster_id: cursor.cluster_id.0,
+        after,
+        last: after,
+        last_checksum: known,
+        ..Frame::default()
+    };
+    // This node lags behind the one that the follower has read before.
+    if after > applied.index {
+        return Ok(frame);
+    }
+    let store = server.replica().store().ok_or_else(Problem::stopping)?;
+    let read = spawn_blocking(move || store.read_applied_log(after, applied, ENTRIES_BYTES_MAX));
+    let read = read.await.map_err(|error| backup_failed_problem(&error))?;
+    let batch = read.map_err(|error| backup_failed_problem(&error))?;
+    let batch = batch.ok_or_else(|| {
+        let detail = format!("This node no longer has the log after entry {after}.");
+        Problem::new(Code::Compacted, detail)
+    })?;
+    let previous = batch.previous_checksum.unwrap_or(known);
+    if known != 0 && known != previous {
+        return Err(rolled_back_problem());
+    }
+    (frame.last, frame.last_checksum) = batch.last.unwrap_or((after, previous));
+    frame.entries = batch.bytes;
+    Ok(frame)
+}
+
+fn rolled_back_problem() -> Problem {
+    let detail =
+        "The backup has entries that the cluster lacks, as after a rollback of all its disks.";
+    Problem::new(Code::Compacted, detail)
+}

@@ -1,0 +1,158 @@
+//! Finds and loads the backup that `--from` names: a file, standard input, nightly backups or a continuous backup.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use api::plural::counted;
+use api::scalar::Time;
+use raft_store::backup::Backup;
+use raft_store::env::Env;
+
+use super::error::{OfflineCommandError, io_error};
+use super::replay::replay_directory;
+use super::report::complete_until;
+use crate::error_chain::format_error_chain;
+
+/// A loaded backup.
+pub(super) struct Source {
+    /// The file, or the cluster's subdirectory.
+    pub(super) path: PathBuf,
+    pub(super) backup: Backup,
+    /// How it was found, for the report.
+    lines: Vec<String>,
+}
+
+impl Source {
+    /// Never chooses between clusters: the newest may be an empty reinstallation.
+    pub(super) fn load(
+        env: &dyn Env,
+        from: &Path,
+        until: Option<Time>,
+    ) -> Result<Self, OfflineCommandError> {
+        if !from.is_dir() {
+            return Self::load_one(env, from, until);
+        }
+        let mut clusters = backup_dir::list_clusters(from)?;
+        if !backup_dir::list_files(from)?.is_empty()
+            || backup_dir::find_renamed_file(from)?.is_some()
+        {
+            clusters.push(from.to_owned());
+        }
+        let nightly = newest_nightly_backup(from)?;
+        match (&clusters[..], &nightly) {
+            ([], None) => return Err(OfflineCommandError::NoBackup(from.to_owned())),
+            ([], Some(only)) | ([only], None) => return Self::load_one(env, only, until),
+            ([cluster], Some(file)) => {
+                if let Some(source) = Self::load_later(env, cluster, file, until)? {
+                    return Ok(source);
+                }
+            }
+            _ => {}
+        }
+        let choices = clusters.iter().chain(&nightly).map(|path| {
+            let summary = match Self::load_one(env, path, None) {
+                Ok(Self { backup, .. }) => {
+                    let claims = counted(backup.state().claims_total(), "claim");
+                    format!("complete up to {}, {claims}", complete_until(&backup))
+                }
+                Err(error) => format_error_chain(&error),
+            };
+            format!("  {}  {summary}", path.display())
+        });
+        Err(OfflineCommandError::Several(
+            from.to_owned(),
+            choices.collect(),
+        ))
+    }
+
+    /// The one that reaches further. `None` unless both are intact and of one cluster.
+    fn load_later(
+        env: &dyn Env,
+        cluster: &Path,
+        nightly: &Path,
+        until: Option<Time>,
+    ) -> Result<Option<Self>, OfflineCommandError> {
+        // One state at a time, since each can take most of the memory.
+        let Ok((nightly_id, nightly_index)) =
+            Self::load_one(env, nightly, None).map(|it| it.position())
+        else {
+            return Ok(None);
+        };
+        let continuous = match Self::load_one(env, cluster, until) {
+            Err(_) if until.is_none() => return Ok(None),
+            loaded => loaded?,
+        };
+        let (id, index) = continuous.position();
+        if id != nightly_id {
+            return Ok(None);
+        }
+        if until.is_some() || nightly_index <= index {
+            return Ok(Some(continuous));
+        }
+        let ends = complete_until(&continuous.backup);
+        drop(continuous);
+        let mut source = Self::load_one(env, nightly, None)?;
+        source.lines.push(format!(
+            "Warning:   the continuous backup ends before this file, at {ends}"
+        ));
+        Ok(Some(source))
+    }
+
+    fn load_one(
+        env: &dyn Env,
+        path: &Path,
+        until: Option<Time>,
+    ) -> Result<Self, OfflineCommandError> {
+        let (backup, lines) = if path.is_dir() {
+            replay_directory(env.fs().as_ref(), path, until)?
+        } else if until.is_some() {
+            return Err(OfflineCommandError::NotContinuous(path.to_owned()));
+        } else {
+            (read_backup(env, path)?, Vec::new())
+        };
+        Ok(Self {
+            path: path.to_owned(),
+            backup,
+            lines,
+        })
+    }
+
+    fn position(&self) -> (Option<u128>, u64) {
+        (self.backup.state().cluster_id(), self.backup.last_index())
+    }
+
+    /// The first lines of a report.
+    pub(super) fn describe(&self) -> String {
+        let first = format!("Backup:    {}\n", self.path.display());
+        self.lines
+            .iter()
+            .fold(first, |text, line| text + line + "\n")
+    }
+}
+
+/// The newest backup file of a directory, by the names that `ipamctl cluster backup` gives them.
+fn newest_nightly_backup(dir: &Path) -> Result<Option<PathBuf>, OfflineCommandError> {
+    let names = std::fs::read_dir(dir).and_then(|entries| {
+        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<io::Result<Vec<String>>>()
+    });
+    let names = names.map_err(io_error("reading", dir))?;
+    let backups = names.into_iter().filter(|name| name.ends_with(".backup"));
+    Ok(backups.max().map(|name| dir.join(name)))
+}
+
+/// A backup from a file or from standard input.
+fn read_backup(env: &dyn Env, from: &Path) -> Result<Backup, OfflineCommandError> {
+    if from != Path::new("-") {
+        return Backup::read(env.fs().as_ref(), from).map_err(OfflineCommandError::Backup);
+    }
+    let copy = tempfile::NamedTempFile::new();
+    let copy = copy.map_err(io_error("writing to", &std::env::temp_dir()))?;
+    let copied = File::options()
+        .write(true)
+        .open(copy.path())
+        .and_then(|mut file| io::copy(&mut io::stdin().lock(), &mut file));
+    copied.map_err(io_error("reading", from))?;
+    Backup::read(env.fs().as_ref(), copy.path()).map_err(OfflineCommandError::Backup)
+}

@@ -1,0 +1,104 @@
+//! The log of a continuous backup: reads committed entries from a running node, and applies them to a backup.
+//!
+//! Each entry is its size (4 bytes, little-endian) and its [`EntryRecord`].
+
+use std::io;
+
+use openraft::EntryPayload;
+
+use super::Backup;
+use crate::applied::{DecodedEntry, decode_entry};
+use crate::codec::{self, EntryRecord};
+use crate::control::StoreControl;
+use crate::types::{LogEntry, LogId};
+
+/// Consecutive committed entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LogBatch {
+    /// The checksum of the entry before the first, unless that was purged.
+    pub previous_checksum: Option<u32>,
+    /// The index and checksum of the last entry, if there is any.
+    pub last: Option<(u64, u32)>,
+    /// The entries.
+    pub bytes: Vec<u8>,
+}
+
+impl StoreControl {
+    /// The entries after an index, up to `applied` and about `bytes_max`. `None` if the first is purged. Blocks on the disk.
+    ///
+    /// # Errors
+    /// An entry cannot be read.
+    pub fn read_applied_log(
+        &self,
+        after: u64,
+        applied: LogId,
+        bytes_max: u64,
+    ) -> io::Result<Option<LogBatch>> {
+        let mut batch = LogBatch::default();
+        // While a snapshot is installed, the log may still have entries that were never committed.
+        if !self.log.has_entry(applied) {
+            return Ok((after == applied.index).then_some(batch));
+        }
+        let previous = self.log.read_entries(after, after + 1, 0)?.pop();
+        batch.previous_checksum = previous.map(|entry| entry_checksum(&entry));
+        let entries = self
+            .log
+            .read_entries(after + 1, applied.index + 1, bytes_max)?;
+        let first = entries
+            .first()
+            .map_or(applied.index + 1, |it| it.log_id.index);
+        if first != after + 1 {
+            return Ok(None);
+        }
+        batch.last = entries
+            .last()
+            .map(|it| (it.log_id.index, entry_checksum(it)));
+        for entry in entries {
+            let record = codec::encode(&EntryRecord::from(entry)).map_err(io::Error::other)?;
+            let size = u32::try_from(record.len()).map_err(io::Error::other)?;
+            batch.bytes.extend(size.to_le_bytes());
+            batch.bytes.extend(record);
+        }
+        Ok(Some(batch))
+    }
+}
+
+/// A log ID alone does not identify an entry: a cluster whose disks were all rolled back uses its IDs again.
+fn entry_checksum(entry: &LogEntry) -> u32 {
+    let term = crc32c::crc32c(&entry.log_id.leader_id.term.to_le_bytes());
+    match &entry.payload {
+        EntryPayload::Normal(payload) => crc32c::crc32c_append(term, payload.bytes()),
+        EntryPayload::Blank | EntryPayload::Membership(_) => term,
+    }
+}
+
+impl Backup {
+    /// Applies the entries of a [`LogBatch`] that the state lacks, and stops before one that is dated after `until_ms`.
+    ///
+    /// # Errors
+    /// An entry cannot be decoded, or does not follow the state.
+    pub fn replay(&mut self, mut bytes: &[u8], until_ms: u64) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let next = bytes
+                .split_first_chunk()
+                .and_then(|(size, rest)| rest.split_at_checked(u32::from_le_bytes(*size) as usize));
+            let (record, rest) = next.ok_or(io::ErrorKind::UnexpectedEof)?;
+            bytes = rest;
+            let record: EntryRecord = codec::decode(record).map_err(io::Error::other)?;
+            match record.id.index.saturating_sub(self.last_index()) {
+                0 => continue,
+                1 => {}
+                _ => return Err(io::Error::other("the entries are not consecutive")),
+            }
+            let entry = decode_entry(record.into()).map_err(io::Error::other)?;
+            if let DecodedEntry::Commands(open) = &entry
+                && open.entry.stamp.wall_ms > Some(until_ms)
+            {
+                break;
+            }
+            self.loaded.digest_mark = None;
+            self.loaded.apply(entry);
+        }
+        Ok(())
+    }
+}

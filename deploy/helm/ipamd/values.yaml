@@ -66,13 +66,22 @@ monitoring:
   # Labels that your Prometheus selects on.
   labels: {}
 
-# A CronJob that writes backups to a volume.
+# See docs/guides/backup-kubernetes.md.
 backup:
+  # Keep a continuous backup: a full backup, and every write after it.
+  continuous: false
+  # Its volume source, such as {nfs: {server: 192.0.2.9, path: /exports/ipamd}} or {persistentVolumeClaim: {claimName: NAME}}.
+  # Default: a new claim, which is deleted with the namespace.
+  continuousVolume: {}
+  # How far back it can be restored, in hours (h) or days (d).
+  keepFor: 7d
+  # A CronJob that writes nightly backups to another claim.
   enabled: false
   # In cron format.
   schedule: "30 2 * * *"
-  # Number of backups to keep.
+  # Number of nightly backups to keep.
   keep: 14
+  # For each of the two claims.
   size: 10Gi
   className: ""
 

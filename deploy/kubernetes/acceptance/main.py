@@ -17,6 +17,7 @@ import images
 import kube
 from checks.cases import Cases
 from checks.chart import Chart
+from checks.continuous_backup import ContinuousBackup
 from checks.control_plane import ControlPlane
 from checks.documents import Documents
 from checks.external import External
@@ -71,6 +72,7 @@ SUITES = {
     ),
     "growth": (["--no-pod-network"], Growth, ["installing", "upgrading"], ["growing", "resizing", "starving"]),
     "reinstallation": ([], Reinstallation, ["installing"], ["losing_everything", "keeping_the_data", "conflicting"]),
+    "continuous-backup": (["--no-pod-network"], ContinuousBackup, ["installing"], ["restoring"]),
     "roll-call": (["--control-plane-only"], RollCall, ["installing", "reinstalling"], ["reimaging", "ending"]),
     "secondary-networks": (["--nodes", "4"], SecondaryNetworks, ["installing"], ["reinstalling"]),
     "grown-network": (["--no-pod-network", "--ipv6", "dual"], GrownNetwork, ["installing"], ["reinstalling", "reimaging"]),
@@ -87,7 +89,12 @@ SUITES = {
         ["installing"],
         ["renewing", "expiring", "replacing_a_host"],
     ),
-    "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing", "aggregating"]),
+    "chart": (
+        [],
+        Chart,
+        ["installing"],
+        ["upgrading", "secondary_networks", "restoring", "restoring_continuously", "growing", "aggregating"],
+    ),
     "rendered": (["--no-pod-network"], RenderedPodNetwork, ["installing"], ["refusing_changes", "growing"]),
     "first-policy": (["--no-pod-network"], RenderedFirstPolicy, ["installing"], []),
     "replicas": ([], RenderedStatefulSet, ["installing"], ["refusing_changes", "shrinking", "keeping_addresses"]),

@@ -236,6 +236,36 @@ resources:
   readOnly: true
 {{- end }}
 
+{{/* A claim for backups: name, backup (the values). */}}
+{{- define "ipamd.backupClaim" -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ .name }}
+  labels:
+    app.kubernetes.io/name: {{ .name }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with .backup.className }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources:
+    requests:
+      storage: {{ .backup.size }}
+{{- end }}
+
+{{- define "ipamd.backupEnvironment" -}}
+env:
+  - name: IPAMCTL_ENDPOINTS
+    value: {{ include "ipamd.endpoints" . }}
+  - name: IPAMCTL_CA_FILE
+    value: /authority/ca.crt
+  - name: IPAMCTL_TOKEN_FILE
+    value: /token/token
+{{- end }}
+
 {{/* A ServiceAccount with a Role and a ClusterRole: name, namespace, rules, clusterRules, annotations. */}}
 {{- define "ipamd.account" -}}
 {{- $metadata := dict "name" .name "labels" (dict "app.kubernetes.io/name" .name) }}

@@ -15,7 +15,7 @@ spec:
   matchConstraints:
     objectSelector:
       matchExpressions:
-        - {key: app.kubernetes.io/name, operator: In, values: [ipamd, ipamd-agent, ipamd-backup, ipamd-controller, ipamd-renewal, ipamd-setup]}
+        - {key: app.kubernetes.io/name, operator: In, values: [ipamd, ipamd-agent, ipamd-backup, ipamd-continuous-backup, ipamd-controller, ipamd-renewal, ipamd-setup]}
     resourceRules:
       - apiGroups: ["", apps, batch, policy, rbac.authorization.k8s.io]
         apiVersions: [v1]

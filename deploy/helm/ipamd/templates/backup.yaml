@@ -5,22 +5,7 @@
 {{- end }}
 
 {{- if .Values.backup.enabled }}
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: ipamd-backup
-  labels:
-    app.kubernetes.io/name: ipamd-backup
-  annotations:
-    helm.sh/resource-policy: keep
-spec:
-  accessModes: [ReadWriteOnce]
-  {{- with .Values.backup.className }}
-  storageClassName: {{ quote . }}
-  {{- end }}
-  resources:
-    requests:
-      storage: {{ .Values.backup.size }}
+{{ include "ipamd.backupClaim" (dict "name" "ipamd-backup" "backup" .Values.backup) }}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -48,13 +33,7 @@ spec:
               {{- include "ipamd.image" . | nindent 14 }}
               command: [/usr/bin/ipamctl]
               args: [cluster, backup, /backup, --keep, {{ quote .Values.backup.keep }}]
-              env:
-                - name: IPAMCTL_ENDPOINTS
-                  value: {{ include "ipamd.endpoints" . }}
-                - name: IPAMCTL_CA_FILE
-                  value: /authority/ca.crt
-                - name: IPAMCTL_TOKEN_FILE
-                  value: /token/token
+              {{- include "ipamd.backupEnvironment" . | nindent 14 }}
               resources:
                 requests:
                   cpu: 50m

@@ -3,7 +3,7 @@ The hook ipamd-setup runs after the rollout. If a range of the pod network chang
 pools before the rollout, so that a refusal changes nothing.
 */ -}}
 {{- $hooks := dict }}
-{{- $hasWork := or (include "ipamd.trustsServiceAccounts" .) .Values.backup.enabled .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
+{{- $hasWork := or (include "ipamd.trustsServiceAccounts" .) .Values.backup.enabled .Values.backup.continuous .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
 {{- if and $hasWork (include "ipamd.hasServer" .) }}
   {{- $_ := set $hooks "ipamd-setup" "post-install,post-upgrade,post-rollback" }}
 {{- end }}

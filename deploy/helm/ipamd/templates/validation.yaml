@@ -45,6 +45,12 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- if and .Values.secondaryNetworks.sticky (not (and .Values.secondaryNetworks.enabled (include "ipamd.hasPreflight" .))) }}
   {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled, and the image of 0.5.0 or later" }}
 {{- end }}
+{{- if and .Values.backup.continuous (regexMatch "^v?0\\.[0-5]\\.[0-9]+$" (include "ipamd.tag" .)) }}
+  {{- fail "backup.continuous needs the image of 0.6.0 or later" }}
+{{- end }}
+{{- if and .Values.backup.continuousVolume (not .Values.backup.continuous) }}
+  {{- fail "backup.continuousVolume is set, but backup.continuous is false" }}
+{{- end }}
 {{- if and .Values.tls.minutes .Values.tls.certManager.enabled }}
   {{- fail "tls.minutes cannot be used with tls.certManager" }}
 {{- end }}
@@ -80,7 +86,7 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- end }}
 {{- if $external.endpoints }}
   {{- $ofServer := dict "secondaryNetworks" .Values.secondaryNetworks.enabled "aggregatedApi" .Values.aggregatedApi.enabled
-    "backup" .Values.backup.enabled "sso" $sso.issuer "env" .Values.env "nodeSelector" .Values.nodeSelector
+    "backup" (or .Values.backup.enabled .Values.backup.continuous) "sso" $sso.issuer "env" .Values.env "nodeSelector" .Values.nodeSelector
     "tls" (or .Values.tls.certManager.enabled .Values.tls.extraNames) "storage" .Values.storage.className
     "replicas" (ne (int .Values.replicas) 3) }}
   {{- range $name, $isSet := $ofServer }}

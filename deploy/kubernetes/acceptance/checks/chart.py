@@ -9,6 +9,7 @@ import images
 from kube import CHECKOUT, NODES, attempt, get, helm_upgrade, kubectl, on, refused, run
 
 from .cases import wait
+from .continuous_backup import await_continuous_backup
 from .installation import (
     PATIENCE,
     REPOSITORY,
@@ -126,18 +127,38 @@ class Chart:
     def restoring(self) -> None:
         """The newest nightly backup is restored into new volumes, and the next one works"""
         self._use_this_version()
-        self._follow("docs/guides/backup.md", "On Kubernetes", 1)
+        self._follow("docs/guides/backup-kubernetes.md", "Nightly backups", 1)
         ipamctl("--tenant=default", "claim", "create", "early", "--pool=hosts")
         nightly_backup("before")
         before = self._claims()
         ipamctl("--tenant=default", "claim", "create", "late", "--pool=hosts")
         # Like a claim that was created by hand.
         kubectl("label", "persistentvolumeclaim", "data-ipamd-0", "app.kubernetes.io/name-")
-        self._follow("docs/guides/backup.md", "On Kubernetes", 5)
+        self._follow("docs/guides/backup-kubernetes.md", "Restore", 2)
         expect(self._claims(), before, "the restored claims")
         wait("all hosts have reported", lambda: "has not reported" not in ipamctl("cluster", "recover", "--status"), PATIENCE, 2)
         ipamctl("cluster", "recover", "--end", "--yes")
         nightly_backup("after")
+
+    def restoring_continuously(self) -> None:
+        """A continuous backup on the chart's own claim restores what the nightly one lacks, and both go on"""
+        self._use_this_version()
+        run(*helm_upgrade("backup.enabled=true"))
+        self._follow("docs/guides/backup-kubernetes.md", "Continuous backup", 1)
+        nightly_backup("with-continuous")
+        until = await_continuous_backup(self._ipamd)["backup"]["completeUntil"]
+        ipamctl("--tenant=default", "claim", "create", "latest", "--pool=hosts")
+        before = self._claims()
+        await_continuous_backup(self._ipamd)
+        for flags, expected in {"--nightly": "the newest backup is", f"--until {until}": f"up to {until[:19]}"}.items():
+            declined = self._context.reader.run(f"deploy/kubernetes/restore-backup {flags} <<<no || true")
+            expect(expected in declined and "not confirmed" in declined, True, declined)
+        self._follow("docs/guides/backup-kubernetes.md", "Restore", 2)
+        expect(self._claims(), before, "the restored claims")
+        await_continuous_backup(self._ipamd)
+        wait("all hosts have reported", lambda: "has not reported" not in ipamctl("cluster", "recover", "--status"), PATIENCE, 2)
+        ipamctl("cluster", "recover", "--end", "--served-after=no")
+        nightly_backup("after-continuous")
 
     def growing(self) -> None:
         """Two more pods become members by the documented commands"""

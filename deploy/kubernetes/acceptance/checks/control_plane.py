@@ -17,6 +17,8 @@ POD_NETWORK = f"podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16,{HOSTS}"
 BAD_VALUES = {
     "replicas=2": "replicas is 2: an even number",
     "replica=3": "replica",
+    "backup.continuous=true,image.tag=0.5.0": "needs the image of 0.6.0",
+    "backup.continuousVolume.hostPath.path=/share": "backup.continuous is false",
     "backup.schedule=nightly": "schedule",
     "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
     "sso.clientSecretName=ipamd-sso": "needs both sso.issuer and sso.clientId",

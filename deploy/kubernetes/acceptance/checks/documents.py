@@ -37,10 +37,10 @@ class Documents:
 
     def restoring(self):
         """A nightly backup, and what it knows in new volumes"""
-        self._follow("docs/guides/backup.md", "On Kubernetes", 2)
+        self._follow("docs/guides/backup-kubernetes.md", "Nightly backups", 2)
         nightly_backup("open")
         self._ipamctl("claim create late --tenant acme --pool hosts")
-        self._follow("docs/guides/backup.md", "On Kubernetes", 5)
+        self._follow("docs/guides/backup-kubernetes.md", "Restore", 2)
         self._expect_claims(["early"])
 
     def machines(self):
@@ -62,5 +62,5 @@ class Documents:
         self._follow("docs/guides/install.md", "Securing an open cluster", 1)
         self._expect_claims(["early"])
         self._follow("docs/guides/install.md", "Kubernetes", 4)
-        self._follow("docs/guides/backup.md", "On Kubernetes", 3)
+        self._follow("docs/guides/backup-kubernetes.md", "Nightly backups", 3)
         nightly_backup("secured")

@@ -225,7 +225,7 @@ class KubernetesApi:
         self._ipamctl("cluster", "backup", f"{self._work}/ipamd.backup")
         blocks = self._aggregated.blocks(claim("newer", "restored", 28))
         admin(f"delete namespace doomed --timeout={PATIENCE}s")
-        reader.follow("docs/guides/backup.md", "IPClaims", 1)
+        reader.follow("docs/guides/backup-kubernetes.md", "IPClaims", 1)
         unsaved = claim("unsaved", "restored", 28, {"namespace": "team"}, address="10.96.1.32")
         blocks += self._aggregated.blocks(unsaved)
 
@@ -247,9 +247,9 @@ class KubernetesApi:
         )
         (reader.folder / "unsaved.csv").write_text(f"name,cidr\nteam.unsaved,{blocks[1]}\n")
         (reader.folder / "unsaved.yaml").write_text(json.dumps(unsaved))
-        reader.follow("docs/guides/backup.md", "IPClaims", 2, known)
+        reader.follow("docs/guides/backup-kubernetes.md", "IPClaims", 2, known)
         self._ipamctl("cluster", "recover", "--end", "--yes")
-        reader.follow("docs/guides/backup.md", "IPClaims", 3, known)
+        reader.follow("docs/guides/backup-kubernetes.md", "IPClaims", 3, known)
         for name, block in zip(("newer", "unsaved"), blocks, strict=True):
             self._aggregated(f"label ipclaim {name} writable=yes")
             expect(self._aggregated.get(f"ipclaim {name}")["status"]["allocatedCIDR"], block, f"the block of {name}")

@@ -182,9 +182,9 @@ class PodNetwork:
     def restoring(self) -> str:
         """All data is lost and restored under running pods: each keeps its address, and new pods get other ones"""
         reader = self._context.reader
-        self._follow("docs/guides/backup.md", "On Kubernetes", 1)
+        self._follow("docs/guides/backup-kubernetes.md", "Nightly backups", 1)
         nightly_backup("before")
-        self._follow("docs/guides/backup.md", "On Kubernetes", 4)
+        self._follow("docs/guides/backup-kubernetes.md", "Backup files", 1)
         # The backup knows none of these, nor the blocks that they need.
         start_pods({f"late-{number}": "node-2" for number in range(self._free_addresses("node-2") + 2)})
         kubectl("delete", "pod", "web-3")
@@ -206,12 +206,12 @@ class PodNetwork:
             on(node, "kill -STOP $(busybox pidof ipamd) && rm -r /var/lib/ipamd/*")
         kubectl("delete", "pod", "--selector=app.kubernetes.io/name=ipamd", "--grace-period=1")
         refused("restore a backup", *helm_upgrade())
-        self._follow("docs/guides/backup.md", "On Kubernetes", 6)
+        self._follow("docs/guides/backup-kubernetes.md", "Backup files", 2)
         for node, old in zip(NODES, routes, strict=True):
             expect(set(old.splitlines()) - set(_routes(node).splitlines()), set(), f"routes that {node} lost")
         check_addresses(self._ipamd)
         wait("all hosts have reported", self._have_reported, PATIENCE, pause=1)
-        self._follow("docs/guides/backup.md", "On Kubernetes", 7)
+        self._follow("docs/guides/backup-kubernetes.md", "Restore", 3)
 
         start_pods({f"new-{node}": node for node in NODES})
         count = check_addresses(self._ipamd)

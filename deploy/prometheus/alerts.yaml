@@ -230,6 +230,30 @@ groups:
           summary: "The history of {{ $labels.job }} is shorter than its configured age"
           description: "Events are dropped early because the history has hit its count or size limit. Raise the limits with `ipamctl cluster settings`, or export the events with `ipamctl archive`. Runbook: `ipamctl runbook IPAMHistoryCutShort`"
 
+      - alert: IPAMBackupMissing
+        expr: |
+          time() - max by (job) (ipam_backup_last_full_timestamp_seconds) > 26 * 3600
+          and time() - max by (job) (ipam_backup_complete_timestamp_seconds) > 26 * 3600
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has no backup from the last 26 hours"
+          description: "Start a continuous backup with `ipamctl cluster backup --follow`, or repair the nightly one. Runbook: `ipamctl runbook IPAMBackupMissing`"
+
+      - alert: IPAMBackupLagHigh
+        # With time(), the scrape interval would count as lag. After a week, the continuous backup counts as retired.
+        expr: |
+          min by (job) (
+            timestamp(ipam_backup_complete_timestamp_seconds) - (ipam_backup_complete_timestamp_seconds > 0)
+          ) > 60 < 7 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The continuous backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
+          description: "A restore would lose the writes since then. Read the log of `ipamctl cluster backup --follow`, or start it again. Runbook: `ipamctl runbook IPAMBackupLagHigh`"
+
       - alert: IPAMStateDamaged
         expr: ipam_state_damaged == 1
         labels:

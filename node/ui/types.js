@@ -232,6 +232,7 @@
  * @property {number} revision
  * @property {number} [stateVersion]
  * @property {Member[]} members
+ * @property {{lastFullAgeMs?: number, followerLagMs?: number}} [backup]
  */
 
 /**

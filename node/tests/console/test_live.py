@@ -51,6 +51,7 @@ def test_the_console_goes_on_after_the_leader_is_killed(visit, cluster, tenant):
 
     cluster.restart(leader)
     cluster.restart(third)
+    cluster.shell(f"ipamctl --endpoint {cluster.urls[follower]} cluster backup - >/dev/null")
     expect(survivor.get_by_role("main")).to_contain_text("The cluster is healthy")
     expect_cell(orphan, "10.0.5.0/24", "allocated to after")
     expect(orphan.locator("#banner")).to_be_empty()

@@ -55,7 +55,14 @@ export function duration(seconds) {
  */
 export function age(time) {
   const seconds = (Date.now() - Date.parse(time)) / 1000;
-  if (seconds < 5) return "now";
+  return seconds < 5 ? "now" : shortDuration(seconds);
+}
+
+/**
+ * A duration in a few characters, rounded down.
+ * @param {number} seconds
+ */
+export function shortDuration(seconds) {
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
   return seconds < 86400 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86400)} d`;

@@ -1,10 +1,10 @@
-// The cluster's members and leader, and its warnings with what to do about them.
+// The cluster's members, leader and backups, and its warnings with what to do about them.
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Cluster, Member} from "../types.js" */
 
 import { h, patch } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { count, shortDuration } from "../lib/format.js";
 import { root } from "../state/api.js";
 import { health } from "../state/health.js";
 import { hasRole } from "../state/session.js";
@@ -13,6 +13,10 @@ import { badge, stats, table } from "../widgets/parts.js";
 
 /** A member that is more log entries behind than this gets a warning. */
 const LAG_MAX = 1000;
+// The same limits as in `ipamctl cluster status` and the alerts.
+const BACKUP_AGE_MS_MAX = 26 * 3_600_000;
+const BACKUP_LAG_MS_MAX = 60_000;
+const BACKUP_RETIRED_MS = 7 * 86_400_000;
 
 /** @typedef {[tone: "bad" | "warning", problem: string, advice?: Content]} Warning */
 
@@ -53,13 +57,16 @@ export function clusterPage() {
 }
 
 /** @param {Cluster} cluster */
-function summary({ members, leader, term, revision, stateVersion }) {
+function summary({ members, leader, term, revision, stateVersion, backup = {} }) {
+  const { lastFullAgeMs, followerLagMs = Infinity } = backup;
   return stats([
     [`${members.filter(isConnected).length} of ${members.length}`, "nodes connected"],
     [leader === undefined ? "None" : `Node ${leader}`, "leader"],
     [count(term), "Raft term"],
     [count(revision), "revision"],
     [stateVersion ?? "unknown", "state version"],
+    [lastFullAgeMs === undefined ? "Never" : `${shortDuration(lastFullAgeMs / 1000)} ago`, "last full backup"],
+    [followerLagMs < BACKUP_RETIRED_MS ? `${shortDuration(followerLagMs / 1000)} behind` : "Off", "continuous backup"],
   ]);
 }
 
@@ -170,5 +177,12 @@ function* clusterWarnings(cluster) {
       "All nodes support a newer state version.",
       ["Once you no longer need to roll back, run ", command("upgrade"), "."],
     ];
+  }
+  const { lastFullAgeMs = Infinity, followerLagMs = Infinity } = cluster.backup ?? {};
+  const follow = command("backup --follow DIR");
+  if (followerLagMs > BACKUP_LAG_MS_MAX && followerLagMs < BACKUP_RETIRED_MS) {
+    yield ["warning", "The continuous backup is behind.", ["Check that ", follow, " is running, and read its log."]];
+  } else if (Math.min(lastFullAgeMs, followerLagMs) > BACKUP_AGE_MS_MAX) {
+    yield ["warning", "The cluster has no recent backup.", ["To keep a continuous backup, run ", follow, " on another host."]];
   }
 }

@@ -21,7 +21,7 @@ use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
 use benchmarks::{
-    claims, compare, compare_builds, distance, leader_kill, plans, pods, publish, reads,
+    backup, claims, compare, compare_builds, distance, leader_kill, plans, pods, publish, reads,
 };
 use machine::CpuTicks;
 use peers::BaselineSystem;
@@ -74,6 +74,8 @@ enum Benchmark {
     Compare,
     /// Delay and idle CPU time of `ipamctl publish --follow`, with 100,000 hosts
     Publish,
+    /// Lag and cost of the continuous backup, and the time to restore a log of a million claims
+    Backup,
 }
 
 #[tokio::main]
@@ -127,6 +129,7 @@ async fn main() -> Result<()> {
             }
             Benchmark::Compare => vec![compare::benchmark_ipamctl_compare().await?],
             Benchmark::Publish => vec![publish::benchmark_ipamctl_publish().await?],
+            Benchmark::Backup => vec![backup::benchmark_continuous_backup().await?],
         };
         for table in tables {
             table.print();

@@ -55,7 +55,7 @@ pub(crate) async fn benchmark_against_build(rounds: RoundsConfig, other: &Path) 
     Ok(verdicts.into_table())
 }
 
-fn format_comparison(other: f64, this: f64, digits: usize) -> String {
+pub(super) fn format_comparison(other: f64, this: f64, digits: usize) -> String {
     let ratio = format_decimal(this / other, 2);
     format!("{other:.digits$}, {this:.digits$}: {ratio} times")
 }

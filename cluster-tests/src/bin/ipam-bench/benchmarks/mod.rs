@@ -1,5 +1,6 @@
 //! The benchmarks of `ipam-bench`, one per file.
 
+pub(crate) mod backup;
 pub(crate) mod claims;
 pub(crate) mod compare;
 pub(crate) mod compare_builds;

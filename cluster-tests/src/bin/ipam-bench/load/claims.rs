@@ -1,6 +1,7 @@
 //! A benchmark workload of single-address claims, spread over the nodes and pools of an ipamd cluster.
 
-use std::io::Write;
+use std::fmt::Write as _;
+use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -10,6 +11,9 @@ use cluster_tests::tenant::Tenant;
 
 use super::http::HttpConnection;
 use super::{Endpoint, LoadClient, LoadTarget};
+
+/// The size of every claim's name, in bytes.
+pub(crate) const CLAIM_NAME_SIZE: usize = 24;
 
 /// The target of the claims.
 #[derive(Debug)]
@@ -52,6 +56,7 @@ impl LoadTarget for IpamdClaimTarget {
             pool: self.pools[number % self.pools.len()].clone(),
             prefix: format!("l{load:03}-{number:04}"),
             claims: 0,
+            name: String::with_capacity(CLAIM_NAME_SIZE),
             body: Vec::with_capacity(128),
         })
     }
@@ -65,6 +70,8 @@ pub(crate) struct ClaimClient {
     pool: String,
     prefix: String,
     claims: u64,
+    /// The name of the latest claim.
+    pub(crate) name: String,
     body: Vec<u8>,
 }
 
@@ -73,13 +80,11 @@ impl LoadClient for ClaimClient {
 
     async fn request(&mut self) -> Result<Ipv4Addr> {
         self.claims += 1;
+        self.name.clear();
+        write!(self.name, "{}-{:014}", self.prefix, self.claims)?;
         self.body.clear();
-        // A name of 24 bytes.
-        let (prefix, number, pool) = (&self.prefix, self.claims, &self.pool);
-        write!(
-            self.body,
-            r#"{{"name":"{prefix}-{number:014}","pool":"{pool}"}}"#
-        )?;
+        let (name, pool) = (&self.name, &self.pool);
+        write!(self.body, r#"{{"name":"{name}","pool":"{pool}"}}"#)?;
         let answer = self.http.send("POST", &self.path, Some(&self.body)).await?;
         answer.expect_status(201)?;
         extract_claim_address(answer.body)

@@ -20,7 +20,7 @@ use tokio::task::{JoinSet, LocalSet, spawn_blocking};
 
 use crate::latencies::Latencies;
 
-pub(crate) use claims::IpamdClaimTarget;
+pub(crate) use claims::{CLAIM_NAME_SIZE, ClaimClient, IpamdClaimTarget};
 pub(crate) use closed::{ClosedLoopConfig, run_closed_loop};
 pub(crate) use endpoint::{Endpoint, tls_client_config};
 pub(crate) use fixed::RepeatedGetTarget;

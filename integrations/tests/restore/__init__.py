@@ -1,1 +1,1 @@
-"""The parts of test_restore_histories.py."""
+"""The parts of test_restore_histories.py and test_backup_histories.py."""

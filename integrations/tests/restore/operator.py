@@ -77,7 +77,7 @@ class Operator:
         self.ipamctl("cluster", "recover", "--end", "--yes")
 
     def check_recovery_ended(self):
-        recovery = self.site.node.request("GET", "cluster/recovery")[1]
+        recovery = self.site.node.request("GET", "cluster/recovery?consistency=linearizable")[1]
         assert (recovery["active"], recovery["closedPools"]) == (False, 0), f"unfinished: {recovery}"
 
     def repeat_changes(self):

@@ -9,6 +9,8 @@ use api::scalar::{Hex128, Time};
 use crate::error::{BackupDirError, io_error};
 
 const CLUSTER_PREFIX: &str = "cluster-";
+pub(crate) const LOCK_NAME: &str = "lock";
+pub(crate) const PARTIAL_NAME: &str = "full.part";
 
 /// A file of a cluster's subdirectory. Files sort from the oldest to the newest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,6 +97,20 @@ pub fn list_files(dir: &Path) -> Result<Vec<BackupFile>, BackupDirError> {
     let mut files: Vec<BackupFile> = paths.filter_map(BackupFile::parse).collect();
     files.sort_unstable();
     Ok(files)
+}
+
+/// Everything in a directory except the files of a follower, in order.
+///
+/// # Errors
+/// It cannot be read.
+pub fn list_other_paths(dir: &Path) -> Result<Vec<PathBuf>, BackupDirError> {
+    let mut paths = list_paths(dir)?;
+    paths.retain(|path| {
+        !path.ends_with(LOCK_NAME)
+            && !path.ends_with(PARTIAL_NAME)
+            && BackupFile::parse(path.clone()).is_none()
+    });
+    Ok(paths)
 }
 
 /// A file that exists only with another end of its name, such as `.log.gz`. A replay would miss it.

@@ -27,6 +27,7 @@ mod writer;
 pub use self::error::BackupDirError;
 pub use self::files::{
     BackupFile, FileKind, find_renamed_file, has_valid_checksum, list_clusters, list_files,
+    list_other_paths,
 };
 pub use self::frame::{Frame, FrameError};
 pub use self::reader::{LogReader, find_damage};

@@ -6,7 +6,9 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::error::{BackupDirError, io_error};
-use crate::files::{BackupFile, FileKind, cluster_dir, has_valid_checksum, list_files};
+use crate::files::{
+    BackupFile, FileKind, LOCK_NAME, PARTIAL_NAME, cluster_dir, has_valid_checksum, list_files,
+};
 use crate::frame::Frame;
 use crate::reader::LogReader;
 
@@ -61,7 +63,7 @@ impl BackupWriter {
     pub fn open(root: &Path, cluster_id: u128) -> Result<Self, BackupDirError> {
         let dir = cluster_dir(root, cluster_id);
         Self::create_dir(&dir)?;
-        let path = dir.join("lock");
+        let path = dir.join(LOCK_NAME);
         let lock = private_file().create(true).open(&path);
         let lock = lock.map_err(io_error("write", &path))?;
         lock.try_lock().map_err(|error| match error {
@@ -180,7 +182,7 @@ impl BackupWriter {
 
     /// Where a full backup is written until it is whole.
     pub fn partial_path(&self) -> PathBuf {
-        self.dir.join("full.part")
+        self.dir.join(PARTIAL_NAME)
     }
 
     /// Adds the synced file at [`Self::partial_path`] as the state after entry `index`. `mark_ms` is a mark from before it.

@@ -54,10 +54,12 @@ pub(super) fn replay_directory(
         ));
     }
     let good = Time(mark_ms.max(backup.state().clock().wall_ms()));
-    if until_ms > good.0 && !damage.is_empty() {
+    // An entry after `until` shows that none before it is missing, even if a slow clock has understated the marks.
+    let is_reached = until_ms <= good.0 || !is_applying;
+    if !is_reached && !damage.is_empty() {
         return Err(OfflineCommandError::Damaged(damage, good));
     }
-    if let Some(until) = until.filter(|until| until.0 > good.0) {
+    if let Some(until) = until.filter(|_| !is_reached) {
         let resumes = later.map(|file| Time(file.at_ms));
         return Err(OfflineCommandError::NotReached {
             until,

@@ -14,6 +14,8 @@ use super::replay::replay_directory;
 use super::report::complete_until;
 use crate::error_chain::format_error_chain;
 
+const UNREAD_SHOWN_MAX: usize = 10;
+
 /// A loaded backup.
 pub(super) struct Source {
     /// The file, or the cluster's subdirectory.
@@ -24,7 +26,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Never chooses between clusters: the newest may be an empty reinstallation.
+    /// Its report names whatever else the directories have, since that may be a packed or renamed part of the backup.
     pub(super) fn load(
         env: &dyn Env,
         from: &Path,
@@ -33,13 +35,41 @@ impl Source {
         if !from.is_dir() {
             return Self::load_one(env, from, until);
         }
+        let mut source = Self::choose(env, from, until)?;
+        let mut unread = list_unread(from)?;
+        if unread.contains(&source.path) {
+            unread.extend(list_unread(&source.path)?);
+        }
+        let clusters = backup_dir::list_clusters(from)?;
+        unread.retain(|path| !clusters.contains(path));
+        let shown = unread.iter().take(UNREAD_SHOWN_MAX);
+        source
+            .lines
+            .extend(shown.map(|path| format!("Not read:  {}", path.display())));
+        if unread.len() > UNREAD_SHOWN_MAX {
+            source.lines.push(format!(
+                "Not read:  {} more",
+                unread.len() - UNREAD_SHOWN_MAX
+            ));
+        }
+        Ok(source)
+    }
+
+    /// Never chooses between clusters: the newest may be an empty reinstallation.
+    fn choose(
+        env: &dyn Env,
+        from: &Path,
+        until: Option<Time>,
+    ) -> Result<Self, OfflineCommandError> {
         let mut clusters = backup_dir::list_clusters(from)?;
         if !backup_dir::list_files(from)?.is_empty()
             || backup_dir::find_renamed_file(from)?.is_some()
         {
             clusters.push(from.to_owned());
         }
-        let nightly = newest_nightly_backup(from)?;
+        let nightly = backup_dir::list_other_paths(from)?
+            .into_iter()
+            .rfind(|path| is_nightly(path));
         match (&clusters[..], &nightly) {
             ([], None) => return Err(OfflineCommandError::NoBackup(from.to_owned())),
             ([], Some(only)) | ([only], None) => return Self::load_one(env, only, until),
@@ -131,15 +161,15 @@ impl Source {
     }
 }
 
-/// The newest backup file of a directory, by the names that `ipamctl cluster backup` gives them.
-fn newest_nightly_backup(dir: &Path) -> Result<Option<PathBuf>, OfflineCommandError> {
-    let names = std::fs::read_dir(dir).and_then(|entries| {
-        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-        names.collect::<io::Result<Vec<String>>>()
-    });
-    let names = names.map_err(io_error("reading", dir))?;
-    let backups = names.into_iter().filter(|name| name.ends_with(".backup"));
-    Ok(backups.max().map(|name| dir.join(name)))
+/// `ipamctl cluster backup` gives them names that sort by time.
+fn is_nightly(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "backup")
+}
+
+fn list_unread(dir: &Path) -> Result<Vec<PathBuf>, OfflineCommandError> {
+    let mut paths = backup_dir::list_other_paths(dir)?;
+    paths.retain(|path| !is_nightly(path) && !path.ends_with("lost+found"));
+    Ok(paths)
 }
 
 /// A backup from a file or from standard input.

@@ -209,6 +209,15 @@ async fn damage_stops_the_restore_and_until_gives_an_earlier_state() -> Result<(
 
     let log = backups.files("log")?.pop().context("a log")?;
     let mut bytes = fs::read(&log)?;
+    // The marks of a follower whose clock is behind.
+    let (mut rest, mut slow) = (&bytes[..], Vec::new());
+    while let Ok((mut frame, size)) = backup_dir::Frame::decode(rest) {
+        frame.mark_ms = frame.mark_ms.map(|ms| ms - 86_400_000);
+        slow.extend(frame.encode());
+        rest = &rest[size..];
+    }
+    fs::write(&log, slow)?;
+    ensure!(backups.replay(&["--until", &times[2]])? == "ab");
     bytes.truncate(bytes.len() - 3);
     fs::write(&log, &bytes)?;
     ensure!(backups.replay(&[])? == "abc");
@@ -342,6 +351,12 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
     download_backup(&mut cluster.connection(1), &nightly).await?;
     ensure!(backups.replay(&[])? == "fgh");
 
+    fs::write(format!("{}/packed.tgz", backups.dir), "")?;
+    let report = ipamd_ok(&["verify", "--from", &backups.dir])?;
+    ensure!(
+        report.matches("Not read:").count() == 1 && report.contains("packed.tgz"),
+        "{report}"
+    );
     // Neither a renamed file nor a renamed directory is passed over, and the nightly backup is offered.
     let log = backups.files("log")?.pop().context("a log")?;
     fs::rename(&log, log.with_added_extension("gz"))?;

@@ -1,6 +1,6 @@
 //! `ipamctl cluster backup --follow`: polls the cluster's log into a [`backup_dir`], and takes full backups meanwhile.
 //!
-//! 1. A mark is the earlier of this host's and the node's time, both taken before the ReadIndex. One wrong clock can thus only
+//! 1. A mark is the earlier of this host's and the node's time, both taken before the read index. One wrong clock can thus only
 //!    understate how far the backup reaches.
 //! 2. The cluster learns of a mark only after it is synced.
 //! 3. A failure of the cluster is retried forever, with the credentials read again. A failure to write the log ends the command.

@@ -168,7 +168,7 @@ class History:
         assert stated_time(operator.ipamctl("cluster", "recover", "--status")) == stated
         for _ in operator.wait_for_hosts():
             pass
-        operator.ipamctl("cluster", "recover", "--end", "--served-after", "no")
+        operator.ipamctl("cluster", "recover", "--end", "--kept-serving", "no")
         operator.check_recovery_ended()
 
     def check_clients(self, stated, ended):

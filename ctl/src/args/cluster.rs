@@ -69,7 +69,7 @@ pub(crate) enum ClusterCommand {
         end: bool,
         /// With --end: whether the old cluster went on serving after the time that --status shows
         #[arg(long, value_name = "ANSWER", conflicts_with_all = ["files", "status"])]
-        served_after: Option<ServedAfter>,
+        kept_serving: Option<KeptServing>,
         /// With --end: ask nothing, even if hosts are silent or have conflicts
         #[arg(long, short, conflicts_with_all = ["files", "status"])]
         yes: bool,
@@ -117,7 +117,7 @@ pub(crate) enum ClusterCommand {
 
 /// Whether the old cluster went on serving after the restored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ServedAfter {
+pub(crate) enum KeptServing {
     /// It stopped then: open the pools
     No,
     /// It went on: open nothing

@@ -35,7 +35,7 @@ use ipam_types::prefix::Prefix;
 
 pub(crate) use access::{AuditArguments, BindingCommand, ConfigCommand, TokenCommand};
 pub(crate) use class::{ClassCommand, ClassEdit, parse_scope_flags};
-pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, ServedAfter, WaitFlags};
+pub(crate) use cluster::{ClusterCommand, KeptServing, MemberAdd, MemberReplace, WaitFlags};
 pub(crate) use edit::{ClaimEdit, TenantEdit, insert_if_some, metadata_patch};
 pub(crate) use events::{
     ArchiveArguments, ChangeLogArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments,

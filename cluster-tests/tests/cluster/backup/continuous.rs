@@ -172,10 +172,10 @@ async fn the_log_survives_crashes_and_one_answer_ends_the_recovery() -> Result<(
     for (flags, expected_code, expected) in [
         ("--status", 0, complete),
         ("--end", 2, "go on serving after"),
-        ("--end --served-after yes --yes", 5, "No pool was opened"),
-        ("--end --served-after unknown", 5, "surviving disk"),
+        ("--end --kept-serving yes --yes", 5, "No pool was opened"),
+        ("--end --kept-serving unknown", 5, "surviving disk"),
         ("--status", 0, "pool p: closed"),
-        ("--end --served-after no", 0, "1 pool opened"),
+        ("--end --kept-serving no", 0, "1 pool opened"),
     ] {
         let (code, text) =
             run_cluster_recover(&restored, "", &flags.split(' ').collect::<Vec<_>>())?;
@@ -238,8 +238,8 @@ async fn damage_stops_the_restore_and_until_gives_an_earlier_state() -> Result<(
     let restored = start_restored_cluster(backups.path("replayed").as_ref(), 1).await?;
     for (flag, code) in [
         ("--yes", 5),
-        ("--served-after=no", 5),
-        ("--served-after=recorded", 0),
+        ("--kept-serving=no", 5),
+        ("--kept-serving=recorded", 0),
     ] {
         ensure!(
             run_cluster_recover(&restored, "", &["--end", flag])?.0 == code,

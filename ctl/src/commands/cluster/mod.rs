@@ -55,10 +55,10 @@ pub(super) async fn run_cluster_command(
         ClusterCommand::Recover {
             end: true,
             yes,
-            served_after,
+            kept_serving,
             import,
             ..
-        } => recover::status::end_recovery(context, served_after, yes, import.dry_run).await,
+        } => recover::status::end_recovery(context, kept_serving, yes, import.dry_run).await,
         ClusterCommand::Recover {
             import,
             release_unlisted,

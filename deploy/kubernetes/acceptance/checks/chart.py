@@ -157,7 +157,7 @@ class Chart:
         expect(self._claims(), before, "the restored claims")
         await_continuous_backup(self._ipamd)
         wait("all hosts have reported", lambda: "has not reported" not in ipamctl("cluster", "recover", "--status"), PATIENCE, 2)
-        ipamctl("cluster", "recover", "--end", "--served-after=no")
+        ipamctl("cluster", "recover", "--end", "--kept-serving=no")
         nightly_backup("after-continuous")
 
     def growing(self) -> None:

@@ -61,7 +61,7 @@ class ContinuousBackup(Reinstallation):
         wait("all hosts have reported", lambda: ipamctl("cluster", "recover", "--status").count(" 0 conflicts") == 3, PATIENCE, 2)
         expect([name for name, address in pod_addresses().items() if address and name in new], [], "pods of a closed pool")
 
-        answer = 'kubectl() { [[ $* != *--end ]] || set -- "$@" --served-after recorded; command kubectl "$@"; }'
+        answer = 'kubectl() { [[ $* != *--end ]] || set -- "$@" --kept-serving recorded; command kubectl "$@"; }'
         self._follow("docs/guides/backup-kubernetes.md", "Restore", 3, answer)
         run("kubectl", "wait", "pod", *new, "--for=condition=Ready", TIMEOUT)
         expect(before.items() - pod_addresses().items(), set(), "pods that lost their address")

@@ -7,7 +7,7 @@ use api::views::RestoredTail;
 use clap::ValueEnum;
 use ctl_core::failure::CliError;
 
-use crate::args::ServedAfter;
+use crate::args::KeptServing;
 use crate::confirm::ask;
 
 const ANSWERS: &str = "  no        it stopped then, give or take two seconds
@@ -19,16 +19,16 @@ const WAYS_FORWARD: &str = "No pool was opened, since addresses in use could be 
   1. Restore again from a later copy of the continuous backup.
   2. Restore again from a surviving disk or a learner: ipamd backup --data-dir DIR --to FILE
   3. Record what was allocated later, with 'ipamctl cluster recover FILE' (docs/guides/recover-from-files.md).
-     Then run 'ipamctl cluster recover --end --served-after recorded'";
+     Then run 'ipamctl cluster recover --end --kept-serving recorded'";
 
 /// Succeeds if nothing after `complete_until` is missing. Asks the operator, unless there is an answer already.
 pub(super) async fn require_nothing_missing(
     complete_until: Time,
     tail: Option<&RestoredTail>,
-    answer: Option<ServedAfter>,
+    answer: Option<KeptServing>,
 ) -> Result<(), CliError> {
     let refusal = |reason: &str| Err(CliError::Partial(format!("{reason}. {WAYS_FORWARD}")));
-    if answer != Some(ServedAfter::Recorded) && tail.is_some_and(|tail| tail.omits_entries) {
+    if answer != Some(KeptServing::Recorded) && tail.is_some_and(|tail| tail.omits_entries) {
         return refusal("the backup shows that the old cluster went on after the restored state");
     }
     let answer = match answer {
@@ -36,22 +36,22 @@ pub(super) async fn require_nothing_missing(
         None => ask_operator(complete_until).await?,
     };
     match answer {
-        ServedAfter::No | ServedAfter::Recorded => Ok(()),
-        ServedAfter::Yes | ServedAfter::Unknown => refusal(&format!(
+        KeptServing::No | KeptServing::Recorded => Ok(()),
+        KeptServing::Yes | KeptServing::Unknown => refusal(&format!(
             "the restored state may lack writes after {complete_until}"
         )),
     }
 }
 
-async fn ask_operator(complete_until: Time) -> Result<ServedAfter, CliError> {
+async fn ask_operator(complete_until: Time) -> Result<KeptServing, CliError> {
     let question = format!("Did the old cluster go on serving after {complete_until}?\n{ANSWERS}");
     if !io::stdin().is_terminal() {
         return Err(CliError::Usage(format!(
-            "stdin is not a terminal, so answer with --served-after ANSWER\n{question}"
+            "stdin is not a terminal, so answer with --kept-serving ANSWER\n{question}"
         )));
     }
     let line = ask(format!("{question}\nAnswer: ")).await?;
-    Ok(ServedAfter::from_str(line.trim(), true).unwrap_or(ServedAfter::Unknown))
+    Ok(KeptServing::from_str(line.trim(), true).unwrap_or(KeptServing::Unknown))
 }
 
 /// Names the pools in which the last writes before a loss are the most likely.

@@ -18,7 +18,7 @@ use ipam_types::name::Name;
 use serde::Serialize;
 
 use super::decision::{describe_recent_pools, require_nothing_missing};
-use crate::args::ServedAfter;
+use crate::args::KeptServing;
 use crate::commands::inventory::{Inventory, is_node_block_pool};
 use crate::confirm::confirm;
 
@@ -104,7 +104,7 @@ pub(in crate::commands::cluster) async fn show_recovery_status(
 
 pub(in crate::commands::cluster) async fn end_recovery(
     context: &Context,
-    served_after: Option<ServedAfter>,
+    kept_serving: Option<KeptServing>,
     yes: bool,
     dry_run: DryRun,
 ) -> Result<(), CliError> {
@@ -129,16 +129,16 @@ pub(in crate::commands::cluster) async fn end_recovery(
         if let Some(tail) = &status.tail {
             output::note(&printable(&describe_recent_pools(tail)));
         }
-        if yes && served_after.is_none() && status.needs_decision() {
+        if yes && kept_serving.is_none() && status.needs_decision() {
             output::note(
-                "warning: --yes assumes that the old cluster allocated nothing after that time; --served-after states whether it did",
+                "warning: --yes assumes that the old cluster allocated nothing after that time; --kept-serving states whether it did",
             );
         }
         let is_unasked = yes || dry_run.dry_run || !status.needs_decision();
-        let answer = served_after.or(is_unasked.then_some(ServedAfter::No));
+        let answer = kept_serving.or(is_unasked.then_some(KeptServing::No));
         require_nothing_missing(complete_until, status.tail.as_ref(), answer).await?;
-    } else if served_after.is_some() {
-        let reason = "--served-after applies only after a restore, and this is a roll call";
+    } else if kept_serving.is_some() {
+        let reason = "--kept-serving applies only after a restore, and this is a roll call";
         return Err(CliError::Usage(reason.to_owned()));
     }
     let what = "addresses that are in use may be allocated again";

@@ -60,6 +60,14 @@ impl Page {
             | Body::Suspects(_) => 1,
         }
     }
+
+    /// The state's cluster ID and wall time. `None` unless this is the first page of a snapshot.
+    pub fn cluster_and_wall_ms(&self) -> Option<(Option<u128>, u64)> {
+        let Body::Meta(body) = &self.0 else {
+            return None;
+        };
+        Some((body.0.cluster_id, body.0.clock.wall_ms()))
+    }
 }
 
 /// The contents of a page: the metadata with the state's digest, or the records of one leaf.

@@ -22,7 +22,7 @@ pub(crate) enum OfflineCommandError {
     #[error("{} has no file whose name ends in .backup, and no subdirectory with .full and .log files", .0.display())]
     NoBackup(PathBuf),
     /// The operator must choose.
-    #[error("{} has several clusters or sources, so you must choose; pass one of these as --from:\n{}", .0.display(), .1.join("\n"))]
+    #[error("{} has several clusters, or a damaged backup and another one, so you must choose; pass one of these as --from:\n{}", .0.display(), .1.join("\n"))]
     Several(PathBuf, Vec<String>),
     /// A continuous backup cannot be read.
     #[error(transparent)]

@@ -1,6 +1,7 @@
 //! The offline subcommands `ipamd verify`, `ipamd backup` and `ipamd restore`, which work on backups and stopped nodes' data.
 
 mod error;
+mod nightly;
 mod replay;
 mod report;
 mod source;
@@ -190,7 +191,7 @@ pub(crate) fn run_restore_command(restore: &RestoreFlags) -> Result<String, Offl
             names.join(", ")
         ));
     }
-    tell("Now start this node, and the others with empty directories: they form a new cluster with this state.".to_owned());
+    tell("The node with the lowest ID must start on this directory, and the others on empty ones: they form a new cluster with this state.".to_owned());
     Ok(report)
 }
 

@@ -10,6 +10,7 @@ use raft_store::backup::Backup;
 use raft_store::env::Env;
 
 use super::error::{OfflineCommandError, io_error};
+use super::nightly::{NewestFile, find_newest_file, is_backup_file};
 use super::replay::replay_directory;
 use super::report::complete_until;
 use crate::error_chain::format_error_chain;
@@ -35,8 +36,13 @@ impl Source {
         if !from.is_dir() {
             return Self::load_one(env, from, until);
         }
-        let mut source = Self::choose(env, from, until)?;
+        let nightly = find_newest_file(env.fs().as_ref(), from)?;
+        let mut source = Self::choose(env, from, nightly.as_ref(), until)?;
+        source
+            .lines
+            .extend(nightly.into_iter().flat_map(|it| it.warnings));
         let mut unread = list_unread(from)?;
+        unread.retain(|path| !is_backup_file(path));
         if unread.contains(&source.path) {
             unread.extend(list_unread(&source.path)?);
         }
@@ -59,6 +65,7 @@ impl Source {
     fn choose(
         env: &dyn Env,
         from: &Path,
+        nightly: Option<&NewestFile>,
         until: Option<Time>,
     ) -> Result<Self, OfflineCommandError> {
         let mut clusters = backup_dir::list_clusters(from)?;
@@ -67,12 +74,11 @@ impl Source {
         {
             clusters.push(from.to_owned());
         }
-        let nightly = backup_dir::list_other_paths(from)?
-            .into_iter()
-            .rfind(|path| is_nightly(path));
-        match (&clusters[..], &nightly) {
+        match (&clusters[..], nightly) {
             ([], None) => return Err(OfflineCommandError::NoBackup(from.to_owned())),
-            ([], Some(only)) | ([only], None) => return Self::load_one(env, only, until),
+            ([], Some(NewestFile { path, .. })) | ([path], None) => {
+                return Self::load_one(env, path, until);
+            }
             ([cluster], Some(file)) => {
                 if let Some(source) = Self::load_later(env, cluster, file, until)? {
                     return Ok(source);
@@ -80,7 +86,8 @@ impl Source {
             }
             _ => {}
         }
-        let choices = clusters.iter().chain(&nightly).map(|path| {
+        let paths = clusters.iter().chain(nightly.map(|it| &it.path));
+        let choices = paths.map(|path| {
             let summary = match Self::load_one(env, path, None) {
                 Ok(Self { backup, .. }) => {
                     let claims = counted(backup.state().claims_total(), "claim");
@@ -100,29 +107,26 @@ impl Source {
     fn load_later(
         env: &dyn Env,
         cluster: &Path,
-        nightly: &Path,
+        nightly: &NewestFile,
         until: Option<Time>,
     ) -> Result<Option<Self>, OfflineCommandError> {
-        // One state at a time, since each can take most of the memory.
-        let Ok((nightly_id, nightly_index)) =
-            Self::load_one(env, nightly, None).map(|it| it.position())
-        else {
+        let Some(file) = nightly.summary else {
             return Ok(None);
         };
         let continuous = match Self::load_one(env, cluster, until) {
             Err(_) if until.is_none() => return Ok(None),
             loaded => loaded?,
         };
-        let (id, index) = continuous.position();
-        if id != nightly_id {
+        if continuous.backup.state().cluster_id() != file.cluster_id {
             return Ok(None);
         }
-        if until.is_some() || nightly_index <= index {
+        if until.is_some() || file.last_index <= continuous.backup.last_index() {
             return Ok(Some(continuous));
         }
         let ends = complete_until(&continuous.backup);
+        // One state at a time, since each can take most of the memory.
         drop(continuous);
-        let mut source = Self::load_one(env, nightly, None)?;
+        let mut source = Self::load_one(env, &nightly.path, None)?;
         source.lines.push(format!(
             "Warning:   the continuous backup ends before this file, at {ends}"
         ));
@@ -148,10 +152,6 @@ impl Source {
         })
     }
 
-    fn position(&self) -> (Option<u128>, u64) {
-        (self.backup.state().cluster_id(), self.backup.last_index())
-    }
-
     /// The first lines of a report.
     pub(super) fn describe(&self) -> String {
         let first = format!("Backup:    {}\n", self.path.display());
@@ -161,14 +161,9 @@ impl Source {
     }
 }
 
-/// `ipamctl cluster backup` gives them names that sort by time.
-fn is_nightly(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "backup")
-}
-
 fn list_unread(dir: &Path) -> Result<Vec<PathBuf>, OfflineCommandError> {
     let mut paths = backup_dir::list_other_paths(dir)?;
-    paths.retain(|path| !is_nightly(path) && !path.ends_with("lost+found"));
+    paths.retain(|path| !path.ends_with("lost+found"));
     Ok(paths)
 }
 

@@ -29,6 +29,7 @@ pub use self::directory::{DirectoryError, Found, LogEnd};
 pub use self::log::LogBatch;
 pub use self::pending_restore::PendingRestore;
 pub use self::stream::BackupStream;
+pub use crate::snapshot::format::SnapshotSummary;
 
 /// A state with its log position.
 #[derive(Debug)]
@@ -44,18 +45,20 @@ impl Backup {
     /// # Errors
     /// It cannot be read, or is not a whole backup.
     pub fn read(fs: &dyn Fs, path: &Path) -> Result<Self, SnapshotError> {
-        let opened = fs.open_to_read(path);
-        let file = opened.map_err(|source| SnapshotError::Io {
-            action: "opening",
-            path: path.to_owned(),
-            source,
-        })?;
-        let file = SnapshotFile::new_complete(path.to_owned(), file);
+        let file = open_backup_file(fs, path)?;
         let (_, loaded) = format::load_snapshot_file(&file)?;
         Ok(Self {
             loaded,
             completeness: format::read_completeness(&file)?,
         })
+    }
+
+    /// Checks a file and summarizes it, without building its state.
+    ///
+    /// # Errors
+    /// It cannot be read, or is not a whole backup.
+    pub fn read_summary(fs: &dyn Fs, path: &Path) -> Result<SnapshotSummary, SnapshotError> {
+        format::read_summary(&open_backup_file(fs, path)?)
     }
 
     /// The state.
@@ -130,3 +133,12 @@ impl Backup {
 }
 
 const FLUSH_THRESHOLD_BYTES: usize = 8 << 20;
+
+fn open_backup_file(fs: &dyn Fs, path: &Path) -> Result<SnapshotFile, SnapshotError> {
+    let file = fs.open_to_read(path).map_err(|source| SnapshotError::Io {
+        action: "opening",
+        path: path.to_owned(),
+        source,
+    })?;
+    Ok(SnapshotFile::new_complete(path.to_owned(), file))
+}

@@ -36,6 +36,17 @@ const END_OF_PAGES_MARKER: u32 = u32::MAX;
 /// How much is read at once.
 const READ_CHUNK_BYTES: usize = 1 << 20;
 
+/// The cluster and the age of a snapshot or backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SnapshotSummary {
+    /// Its cluster, unless that had not formed.
+    pub cluster_id: Option<u128>,
+    /// The index of its last entry.
+    pub last_index: u64,
+    /// The wall time of that entry.
+    pub wall_ms: u64,
+}
+
 /// A snapshot's header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HeaderRecord {
@@ -350,6 +361,23 @@ pub(super) fn verify_snapshot_file(snapshot: &SnapshotFile) -> Result<HeaderReco
         pages += 1;
     }
     Ok(header)
+}
+
+/// Verifies a whole file, and decodes only its header and its first page.
+pub(crate) fn read_summary(snapshot: &SnapshotFile) -> Result<SnapshotSummary, SnapshotError> {
+    let meta = snapshot.verify()?;
+    let mut reading = SnapshotReader::new(snapshot);
+    reading.read_header()?;
+    let first = codec::decode::<PageRecord>(reading.read_page(0)?.unwrap_or_default());
+    let first = first.map_err(|source| reading.decode_error(source))?;
+    let Some((cluster_id, wall_ms)) = first.page.cluster_and_wall_ms() else {
+        return Err(reading.corruption_error("its first page is missing"));
+    };
+    Ok(SnapshotSummary {
+        cluster_id,
+        last_index: meta.last_log_id.map_or(0, |id| id.index),
+        wall_ms,
+    })
 }
 
 /// How far a backup reaches, according to its header.

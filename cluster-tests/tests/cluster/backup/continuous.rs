@@ -350,6 +350,13 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
     claim(&cluster, &tenant, "h").await?;
     download_backup(&mut cluster.connection(1), &nightly).await?;
     ensure!(backups.replay(&[])? == "fgh");
+    // The names of files do not decide which is the newest.
+    let named = |name| Path::new(&backups.dir).join(name);
+    fs::rename(&nightly, named("older.backup"))?;
+    fs::write(named("damaged.backup"), "")?;
+    claim(&cluster, &tenant, "i").await?;
+    download_backup(&mut cluster.connection(1), &nightly).await?;
+    ensure!(backups.replay(&[])? == "fghi");
 
     fs::write(format!("{}/packed.tgz", backups.dir), "")?;
     let report = ipamd_ok(&["verify", "--from", &backups.dir])?;
@@ -357,6 +364,7 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
         report.matches("Not read:").count() == 1 && report.contains("packed.tgz"),
         "{report}"
     );
+    ensure!(report.contains("damaged.backup"), "{report}");
     // Neither a renamed file nor a renamed directory is passed over, and the nightly backup is offered.
     let log = backups.files("log")?.pop().context("a log")?;
     fs::rename(&log, log.with_added_extension("gz"))?;
@@ -366,7 +374,7 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
     )?;
     let refusal = ipamd_fails(&["verify", "--from", &backups.dir])?;
     ensure!(
-        refusal.contains("decompress") && refusal.contains("3 claims"),
+        refusal.contains("decompress") && refusal.contains("4 claims"),
         "{refusal}"
     );
     Ok(())

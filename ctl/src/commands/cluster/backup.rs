@@ -16,9 +16,6 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The checksum that ends a backup.
 const CHECKSUM_BYTES: usize = 4;
 
-/// The prefix and suffix of backup file names. The time is between them, so names sort chronologically.
-const BACKUP_NAME_AFFIXES: (&str, &str) = ("ipamd-", ".backup");
-
 pub(super) async fn run_backup_command(
     context: &Context,
     target: &Path,
@@ -34,14 +31,7 @@ pub(super) async fn run_backup_command(
         }
         return save_backup(context, target).await;
     }
-    let time = Time(clock::now_ms()).to_string();
-    let seconds = time.split('.').next().unwrap_or(&time);
-    let name = format!(
-        "{}{}Z{}",
-        BACKUP_NAME_AFFIXES.0,
-        seconds.replace([':', '-'], ""),
-        BACKUP_NAME_AFFIXES.1
-    );
+    let name = nightly_name(Time(clock::now_ms()));
     save_backup(context, &target.join(name)).await?;
     let Some(keep) = keep else { return Ok(()) };
     delete_old_backups(target, keep.into()).map_err(|source| CliError::Local {
@@ -50,12 +40,26 @@ pub(super) async fn run_backup_command(
     })
 }
 
-/// Deletes all but the newest backups in a directory.
+/// These names sort chronologically.
+fn nightly_name(time: Time) -> String {
+    let time = time.to_string();
+    let seconds = time.split('.').next().unwrap_or(&time);
+    format!("ipamd-{}Z.backup", seconds.replace([':', '-'], ""))
+}
+
+/// Any other name was chosen by an operator, and says nothing about the file's age.
+fn is_nightly_name(name: &str) -> bool {
+    let stem = name.strip_suffix(".backup");
+    let time = stem.and_then(|it| it.strip_prefix("ipamd-")?.parse().ok());
+    time.is_some_and(|time| nightly_name(time) == name)
+}
+
+/// Deletes all but the newest nightly backups in a directory.
 fn delete_old_backups(folder: &Path, keep: usize) -> io::Result<()> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if name.starts_with(BACKUP_NAME_AFFIXES.0) && name.ends_with(BACKUP_NAME_AFFIXES.1) {
+        if is_nightly_name(&name) {
             names.push(name);
         }
     }
@@ -174,6 +178,8 @@ mod tests {
             "ipamd-20261221T010000Z.backup",
             "ipamd-20261222T010000Z.backup",
             "ipamd.backup",
+            "ipamd-0.5.0.backup",
+            "ipamd-before-upgrade.backup",
             "notes",
         ];
         for name in names {
@@ -181,6 +187,6 @@ mod tests {
         }
         delete_old_backups(folder.path(), 2).unwrap();
         let left = names.map(|name| folder.path().join(name).exists());
-        assert_eq!(left, [false, true, true, true, true]);
+        assert_eq!(left, [false, true, true, true, true, true, true]);
     }
 }

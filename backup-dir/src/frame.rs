@@ -90,6 +90,12 @@ impl Frame {
     }
 }
 
+/// Whether the bytes can be the start of a frame, of which a crash has left any part unwritten.
+pub(crate) fn can_begin_frame(bytes: &[u8]) -> bool {
+    let mut pairs = bytes.iter().zip(MAGIC);
+    pairs.all(|(byte, expected)| [expected, 0].contains(byte))
+}
+
 fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], FrameError> {
     let (first, rest) = bytes.split_first_chunk().ok_or(FrameError::Invalid)?;
     *bytes = rest;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::error::{BackupDirError, io_error};
 use crate::files::{BackupFile, has_valid_checksum};
-use crate::frame::{Frame, FrameError};
+use crate::frame::{Frame, FrameError, can_begin_frame};
 
 /// The frames that continue a full backup without a gap. It holds one file in memory.
 #[derive(Debug)]
@@ -50,6 +50,12 @@ impl<'a> LogReader<'a> {
         while !self.has_gap {
             let expected = self.offset;
             let Some((start, frame)) = self.find_frame()? else {
+                if expected == 0 && !can_begin_frame(&self.bytes) {
+                    let path = self.path.display();
+                    self.damage
+                        .push(format!("{path} is not a log file, and may be compressed"));
+                    self.bytes.clear();
+                }
                 self.torn_bytes = self.bytes.len() - expected;
                 let Some(file) = self.unread.pop_front() else {
                     break;

@@ -152,9 +152,26 @@ fn crashes_and_pruning_lose_nothing_and_damage_never_overstates_the_mark() {
                 is_tail || is_reported || index == history.index,
                 "seed {seed}"
             );
-            assert!(!(is_tail && is_reported), "seed {seed}");
+            assert!(!(is_tail && is_reported) || at < 4, "seed {seed}");
             fs::write(&log.path, intact).unwrap();
         }
+    }
+}
+
+#[test]
+fn a_newest_log_file_in_another_format_is_damage_and_not_a_torn_tail() {
+    let (root, random) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(1));
+    let mut history = History::random(root.path(), random);
+    history.writer.append(&history.frame(random)).unwrap();
+    let log = history.files().pop().unwrap();
+    for (bytes, is_damage) in [
+        (&b""[..], false),
+        (b"\xffLO", false),
+        (b"\0\0\0\0\0rest", false),
+        (b"\x1f\x8b\x08\0gzip", true),
+    ] {
+        fs::write(&log.path, bytes).unwrap();
+        assert_eq!(history.replay().2, is_damage, "{bytes:?}");
     }
 }
 

@@ -21,6 +21,8 @@ const WAYS_FORWARD: &str = "No pool was opened, since addresses in use could be 
   3. Record what was allocated later, with 'ipamctl cluster recover FILE' (docs/guides/recover-from-files.md).
      Then run 'ipamctl cluster recover --end --kept-serving recorded'";
 
+const RECORD_FIRST: &str = "If a client got an address in the last two seconds, record it with 'ipamctl cluster recover FILE' before you open them, or it can be allocated again.";
+
 /// Succeeds if nothing after `complete_until` is missing. Asks the operator, unless there is an answer already.
 pub(super) async fn require_nothing_missing(
     complete_until: Time,
@@ -51,19 +53,21 @@ async fn ask_operator(complete_until: Time) -> Result<KeptServing, CliError> {
         )));
     }
     let line = ask(format!("{question}\nAnswer: ")).await?;
-    Ok(KeptServing::from_str(line.trim(), true).unwrap_or(KeptServing::Unknown))
+    KeptServing::from_str(line.trim(), true).map_err(|_| {
+        CliError::Usage("that is not one of the four answers, so no pool was opened".to_owned())
+    })
 }
 
 /// Names the pools in which the last writes before a loss are the most likely.
 pub(super) fn describe_recent_pools(tail: &RestoredTail) -> String {
     let named = tail.recent_pools.join(", ");
-    let pools = match tail
+    let unnamed = tail
         .recent_pool_count
-        .saturating_sub(tail.recent_pools.len() as u64)
-    {
+        .saturating_sub(tail.recent_pools.len() as u64);
+    let pools = match unnamed {
         0 if named.is_empty() => "none".to_owned(),
-        0 => named,
-        more => format!("{named} and {more} more"),
+        0 => format!("{named}. {RECORD_FIRST}"),
+        more => format!("{named} and {more} more. {RECORD_FIRST}"),
     };
     format!(
         "The last moments before a loss can be missing. Pools written in the last minute: {pools}"

@@ -32,9 +32,9 @@ pub(super) async fn run_backup_command(
         return save_backup(context, target).await;
     }
     let name = nightly_name(Time(clock::now_ms()));
-    save_backup(context, &target.join(name)).await?;
+    save_backup(context, &target.join(&name)).await?;
     let Some(keep) = keep else { return Ok(()) };
-    delete_old_backups(target, keep.into()).map_err(|source| CliError::Local {
+    delete_old_backups(target, &name, keep.into()).map_err(|source| CliError::Local {
         what: format!("cannot delete old backups in {}", target.display()),
         source,
     })
@@ -54,8 +54,8 @@ fn is_nightly_name(name: &str) -> bool {
     time.is_some_and(|time| nightly_name(time) == name)
 }
 
-/// Deletes all but the newest nightly backups in a directory.
-fn delete_old_backups(folder: &Path, keep: usize) -> io::Result<()> {
+/// Deletes all but the newest nightly backups in a directory. The one just `taken` is the newest, even if a clock was wrong.
+fn delete_old_backups(folder: &Path, taken: &str, keep: usize) -> io::Result<()> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
@@ -63,7 +63,7 @@ fn delete_old_backups(folder: &Path, keep: usize) -> io::Result<()> {
             names.push(name);
         }
     }
-    names.sort_unstable();
+    names.sort_unstable_by(|a, b| (a == taken, a).cmp(&(b == taken, b)));
     for name in names.iter().rev().skip(keep) {
         std::fs::remove_file(folder.join(name))?;
         output::note(&format!("{name} deleted"));
@@ -185,8 +185,11 @@ mod tests {
         for name in names {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
-        delete_old_backups(folder.path(), 2).unwrap();
+        delete_old_backups(folder.path(), names[2], 2).unwrap();
         let left = names.map(|name| folder.path().join(name).exists());
         assert_eq!(left, [false, true, true, true, true, true, true]);
+        // The other one was taken while the clock was ahead.
+        delete_old_backups(folder.path(), names[1], 1).unwrap();
+        assert!(folder.path().join(names[1]).exists() && !folder.path().join(names[2]).exists());
     }
 }

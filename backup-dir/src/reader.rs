@@ -52,8 +52,9 @@ impl<'a> LogReader<'a> {
             let Some((start, frame)) = self.find_frame()? else {
                 if expected == 0 && !can_begin_frame(&self.bytes) {
                     let path = self.path.display();
-                    self.damage
-                        .push(format!("{path} is not a log file, and may be compressed"));
+                    self.damage.push(format!(
+                        "{path} is not a log file (if it is compressed, unpack it)"
+                    ));
                     self.bytes.clear();
                 }
                 self.torn_bytes = self.bytes.len() - expected;

@@ -75,8 +75,8 @@ pub(crate) async fn run_verify_command(what: SourceFlags) -> Result<String, Offl
         (None, from) => {
             let source = Source::load(env.as_ref(), &from.unwrap_or_default(), what.until)?;
             let mut report = source.describe();
-            if source.path.is_dir() && what.until.is_none() {
-                report.push_str(&check_older_files(&source)?);
+            if what.until.is_none() {
+                report.push_str(&check_other_files(&source)?);
             }
             (source.backup, report)
         }
@@ -88,10 +88,16 @@ pub(crate) async fn run_verify_command(what: SourceFlags) -> Result<String, Offl
     Ok(report)
 }
 
-/// Checks the files of a continuous backup that only `--until` needs, and returns a line for the report.
-fn check_older_files(source: &Source) -> Result<String, OfflineCommandError> {
-    let files = backup_dir::list_files(&source.path)?;
-    let damage = backup_dir::find_damage(&files, source.backup.state().cluster_id().unwrap_or(0))?;
+/// Checks the files that the newest state does not need, and returns a line for the report.
+fn check_other_files(source: &Source) -> Result<String, OfflineCommandError> {
+    let files = if source.path.is_dir() {
+        backup_dir::list_files(&source.path)?
+    } else {
+        Vec::new()
+    };
+    let mut damage =
+        backup_dir::find_damage(&files, source.backup.state().cluster_id().unwrap_or(0))?;
+    damage.extend_from_slice(&source.damage);
     if !damage.is_empty() {
         return Err(OfflineCommandError::OtherFilesDamaged(
             damage,

@@ -1,5 +1,6 @@
 //! Finds the newest of the single backups in a directory. It goes by their content, since an operator can give them any name.
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use raft_store::backup::{Backup, SnapshotSummary};
@@ -13,8 +14,10 @@ pub(super) struct NewestFile {
     pub(super) path: PathBuf,
     /// `None` if it cannot be read.
     pub(super) summary: Option<SnapshotSummary>,
-    /// Lines for the report, about other files that cannot be read.
-    pub(super) warnings: Vec<String>,
+    /// The newest file of each other cluster.
+    pub(super) of_other_clusters: Vec<PathBuf>,
+    /// Why files cannot be read, as clauses.
+    pub(super) damage: Vec<String>,
 }
 
 pub(super) fn is_backup_file(path: &Path) -> bool {
@@ -27,32 +30,34 @@ pub(super) fn find_newest_file(
 ) -> Result<Option<NewestFile>, OfflineCommandError> {
     let mut paths = backup_dir::list_other_paths(dir)?;
     paths.retain(|path| is_backup_file(path));
-    let (mut summaries, mut warnings) = (Vec::new(), Vec::new());
+    let (mut summaries, mut damage) = (Vec::new(), Vec::new());
     for path in &paths {
         let summary = Backup::read_summary(fs, path);
-        let error = summary.as_ref().err().map(|it| format_error_chain(it));
-        warnings.extend(error.map(|it| format!("Warning:   {it}")));
+        damage.extend(summary.as_ref().err().map(|it| format_error_chain(it)));
         summaries.push(summary.ok());
     }
-    Ok(newest_position(&summaries).map(|position| NewestFile {
-        path: paths.swap_remove(position),
-        summary: summaries[position],
-        warnings,
+    let positions = newest_positions(&summaries);
+    Ok(positions.split_first().map(|(newest, others)| NewestFile {
+        path: paths[*newest].clone(),
+        summary: summaries[*newest],
+        of_other_clusters: others.iter().map(|it| paths[*it].clone()).collect(),
+        damage,
     }))
 }
 
-/// Takes the summaries in the order of the files' names.
-fn newest_position(summaries: &[Option<SnapshotSummary>]) -> Option<usize> {
+/// The newest file of each cluster, from the latest cluster to the earliest. The summaries are in the order of the files' names.
+fn newest_positions(summaries: &[Option<SnapshotSummary>]) -> Vec<usize> {
     // A damaged file has no age. Nightly names sort by time, so the last one must stop the restore.
-    if summaries.last()?.is_none() {
-        return Some(summaries.len() - 1);
+    if summaries.last() == Some(&None) {
+        return vec![summaries.len() - 1];
     }
     let intact = summaries.iter().enumerate();
-    let intact = intact.filter_map(|(position, summary)| Some((position, (*summary)?)));
-    let (_, latest) = intact.clone().max_by_key(|(_, it)| it.wall_ms)?;
+    let mut intact: Vec<_> = intact.filter_map(|(at, it)| Some((at, (*it)?))).collect();
     // Within a cluster the index decides, because its wall time can have been corrected.
-    let same_cluster = intact.filter(|(_, it)| it.cluster_id == latest.cluster_id);
-    Some(same_cluster.max_by_key(|(_, it)| it.last_index)?.0)
+    intact.sort_by_key(|(at, it)| Reverse((it.cluster_id, it.last_index, *at)));
+    intact.dedup_by_key(|(_, it)| it.cluster_id);
+    intact.sort_by_key(|(at, it)| Reverse((it.wall_ms, *at)));
+    intact.into_iter().map(|(at, _)| at).collect()
 }
 
 #[cfg(test)]
@@ -69,15 +74,19 @@ mod tests {
             })
         };
         for (case, files, expected) in [
-            ("no file", vec![], None),
-            ("equal", vec![file(1, 5, 50), file(1, 5, 50)], Some(1)),
-            ("named", vec![file(1, 9, 90), file(1, 5, 50)], Some(0)),
-            ("corrected", vec![file(1, 5, 99), file(1, 9, 90)], Some(1)),
-            ("reinstalled", vec![file(2, 1, 90), file(1, 5, 50)], Some(0)),
-            ("first damaged", vec![None, file(1, 5, 50)], Some(1)),
-            ("last damaged", vec![file(1, 5, 50), None], Some(1)),
+            ("no file", vec![], vec![]),
+            ("equal", vec![file(1, 5, 50), file(1, 5, 50)], vec![1]),
+            ("named", vec![file(1, 9, 90), file(1, 5, 50)], vec![0]),
+            ("corrected", vec![file(1, 5, 99), file(1, 9, 90)], vec![1]),
+            (
+                "reinstalled",
+                vec![file(2, 1, 90), file(1, 5, 50)],
+                vec![0, 1],
+            ),
+            ("first damaged", vec![None, file(1, 5, 50)], vec![1]),
+            ("last damaged", vec![file(1, 5, 50), None], vec![1]),
         ] {
-            assert_eq!(newest_position(&files), expected, "{case}");
+            assert_eq!(newest_positions(&files), expected, "{case}");
         }
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Source {
     /// The file, or the cluster's subdirectory.
     pub(super) path: PathBuf,
     pub(super) backup: Backup,
+    /// Why other backup files in the directory cannot be read, as clauses.
+    pub(super) damage: Vec<String>,
     /// How it was found, for the report.
     lines: Vec<String>,
 }
@@ -38,9 +40,12 @@ impl Source {
         }
         let nightly = find_newest_file(env.fs().as_ref(), from)?;
         let mut source = Self::choose(env, from, nightly.as_ref(), until)?;
-        source
-            .lines
-            .extend(nightly.into_iter().flat_map(|it| it.warnings));
+        if let Some(nightly) = nightly {
+            source.lines.extend(nightly.of_other_clusters.iter().map(|path| {
+                format!("Warning:   {} is the newest backup of another cluster; to use it, pass it as --from", path.display())
+            }));
+            source.damage = nightly.damage;
+        }
         let mut unread = list_unread(from)?;
         unread.retain(|path| !is_backup_file(path));
         if unread.contains(&source.path) {
@@ -148,6 +153,7 @@ impl Source {
         Ok(Self {
             path: path.to_owned(),
             backup,
+            damage: Vec::new(),
             lines,
         })
     }
@@ -155,9 +161,9 @@ impl Source {
     /// The first lines of a report.
     pub(super) fn describe(&self) -> String {
         let first = format!("Backup:    {}\n", self.path.display());
-        self.lines
-            .iter()
-            .fold(first, |text, line| text + line + "\n")
+        let warnings = self.damage.iter().map(|it| format!("Warning:   {it}"));
+        let lines = self.lines.iter().cloned().chain(warnings);
+        lines.fold(first, |text, line| text + &line + "\n")
     }
 }
 

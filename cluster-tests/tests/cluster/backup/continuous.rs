@@ -357,6 +357,8 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
     claim(&cluster, &tenant, "i").await?;
     download_backup(&mut cluster.connection(1), &nightly).await?;
     ensure!(backups.replay(&[])? == "fghi");
+    ensure!(ipamd_fails(&["verify", "--from", &backups.dir])?.contains("damaged.backup"));
+    fs::remove_file(named("damaged.backup"))?;
 
     fs::write(format!("{}/packed.tgz", backups.dir), "")?;
     let report = ipamd_ok(&["verify", "--from", &backups.dir])?;
@@ -364,7 +366,6 @@ async fn a_rolled_back_disk_a_deleted_directory_and_a_newer_nightly_backup_lose_
         report.matches("Not read:").count() == 1 && report.contains("packed.tgz"),
         "{report}"
     );
-    ensure!(report.contains("damaged.backup"), "{report}");
     // Neither a renamed file nor a renamed directory is passed over, and the nightly backup is offered.
     let log = backups.files("log")?.pop().context("a log")?;
     fs::rename(&log, log.with_added_extension("gz"))?;

@@ -21,7 +21,7 @@ const WAYS_FORWARD: &str = "No pool was opened, since addresses in use could be 
   3. Record what was allocated later, with 'ipamctl cluster recover FILE' (docs/guides/recover-from-files.md).
      Then run 'ipamctl cluster recover --end --kept-serving recorded'";
 
-const RECORD_FIRST: &str = "If a client got an address in the last two seconds, record it with 'ipamctl cluster recover FILE' before you open them, or it can be allocated again.";
+const RECORD_FIRST: &str = "If a client got an address in the last two seconds, it can be allocated again: first pass a table of name and cidr to 'ipamctl cluster recover --keep-closed'.";
 
 /// Succeeds if nothing after `complete_until` is missing. Asks the operator, unless there is an answer already.
 pub(super) async fn require_nothing_missing(

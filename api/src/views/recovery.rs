@@ -6,7 +6,8 @@ use ipam_types::recovery;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::scalar::{Cidr, Time};
+use super::events::EventRestore;
+use crate::scalar::{Cidr, Hex128, Time};
 
 /// The recovery state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -75,7 +76,13 @@ pub struct TenantRecovery {
     /// The first revision after the last restore, which identifies it. Absent if the cluster was never restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_revision: Option<u64>,
-    /// The hosts that have reported since then, by name. The role `node` sees only its own host.
+    /// The last restore. Absent before 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<EventRestore>,
+    /// The cluster's id, which a restore changes. Absent before 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<Hex128>,
+    /// The hosts that have reported since the last restore, by name. The role `node` sees only its own host.
     pub hosts: Vec<HostReport>,
     /// The hosts are being asked for their addresses, and new pods wait. Absent before state version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]

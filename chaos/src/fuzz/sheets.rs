@@ -6,7 +6,6 @@ use std::io::{Cursor, Write};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use ctl_import::OfflinePlan;
-use serde_json::{Map, Value};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
@@ -29,39 +28,44 @@ pub(super) fn fuzz_sheet(input: &[u8]) -> bool {
 pub(super) fn checked_plan(files: &InputFiles) -> Option<OfflinePlan> {
     let plan = OfflinePlan::of_file(&files.path("main"));
     let plan = plan.ok().filter(|it| !it.is_stopped)?;
-    let pools = blocks_by_name(&plan.pools);
+    let pools = blocks_by_name(plan.pools.iter().map(|it| {
+        (
+            it.name.as_str(),
+            it.cidr.as_ref().or(it.cidrs.first().map(|one| &one.cidr)),
+        )
+    }));
     for pool in &plan.pools {
-        if let Some(parent) = pool.get("parent").and_then(Value::as_str) {
+        if let Some(parent) = &pool.parent {
             assert!(
-                pools[parent].contains(block_of(pool)),
+                pools[parent.name.as_str()].contains(pools[pool.name.as_str()]),
                 "{pool:?} is in its parent"
             );
         }
     }
-    blocks_by_name(&plan.claims);
+    blocks_by_name(
+        plan.claims
+            .iter()
+            .map(|it| (it.name.as_deref().unwrap_or_default(), it.cidr.as_ref())),
+    );
     Some(plan)
 }
 
-fn blocks_by_name(requests: &[Map<String, Value>]) -> BTreeMap<&str, Prefix> {
+fn blocks_by_name<'a>(
+    requests: impl Iterator<Item = (&'a str, Option<&'a String>)>,
+) -> BTreeMap<&'a str, Prefix> {
     let mut blocks = BTreeMap::new();
-    for fields in requests {
-        let block = block_of(fields);
-        if let Some(name) = fields.get("name").and_then(Value::as_str) {
-            assert!(Name::new(name).is_ok(), "{name:?} is a valid name");
-            assert_eq!(
-                *blocks.entry(name).or_insert(block),
-                block,
-                "{name} has one block"
-            );
-        }
+    for (name, cidr) in requests {
+        let block = cidr
+            .and_then(|it| it.parse().ok())
+            .unwrap_or_else(|| panic!("{name} has no valid block"));
+        assert!(Name::new(name).is_ok(), "{name:?} is a valid name");
+        assert_eq!(
+            *blocks.entry(name).or_insert(block),
+            block,
+            "{name} has one block"
+        );
     }
     blocks
-}
-
-fn block_of(fields: &Map<String, Value>) -> Prefix {
-    let cidr = fields.get("cidr").or_else(|| fields.get("cidrs")?.get(0));
-    let block = cidr.and_then(|it| it.as_str()?.parse().ok());
-    block.unwrap_or_else(|| panic!("{fields:?} has no valid block"))
 }
 
 /// Packs the files after a first line `zip`, because hardly any mutation of an archive passes its checksums.

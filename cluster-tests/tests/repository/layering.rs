@@ -4,12 +4,23 @@
 //! unlisted modules are exempt, and so are references between a layer and the layers nested in it.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::fs;
+use std::path::Path;
 
 use crate::imports::{self, FollowedReExports, Imports};
-use crate::sources::{crate_directories, workspace_root};
+use crate::sources::{crate_directories, rust_files, workspace_root};
 
 /// A layer, and the earlier layers that it must not use either.
 type ModuleLayer = (&'static str, &'static [&'static str]);
+
+/// The layers of `ctl/import` that know the cluster.
+const IMPORT_CLUSTER_LAYERS: &[&str] = &[
+    "inventory",
+    "inventory::loader",
+    "inventory::support",
+    "plan",
+    "apply",
+];
 
 /// The layers of each crate.
 const LAYERS: &[(&str, &[ModuleLayer])] = &[
@@ -52,6 +63,32 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("views", &["parse", "validation", "json", "patch"]),
             ("requests", &[]),
             ("kube", &[]),
+        ],
+    ),
+    (
+        "ctl/import",
+        &[
+            ("text", &[]),
+            ("args", &[]),
+            ("scanner", &[]),
+            ("facts", &["scanner"]),
+            ("inventory", &["scanner"]),
+            ("inventory::loader", &["scanner"]),
+            ("inventory::support", &["scanner"]),
+            // The stages after the facts come first, so that they can know no format.
+            (
+                "plan",
+                &["scanner", "inventory::loader", "inventory::support"],
+            ),
+            ("apply", &["scanner"]),
+            ("grid", IMPORT_CLUSTER_LAYERS),
+            ("guess", IMPORT_CLUSTER_LAYERS),
+            ("read", IMPORT_CLUSTER_LAYERS),
+            (
+                "resolve",
+                &["inventory::loader", "inventory::support", "plan", "apply"],
+            ),
+            ("commands", &[]),
         ],
     ),
     (
@@ -115,6 +152,34 @@ fn layers_import_only_from_lower_layers() {
         }
     }
     assert!(forbidden.is_empty(), "forbidden imports: {forbidden:#?}");
+}
+
+#[test]
+fn the_importer_has_only_its_stages_and_plans_without_io() {
+    let source = workspace_root().join("ctl/import/src");
+    let (_, layers) = LAYERS
+        .iter()
+        .find(|(name, _)| *name == "ctl/import")
+        .expect("its layers");
+    for file in rust_files(&source) {
+        let module = file
+            .strip_prefix(&source)
+            .expect("a file of the crate")
+            .with_extension("");
+        assert!(
+            module == Path::new("lib") || layers.iter().any(|(layer, _)| module.starts_with(layer)),
+            "{} is in a stage",
+            module.display()
+        );
+        let text = fs::read_to_string(&file).expect("a source file");
+        for effect in ["async ", "client::", "std::fs", "output::note", "clock::"] {
+            assert!(
+                !module.starts_with("plan") || !text.contains(effect),
+                "{} has no {effect}",
+                module.display()
+            );
+        }
+    }
 }
 
 #[test]

@@ -24,6 +24,11 @@ pub const EDITABLE_MARKS: [&str; 3] = ["manager", "formerAddresses", "takenFrom"
 pub struct MarkSupport(OnceLock<bool>);
 
 impl MarkSupport {
+    /// Whether the cluster is known to have the fields, so that no request needs to be fitted.
+    pub fn is_confirmed(&self) -> bool {
+        self.0.get() == Some(&true)
+    }
+
     /// For an older cluster, removes the marks that it reads from text. It refuses the others, so none is lost silently.
     pub async fn fit_request(
         &self,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use api::fields::PoolRef;
 use clap::{Args, ValueEnum};
 use ctl_core::args::{DryRun, ListFilter, name, pair, pool_ref};
+use ctl_core::values::duration;
 use ctl_servers::names::parse_zone_name;
 use encoding_rs::Encoding;
 use ipam_types::name::Name;
@@ -51,7 +52,7 @@ pub enum ExportFormat {
 /// `import`
 #[derive(Debug, Args)]
 pub struct Import {
-    /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files, zone files, configurations of Kea or dhcpd; - for stdin
+    /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files, zone files, configurations of Kea, dhcpd, dnsmasq or Windows DHCP; - for stdin
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Read another IPAM system's data: the output of 'kubectl get ... -o json', or a host-local directory. 'text' reads the addresses of any file
@@ -78,6 +79,9 @@ pub struct Import {
     /// Text encoding, such as windows-1251 or gbk [default: UTF-8, else windows-1252]
     #[arg(long, value_parser = parse_encoding, value_name = "NAME")]
     pub encoding: Option<&'static Encoding>,
+    /// Grace period of the files' pools, such as 2h; changing an existing one needs --update
+    #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
+    pub grace: Option<u32>,
     /// Update existing claims that differ from their rows
     #[arg(long)]
     pub update: bool,
@@ -87,9 +91,6 @@ pub struct Import {
     /// Whether to change nothing.
     #[command(flatten)]
     pub dry_run: DryRun,
-    /// Whether a file that is not a table is read as with `--from text`.
-    #[arg(skip)]
-    pub accepts_text: bool,
 }
 
 /// `compare`
@@ -123,7 +124,7 @@ pub struct Compare {
 
 impl Compare {
     /// The dry run of an import that reads the same files.
-    pub fn as_import(&self) -> Import {
+    pub(crate) fn as_import(&self) -> Import {
         Import {
             files: self.files.clone(),
             from: self.from,
@@ -134,12 +135,30 @@ impl Compare {
             sheets: self.sheets.clone(),
             origins: Vec::new(),
             encoding: self.encoding,
+            grace: None,
             update: false,
             report: None,
             dry_run: DryRun { dry_run: true },
-            accepts_text: true,
         }
     }
+}
+
+/// What `cluster recover` does besides applying its files.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RecoverFlags {
+    /// `--release-unlisted`
+    pub release_unlisted: bool,
+    /// `--keep-closed`
+    pub keep_closed: bool,
+}
+
+/// The command for which files are read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Task {
+    #[default]
+    Import,
+    Compare,
+    Recover,
 }
 
 /// A value of `--origin`.

@@ -1,26 +1,47 @@
-//! The in-memory table that import uses for all formats that are not streamed, and the splitting of a file into such tables.
+//! The cells of a table, in memory.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use api::plural::counted;
 use ipam_types::prefix::Address;
 
-use crate::address::{AddressItem, AddressSpan};
-use crate::evidence::RowKind;
-use crate::headings::{self, ColumnMeaning, TableStart};
-use crate::input::table::{HEADING_SEARCH_ROWS, InputRow};
-use crate::scanner::{AddressToken, scan_address_tokens};
-use crate::skip_reason::SkipReason;
-use crate::step::RowRef;
-use crate::{address, native_format};
+use crate::facts::origin::SourceLine;
+use crate::facts::skip_reason::SkipReason;
+use crate::text::address::AddressSpan;
 
 /// The maximum number of rows in a sheet. Longer lists need ipamd's own headings.
 const ROWS_MAX: usize = 1_000_000;
 /// Ends a cell in [`ImportTable::text`].
 const END_OF_CELL: char = '\0';
-/// The heading of all cells above the headings, for `--column`.
-const TITLE_CELLS_HEADING: &str = "title";
+
+/// Rows among which the headings are looked for.
+pub(crate) const HEADING_SEARCH_ROWS: usize = 200;
+
+/// A row that is not blank.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct InputRow {
+    /// The line on which it starts, from 1.
+    pub(crate) line: u64,
+    /// Its cells. Unquoted cells are trimmed.
+    pub(crate) cells: Vec<String>,
+}
+
+impl InputRow {
+    /// The error if the row has non-empty cells beyond the last heading. Spreadsheets pad the header row, so such cells were
+    /// shifted by an unquoted delimiter.
+    pub(crate) fn extra_cells_error(&self, columns: usize) -> Option<String> {
+        let beyond = self.cells.get(columns..).unwrap_or_default();
+        let has_extra = beyond.iter().any(|cell| !cell.is_empty());
+        has_extra.then(|| {
+            format!(
+                "it has {}, and there are {}: text that contains the delimiter must be in quotes",
+                counted(self.cells.len(), "cell"),
+                counted(columns, "column")
+            )
+        })
+    }
+}
 
 /// The source of a table, where that affects how its rows are interpreted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,8 +77,8 @@ pub(crate) struct ImportTable {
     /// The file, with the sheet or list in it.
     pub(crate) file: Arc<str>,
     pub(crate) origin: TableSource,
-    /// What all rows are, if the reader knows that.
-    pub(crate) row_kind: Option<RowKind>,
+    /// The position of its file among the command's.
+    pub(crate) input: usize,
     pub(crate) headings: Vec<String>,
     /// The number of columns to its left in its sheet.
     pub(crate) first_column: usize,
@@ -74,7 +95,7 @@ impl ImportTable {
             file: Arc::clone(file),
             origin,
             headings: headings.iter().map(|one| one.as_ref().to_owned()).collect(),
-            row_kind: None,
+            input: 0,
             first_column: 0,
             text_rows: Vec::new(),
             text: String::new(),
@@ -110,68 +131,12 @@ impl ImportTable {
         }
     }
 
-    pub(crate) fn location(&self, row: usize) -> RowRef {
-        let mut location = RowRef::new(&self.file, self.rows[row].0);
+    pub(crate) fn location(&self, row: usize) -> SourceLine {
+        let mut location = SourceLine::new(&self.file, self.rows[row].0);
         if self.origin == TableSource::Objects {
             location.unit = "item";
         }
         location
-    }
-
-    /// Whether `headings` and the `next` row with addresses belong to another table: its addresses are in other columns.
-    fn is_followed_by_other_table(
-        &self,
-        headings: &[String],
-        next: Option<&[String]>,
-        is_after_gap: bool,
-    ) -> bool {
-        // Fewer cells right below headings are the titles of sections.
-        if self.len() == 0
-            && headings::count_non_empty_cells(headings)
-                < headings::count_non_empty_cells(&self.headings)
-        {
-            return false;
-        }
-        // A table without addresses may follow directly, if it repeats a heading.
-        let Some(next) = next else {
-            return headings
-                .iter()
-                .zip(&self.headings)
-                .any(|(new, old)| new == old && !old.is_empty());
-        };
-        let had_addresses = |column: usize| {
-            let mut rows = (0..self.len()).rev().take(HEADING_SEARCH_ROWS);
-            rows.any(|row| {
-                self.cells(row)
-                    .get(column)
-                    .is_some_and(|cell| headings::has_address_cell(&[cell]))
-            })
-        };
-        let mut cells = next.iter().enumerate();
-        let known = headings
-            .iter()
-            .filter_map(|cell| headings::known_heading_meaning(cell));
-        is_after_gap
-            && (known.count() > 1
-                || (headings.len() == next.len() && next.len() != self.headings.len())
-                || cells.any(|(column, cell)| {
-                    let is_address = headings::has_address_cell(&[cell]);
-                    (is_address || cell.parse::<u64>().is_ok())
-                        && is_address != had_addresses(column)
-                }))
-    }
-
-    /// Whether any heading has one of these words.
-    pub(crate) fn has_heading_with(&self, words: &str) -> bool {
-        let mut all = self.headings.iter();
-        all.any(|heading| headings::heading_has_any_word(heading, words))
-    }
-
-    /// Whether it is a routing table, whose networks are only destinations.
-    pub(crate) fn lists_routes(&self) -> bool {
-        self.origin == TableSource::Sheet
-            && self.has_heading_with("nexthop")
-            && self.has_heading_with("dest destination destino ziel zielnetz")
     }
 
     /// The heading of a column, or else its position.
@@ -186,19 +151,6 @@ impl ImportTable {
         format!("column {}", self.first_column + column + 1)
     }
 
-    /// The name by which `--column` refers to this column and to no other one of the table.
-    pub(crate) fn flag_name(&self, column: usize) -> String {
-        let heading = self.heading(column);
-        let same = self
-            .headings
-            .iter()
-            .filter(|it| !it.is_empty() && headings::is_same_heading(it, &heading));
-        if self.origin == TableSource::Sheet && same.count() > 1 {
-            return format!("{heading} ({})", self.position(column));
-        }
-        heading
-    }
-
     /// The positions of the columns that have cells but no heading.
     pub(crate) fn positions_without_heading(&self) -> impl Iterator<Item = String> {
         let rows: Vec<_> = (0..self.len().min(HEADING_SEARCH_ROWS))
@@ -211,179 +163,6 @@ impl ImportTable {
         (0..self.headings.len())
             .filter(move |at| self.headings[*at].is_empty() && is_filled(*at))
             .map(|at| self.position(at))
-    }
-}
-
-/// Divides rows into tables: a new one begins wherever headings appear. Infoblox has a row `header-KIND` for each kind of
-/// object, and that cell of every other row names its kind.
-pub(crate) fn split_into_tables(
-    file: &Arc<str>,
-    start: Option<TableStart>,
-    rows: impl Iterator<Item = io::Result<InputRow>>,
-    stated: &[(String, String)],
-) -> io::Result<Vec<ImportTable>> {
-    let mut grids = vec![ImportTable::new(
-        file,
-        TableSource::Title,
-        &[TITLE_CELLS_HEADING],
-    )];
-    let (mut kinds, mut kind_column) = (BTreeMap::new(), 0);
-    let (mut current, mut count, mut is_limited) = (0, 0, true);
-    let mut rows = RowLookahead {
-        rows,
-        buffered: VecDeque::new(),
-    };
-    let mut titles = ImportTable::new(file, TableSource::Sheet, &["Subnet", "Name"]);
-    let mut last_data_line = 0;
-    for index in 0.. {
-        let Some(InputRow { line, cells }) = rows.next()? else {
-            break;
-        };
-        let is_data = headings::has_address_cell(&cells);
-        let is_after_gap = last_data_line > 0 && line > last_data_line + 1;
-        if is_data {
-            last_data_line = line;
-        }
-        let is_header = |cell: &String| {
-            cell.get(..7)
-                .is_some_and(|it| it.eq_ignore_ascii_case("header-"))
-        };
-        let header = cells.iter().position(is_header).filter(|_| !is_data);
-        kind_column = header.unwrap_or(kind_column);
-        let first = cells
-            .get(kind_column)
-            .map(|cell| cell.trim().to_lowercase());
-        let first = first.unwrap_or_default();
-        let has_no_headings = start == Some(TableStart::Data(index));
-        if let Some(kind) = header.and(first.strip_prefix("header-")) {
-            current = grids.len();
-            kinds.insert(kind.to_owned(), current);
-            grids.push(ImportTable::new(
-                file,
-                TableSource::Infoblox(kind.to_owned()),
-                &cells,
-            ));
-            continue;
-        }
-        if current > 0 && cells == grids[current].headings {
-            continue;
-        }
-        if let Some(network) = rows.network_in_title(&cells, current == 0, stated)? {
-            titles.push(line, &network);
-            continue;
-        }
-        let may_be_headings = current > 0 && !is_data;
-        if has_no_headings {
-            current = grids.len();
-            grids.push(ImportTable::new(file, TableSource::Sheet, &[""]));
-        } else if (start == Some(TableStart::Headings(index)) && kinds.is_empty())
-            || (may_be_headings
-                && !kinds.contains_key(&first)
-                && headings::is_header_row(&cells, stated))
-            || (may_be_headings
-                && kinds.is_empty()
-                && headings::may_be_unknown_header_row(&cells)
-                && grids[current].is_followed_by_other_table(
-                    &cells,
-                    rows.peek_address_row()?,
-                    is_after_gap,
-                ))
-        {
-            current = grids.len();
-            is_limited = !native_format::has_native_headings(&cells);
-            grids.push(ImportTable::new(file, TableSource::Sheet, &cells));
-            continue;
-        }
-        if current == 0
-            && cells
-                .iter()
-                .all(|one| address::scan_for_addresses(one).items.is_empty())
-        {
-            continue;
-        }
-        let mut index = kinds.get(&first).copied().unwrap_or(current);
-        if matches!(&grids[index].origin, TableSource::Infoblox(kind) if *kind != first) {
-            // The headings of another kind would misread it.
-            index = 0;
-        }
-        let grid = &mut grids[index];
-        if grid.origin == TableSource::Title {
-            let width = grid.headings.len().max(cells.len());
-            grid.headings.resize(width, TITLE_CELLS_HEADING.to_owned());
-        } else if grid.headings.iter().all(String::is_empty) {
-            let width = grid.headings.len().max(cells.len());
-            grid.headings.resize(width, String::new());
-        }
-        grid.push(line, &cells);
-        count += usize::from(is_limited);
-        check_row_limit(count)?;
-    }
-    grids.push(titles);
-    grids.retain(|grid| grid.len() > 0);
-    Ok(grids)
-}
-
-/// Rows, with a look at the next one that has an address.
-struct RowLookahead<I> {
-    rows: I,
-    buffered: VecDeque<InputRow>,
-}
-
-impl<I: Iterator<Item = io::Result<InputRow>>> RowLookahead<I> {
-    fn next(&mut self) -> io::Result<Option<InputRow>> {
-        self.buffered
-            .pop_front()
-            .map(Ok)
-            .or_else(|| self.rows.next())
-            .transpose()
-    }
-
-    /// The network and its name, if a row is the title of the next table of hosts, as phpIPAM's `10.0.0.0/24 - Office` is.
-    /// The title of a whole sheet must have just that form: any other may name a network that is not meant as a pool.
-    fn network_in_title<'a>(
-        &mut self,
-        cells: &'a [String],
-        is_first: bool,
-        stated: &[(String, String)],
-    ) -> io::Result<Option<[&'a str; 2]>> {
-        let mut filled = cells.iter().filter(|cell| !cell.is_empty());
-        let (Some(title), None) = (filled.next(), filled.next()) else {
-            return Ok(None);
-        };
-        let [
-            AddressToken {
-                item: AddressItem::Network(_),
-                start,
-                end,
-            },
-        ] = scan_address_tokens(title)[..]
-        else {
-            return Ok(None);
-        };
-        let (before, after) = (&title[..start], &title[end..]);
-        let name =
-            if start == 0 { after } else { before }.trim_matches([' ', '-', '–', ':', '(', ')']);
-        self.peek_address_row()?;
-        let is_above_hosts = self.buffered.front().is_some_and(|InputRow { cells, .. }| {
-            let mut meanings = cells.iter().map(|it| headings::known_heading_meaning(it));
-            headings::is_header_row(cells, stated)
-                && meanings.any(|it| it == Some(ColumnMeaning::Address))
-        });
-        let is_meant = if is_first {
-            start == 0 && after.starts_with(" - ")
-        } else {
-            !name.is_empty()
-        };
-        Ok((is_above_hosts && is_meant).then_some([&title[start..end], name]))
-    }
-
-    /// The cells of the first row with an address among the next few.
-    fn peek_address_row(&mut self) -> io::Result<Option<&[String]>> {
-        for row in self.rows.by_ref().take(4 - self.buffered.len()) {
-            self.buffered.push_back(row?);
-        }
-        let mut rows = self.buffered.iter().map(|row| row.cells.as_slice());
-        Ok(rows.find(|cells| headings::has_address_cell(cells)))
     }
 }
 

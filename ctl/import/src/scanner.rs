@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ipam_types::prefix::{Address, Prefix};
 
-use crate::address::{AddressItem, AddressSpan, announces_move};
+use crate::text::address::{AddressItem, AddressSpan, announces_move};
 
 /// An item, and its bytes in a line.
 #[derive(Debug, Clone, Copy)]

@@ -48,7 +48,8 @@ pub(crate) enum ClusterCommand {
     /// If the backup lacks addresses, record them from any files that import reads, such as exports, tables, DHCP leases and Terraform states.
     #[command(
         mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
-        mut_arg("dry_run", |flag| flag.help("Show the differences without changing anything; a pool may still refuse a row")),
+        mut_arg("dry_run", |flag| flag.help("Show the differences without changing anything")),
+        mut_arg("grace", |flag| flag.hide(true)),
         mut_arg("update", |flag| flag.hide(true)),
         mut_arg("report", |flag| flag.hide(true))
     )]

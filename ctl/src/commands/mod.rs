@@ -11,12 +11,10 @@ mod change_log;
 mod claim;
 mod class;
 mod cluster;
-mod compare;
 mod config;
 mod edit;
 mod editor;
 mod history;
-mod inventory;
 mod kubeconfig;
 mod owner;
 mod plan;
@@ -118,7 +116,7 @@ pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
         Command::Plan(manifests) => apply::run_plan_command(&context, &manifests).await,
         Command::Export(export) => ctl_import::export(&context, &export).await,
         Command::Import(import) => ctl_import::import(&context, &import).await,
-        Command::Compare(asked) => compare::run_compare_command(&context, &asked).await,
+        Command::Compare(asked) => ctl_import::compare(&context, &asked).await,
         Command::Publish(asked) => ctl_publish::run(&context, &asked.config, asked.mode()).await,
         Command::Cluster(command) => {
             cluster::run_cluster_command(&context, &cli.global, command).await

@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::{LAN, check_transcript, shown, start};
 
-const BACKUP: &str = "cluster backup backup";
+pub(super) const BACKUP: &str = "cluster backup backup";
 const SERVER: &str =
     "claim create srv1 --cidr 10.3.0.10 --dns-name srv1.example.org --mac 02:00:00:00:00:01";
 const KEA_HEADINGS: &str = "address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn_rev,hostname,state,user_context\n";
 
-async fn restore(terminal: &mut IpamctlTerminal) -> Result<TestCluster> {
+pub(super) async fn restore(terminal: &mut IpamctlTerminal) -> Result<TestCluster> {
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
     Ok(restored)
@@ -28,7 +28,7 @@ fn kea_lease(address: &str, mac: u8, name: &str) -> String {
 }
 
 /// A lease file with hosts of `lan`, the last bytes of their MAC addresses, and their names.
-fn kea_leases(leases: &[(u8, u8, &str)]) -> String {
+pub(super) fn kea_leases(leases: &[(u8, u8, &str)]) -> String {
     let lines = leases.iter();
     let lines = lines.map(|(host, mac, name)| kea_lease(&format!("10.3.0.{host}"), *mac, name));
     KEA_HEADINGS.to_owned() + &lines.collect::<String>()
@@ -299,7 +299,7 @@ async fn older_terraform_state_replaces_no_newer_claim() -> Result<()> {
     )
 }
 
-/// Whatever the sightings are, the backup's claims stay as they are. A pool opens exactly if no MAC address differs.
+/// Whatever the sightings are, the backup's claims stay as they are. A pool opens only if they show all of those.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_sightings_change_no_claim_and_leave_no_address_free() -> Result<()> {
     let cases: u8 = cluster_tests::quick_or_full(12, 40);
@@ -349,11 +349,12 @@ async fn random_sightings_change_no_claim_and_leave_no_address_free() -> Result<
         }
         files.shuffle(&mut random);
         let output = terminal.run("t", &format!("cluster recover {}", files.join(" ")))?;
+        let is_seen = |host: u8| seen.contains_key(&format!("10.3.{case}.{host}"));
         let report = format!("case {case}: {seen:#?}\n{}{}", output.stdout, output.stderr);
         assert_eq!(output.code, if is_conflict { 5 } else { 0 }, "{report}");
         assert_eq!(
             report.contains(&format!("pool p{case} opened")),
-            !is_conflict,
+            !is_conflict && is_seen(3) && is_seen(6) && (is_seen(4) || is_seen(5)),
             "{report}"
         );
         for address in seen.keys() {

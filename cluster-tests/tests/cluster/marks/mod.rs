@@ -1,13 +1,16 @@
 //! `ipamctl` with DHCP ranges, routers, managers and the other marks of state version 6.
 
+mod dry_run;
 mod evidence;
 mod files;
 mod flags;
 mod leasable;
+mod merged_evidence;
 mod node_cidrs;
 mod past;
 mod recovery;
 mod released;
+mod stamps;
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;

@@ -65,12 +65,11 @@ pub(super) async fn run_cluster_command(
             keep_closed,
             ..
         } => {
-            let options = recover::RecoverArguments {
-                import: *import,
+            let flags = ctl_import::RecoverFlags {
                 release_unlisted,
                 keep_closed,
             };
-            recover::run_recover_command(context, &options).await
+            ctl_import::recover(context, &import, flags).await
         }
         ClusterCommand::Promote { id, dry_run } => {
             let cluster = context.writer(dry_run).member_promote(id).await?.body;

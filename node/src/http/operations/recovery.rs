@@ -4,6 +4,7 @@ use allocator::command::Command;
 use api::problem::Viewer;
 use api::requests::RecoveryReport;
 use api::requests::query::{Mutation, Reading};
+use api::scalar::Hex128;
 use api::views::{HostReport, Recovery, TenantRecovery};
 use hyper::StatusCode;
 
@@ -43,6 +44,8 @@ pub(super) async fn tenant_recovery_show(server: &Server, call: ApiRequest) -> H
         Ok(TenantRecovery {
             active: state.is_recovering(),
             restore_revision: state.restores().last().map(|restore| restore.revision),
+            restore: state.restores().last().map(Into::into),
+            cluster_id: state.cluster_id().map(Hex128),
             hosts: hosts.map(|(node, one)| HostReport::of(node, one)).collect(),
             roll_call: (state.version() >= 6).then(|| state.has_roll_call(&tenant)),
             waiting_for: awaited.iter().map(ToString::to_string).collect(),

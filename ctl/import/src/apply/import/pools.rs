@@ -1,0 +1,174 @@
+//! Creates the classes and pools of an import.
+
+use api::problem::Code;
+use api::requests::{Batch, ClassCreate, PoolCreate};
+use api::views::Pool;
+use client::Answer;
+use ctl_core::failure::CliError;
+use ctl_core::pool_notes::next_hop_warning;
+use ipam_types::name::Name;
+use serde_json::{Value, json};
+
+use super::exported_pool;
+use super::report::RowOutcome;
+use super::run::ImportRun;
+use crate::plan::step::RowRef;
+
+impl ImportRun<'_> {
+    pub(super) async fn create_class(
+        &mut self,
+        location: &RowRef,
+        class: &ClassCreate,
+    ) -> Result<(), CliError> {
+        match self.client.class_create(self.tenant, class).await {
+            Ok(answer) if answer.is_new() => {}
+            Ok(_) => {
+                self.report.record_outcome(location, RowOutcome::Unchanged);
+                return Ok(());
+            }
+            Err(client::Error::Refused(_)) if self.is_dry_run_class(class.parent.as_ref()) => {}
+            Err(client::Error::Refused(problem)) => {
+                return self.record_refused_row(location, &problem);
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.report.record_outcome(location, RowOutcome::Created);
+        if self.import.dry_run.dry_run {
+            self.print_dry_run_row(location, &format!("would be class {}", class.name));
+            self.dry_run_classes.insert(class.name.clone());
+        }
+        Ok(())
+    }
+
+    /// Whether the class exists only in a dry run.
+    pub(super) fn is_dry_run_class(&self, class: Option<&String>) -> bool {
+        class.is_some_and(|class| self.dry_run_classes.contains(class))
+    }
+
+    pub(super) async fn create_pool(
+        &mut self,
+        location: &RowRef,
+        pool: &PoolCreate,
+    ) -> Result<(), CliError> {
+        let is_dry = self.import.dry_run.dry_run;
+        let has_dry_run_parent = pool
+            .parent
+            .as_ref()
+            .is_some_and(|parent| self.dry_run_pools.contains(&parent.name));
+        let is_exact =
+            pool.resolved_cidrs.is_empty() || self.support.cluster_accepts_exports().await?;
+        if let (false, Some(parent)) = (is_exact && !pool.resolved_cidrs.is_empty(), &pool.parent) {
+            self.undrain_pool_temporarily(&parent.to_string()).await?;
+        }
+        let mut answer = self.send_pool_create(pool, is_exact).await;
+        if let Err(client::Error::Refused(problem)) = &answer {
+            let blocks = pool.cidrs.iter().map(|one| &one.cidr).chain(&pool.cidr);
+            let operations = self
+                .releases_for_blocking_reservations(problem, &location.pool, blocks)
+                .await?;
+            if !operations.is_empty() {
+                let batch = Batch {
+                    atomic: true,
+                    operations,
+                };
+                self.client.batch_apply(self.tenant, &batch).await?;
+                answer = self.send_pool_create(pool, is_exact).await;
+            }
+        }
+        if !is_dry {
+            self.loader.invalidate();
+        }
+        match answer {
+            Ok(answer) if answer.is_new() => {
+                if let (None, Some(gateway), [_, ..]) =
+                    (&pool.gateway, &answer.body.gateway, &*location.networks)
+                {
+                    let (at, reason) =
+                        (location.at(), "as in resolvedCidrs, instead of inheriting");
+                    self.print_note(&format!(
+                        "{at}: {} gets gateway {gateway}, {reason}",
+                        pool.name
+                    ));
+                }
+                if let Some(warning) = next_hop_warning(&answer.body) {
+                    self.print_note(&warning);
+                }
+                self.draining
+                    .extend((pool.drain && !is_dry).then_some(answer.body.name));
+            }
+            Ok(_) => {
+                self.report.record_outcome(location, RowOutcome::Unchanged);
+                return Ok(());
+            }
+            Err(client::Error::Refused(problem))
+                if has_dry_run_parent && problem.known_code() == Some(Code::PoolNotFound) => {}
+            Err(client::Error::Refused(problem))
+                if self.is_dry_run_class(pool.carved_for.as_ref())
+                    && problem.known_code() == Some(Code::ClassNotFound) => {}
+            Err(client::Error::Refused(problem)) => {
+                // Its claims go to the pool around it.
+                self.loader.pools.remove_pending_pool(&pool.name);
+                if !location.origin.is_implied {
+                    return self.record_refused_row(location, &problem);
+                }
+                // Its hosts go to the pool around it, or are refused themselves.
+                self.print_note(&format!(
+                    "{}: pool {} is not created: {}",
+                    location.at(),
+                    pool.name,
+                    problem.detail
+                ));
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.report.record_outcome(location, RowOutcome::Created);
+        self.report.implied_counts.0 += u64::from(location.origin.is_implied);
+        if is_dry {
+            let blocks = pool.cidrs.iter().map(|one| one.cidr.as_str());
+            let blocks: Vec<&str> = blocks.chain(pool.cidr.as_deref()).collect();
+            self.print_dry_run_row(
+                location,
+                &format!("{} would be pool {}", blocks.join(" "), pool.name),
+            );
+            self.dry_run_pools.insert(pool.name.clone());
+        }
+        Ok(())
+    }
+
+    async fn send_pool_create(
+        &self,
+        pool: &PoolCreate,
+        is_exact: bool,
+    ) -> Result<Answer<Pool>, client::Error> {
+        if is_exact {
+            self.client.pool_create(self.tenant, pool).await
+        } else {
+            exported_pool::create_exported_pool(&self.client, self.tenant, pool).await
+        }
+    }
+
+    /// Lets a draining pool that this run has created accept a row that is not from an export, until the run ends.
+    pub(super) async fn undrain_pool_temporarily(&mut self, pool: &str) -> Result<(), CliError> {
+        if let Some(index) = self.draining.iter().position(|name| name.as_str() == pool) {
+            let name = self.draining.swap_remove(index);
+            self.set_drain(&name, &json!({ "drain": false })).await?;
+            self.pools_to_drain.push(name);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn restore_pool_draining(&mut self) -> Result<(), CliError> {
+        for pool in std::mem::take(&mut self.pools_to_drain) {
+            self.set_drain(&pool, &json!({ "drain": true })).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_drain(&self, pool: &Name, patch: &Value) -> Result<(), CliError> {
+        self.client
+            .pool_edit(self.tenant, pool, patch, None)
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,219 @@
+//! Applies the plan of a recovery, to the cluster or in a dry run.
+//!
+//! 1. No unlisted claim is released unless every row was applied.
+//! 2. A run can be repeated, also after an interruption.
+
+mod batches;
+pub(crate) mod rehearsal;
+pub(crate) mod target;
+pub(crate) mod tenant;
+
+use std::mem::take;
+
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
+use api::requests::{ClaimCreate, PoolCreate};
+use client::Client;
+use ctl_core::failure::CliError;
+use ctl_core::output;
+use ipam_types::legacy::{CLAIM_KEYS, declared_claim_manager};
+use ipam_types::name::Name;
+
+use self::target::Target;
+use crate::plan::recovery::differences::RecoveryDiff;
+use crate::plan::recovery::outdated::networks;
+use crate::plan::recovery::policy::Refusal;
+use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
+
+/// A refusal turns its line into a conflict, and so does an address of the evidence that ends up free. `client` only reads.
+pub(crate) async fn apply_recovery(
+    target: &mut impl Target,
+    client: &Client,
+    tenant: &Name,
+    plan: &mut RecoveryDiff<'_>,
+) -> Result<(), CliError> {
+    // A pool cannot be replaced once a claim was recovered in it.
+    if !plan.has_replaceable_pool {
+        recover_pools(target, client, tenant, plan).await?;
+        recover_claims(target, client, tenant, plan).await?;
+    }
+    target.release_claims(&plan.report_unlisted()).await?;
+    if plan.failed_count() == 0 {
+        if plan.flags.release_unlisted {
+            target.reclaim_unlisted(plan).await?;
+        }
+        plan.lines
+            .extend(target.check_result(&plan.evidence).await?);
+    }
+    Ok(())
+}
+
+async fn recover_pools(
+    target: &mut impl Target,
+    client: &Client,
+    tenant: &Name,
+    plan: &mut RecoveryDiff<'_>,
+) -> Result<(), CliError> {
+    for pool in &plan.replaced_pools {
+        target.delete_pool(pool).await?;
+        output::note(&format!(
+            "pool {} of the backup is replaced with the pools of the export",
+            pool.name
+        ));
+    }
+    target.release_claims(&plan.pool_blockers).await?;
+    for (line, pool, patch) in &plan.early_edits {
+        refuse(&mut plan.lines[*line], target.edit_pool(pool, patch).await?);
+    }
+    for (line, pool) in &plan.pools {
+        // A Terraform state has a pool's gateways, but not the rules that it inherits. So they are stated only if they must be.
+        let derived = PoolCreate {
+            resolved_cidrs: Vec::new(),
+            ..pool.clone()
+        };
+        let is_derived = plan.terraform_pools.contains(&pool.name)
+            && (client.with_dry_run().pool_recover(tenant, &derived).await)
+                .is_ok_and(|it| networks(&it.body.status.cidrs) == networks(&pool.resolved_cidrs));
+        refuse(
+            &mut plan.lines[*line],
+            target
+                .create_pool(if is_derived { &derived } else { pool })
+                .await?,
+        );
+    }
+    for (line, pool, patch) in &plan.edits {
+        refuse(&mut plan.lines[*line], target.edit_pool(pool, patch).await?);
+    }
+    // The edits have turned the backup's next hops into former gateways, also in the pools that inherit routes.
+    if !plan.exact_pools.is_empty() && plan.conflict_count() == 0 {
+        target.restore_reserved(&plan.exact_pools).await?;
+    }
+    Ok(())
+}
+
+async fn recover_claims(
+    target: &mut impl Target,
+    client: &Client,
+    tenant: &Name,
+    plan: &mut RecoveryDiff<'_>,
+) -> Result<(), CliError> {
+    let confirmations = take(&mut plan.confirmations);
+    for (claim, outcome) in confirmations
+        .iter()
+        .zip(target.create_claims(&confirmations).await?)
+    {
+        if let Err(refusal) = outcome {
+            plan.unchanged -= 1;
+            plan.record_conflict(claim, refusal.detail);
+        }
+    }
+    let (planned, mut claims) = (take(&mut plan.claims), Vec::new());
+    for wanted in &planned {
+        let mut claim = ClaimCreate {
+            recovery: true,
+            ..wanted.claim.clone()
+        };
+        if wanted.is_successor {
+            inherit_claim_fields(client, tenant, &mut claim).await?;
+            if wanted.is_export {
+                claim.ttl_seconds = wanted.claim.ttl_seconds;
+            }
+        }
+        claims.push(claim);
+    }
+    target.release_claims(&plan.blockers).await?;
+    let mut outcomes = target.create_claims(&claims).await?;
+    // A host that the files list at a reserved address must not stay leasable, nor be freed with a former range.
+    let placed = outcomes.iter().enumerate().filter_map(|(at, outcome)| {
+        Some((
+            at,
+            planned[at].with_placement(&claims[at], outcome.as_ref().err()?)?,
+        ))
+    });
+    let (indexes, placed): (Vec<_>, Vec<_>) = placed.unzip();
+    for (at, retried) in indexes
+        .into_iter()
+        .zip(target.create_claims(&placed).await?.into_iter().zip(placed))
+    {
+        (outcomes[at], claims[at]) = retried;
+    }
+    for ((wanted, claim), outcome) in planned.iter().zip(claims).zip(outcomes) {
+        let line = &mut plan.lines[wanted.line];
+        match outcome {
+            Err(refusal) if wanted.is_met_by(&refusal) => {
+                "reserved already".clone_into(&mut line.detail);
+            }
+            Err(refusal) => refuse(line, Some(refusal)),
+            Ok(pool) => {
+                if line.detail.is_empty() && (claim.router || claim.in_dhcp_range) {
+                    line.detail = format!(
+                        "as {}",
+                        if claim.router {
+                            "Router"
+                        } else {
+                            "InDhcpRange"
+                        }
+                    );
+                }
+                plan.cover_pool(&wanted.location.origin, &wanted.claim, &pool);
+                plan.lines[wanted.line].pool = pool;
+            }
+        }
+    }
+    plan.claims = planned;
+    Ok(())
+}
+
+fn refuse(line: &mut RecoveryReportRow, refusal: Option<Refusal>) {
+    if let Some(refusal) = refusal {
+        (line.change, line.detail) = (RecoveryChange::Conflict, refusal.detail);
+    }
+}
+
+/// Fills in what the row leaves open from the cluster's claim of the same name.
+async fn inherit_claim_fields(
+    client: &Client,
+    tenant: &Name,
+    claim: &mut ClaimCreate,
+) -> Result<(), CliError> {
+    let Some(Ok(name)) = claim.name.as_deref().map(Name::new) else {
+        return Ok(());
+    };
+    let before = match client.claim_show(tenant, &name).await {
+        Ok(answer) => answer.body,
+        Err(client::Error::Refused(problem)) if problem.status == 404 => return Ok(()),
+        Err(error) => return Err(error.into()),
+    };
+    claim.ttl_seconds = claim.ttl_seconds.or(before.ttl_seconds);
+    claim.grace_seconds = claim.grace_seconds.or(before.grace_seconds);
+    claim.reclaim_policy = claim.reclaim_policy.or(before.reclaim_policy);
+    for (stated, mut inherited, keys) in [
+        (&mut claim.labels, before.labels, CLAIM_KEYS.labels),
+        (
+            &mut claim.annotations,
+            before.annotations,
+            CLAIM_KEYS.annotations,
+        ),
+    ] {
+        let is_host_label = |key: &String| [DNS_NAME_LABEL, MAC_LABEL].contains(&key.as_str());
+        inherited.0.retain(|key, _| {
+            stated.0.keys().all(is_host_label)
+                || is_host_label(key)
+                || keys.iter().any(|(kept, _)| kept == key)
+        });
+        inherited.0.append(&mut stated.0);
+        *stated = inherited;
+    }
+    // The field needs state version 6, so it is not sent if the name or a key declares the manager.
+    let declared = declared_claim_manager(
+        name.as_str(),
+        |key| claim.labels.0.contains_key(key),
+        |key| claim.annotations.0.contains_key(key),
+    );
+    if claim.manager.is_none() && declared.is_none() {
+        claim.manager = before.status.manager;
+    }
+    if claim.description.is_empty() {
+        claim.description = before.description;
+    }
+    Ok(())
+}

@@ -1,0 +1,234 @@
+//! `ipamctl export`: streams claims, allocations, pools or classes to stdout as CSV or JSON Lines.
+
+use std::io::{self, IsTerminal, Write};
+
+use api::plural::counted;
+use api::scalar::{Hex128, Time};
+use api::views::{Claim, List};
+use client::{Answer, Error, Filter, Pager};
+use ctl_core::args::Format;
+use ctl_core::context::Context;
+use ctl_core::failure::CliError;
+use ctl_core::progress::Progress;
+use ctl_core::{clock, output};
+use ipam_types::name::Name;
+use serde::Serialize;
+use serde_json::Value;
+use tokio::sync::mpsc::{Sender, channel};
+use tokio::task::spawn_blocking;
+
+use super::export_claims::OtherTenantUsage;
+use crate::args::{Export, ExportFormat, Exported};
+use crate::facts::origin::ExportStamp;
+use crate::text::columns::{
+    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, EXPORT_STAMP, EXPORTED_FROM, POOL_COLUMNS,
+    append_csv_row, format_csv_row,
+};
+
+/// The rows of one page, which the writer's thread serializes.
+type ExportPage = (
+    Option<ExportStamp>,
+    Box<dyn Iterator<Item = serde_json::Result<Value>> + Send>,
+);
+
+/// Writes the list to stdout.
+pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
+    let format = match (export.format, context.output.format()) {
+        (Some(format), _) => format,
+        (None, Format::Table) if export.what == Exported::Classes => ExportFormat::Json,
+        (None, Format::Json) => ExportFormat::Json,
+        (None, Format::Table) => ExportFormat::Csv,
+        (None, Format::Wide | Format::Yaml | Format::Name) => {
+            let reason = "an export is CSV or JSON: --format csv, --format json or -o json";
+            return Err(CliError::Usage(reason.to_owned()));
+        }
+    };
+    let (kind, columns) = match export.what {
+        Exported::Claims => ("Claim", CLAIM_COLUMNS),
+        Exported::Allocations => ("Allocation", ALLOCATION_COLUMNS),
+        Exported::Pools => ("Pool", POOL_COLUMNS),
+        Exported::Classes if format == ExportFormat::Csv => {
+            return Err(CliError::Usage(
+                "classes are exported only as JSON".to_owned(),
+            ));
+        }
+        Exported::Classes => ("Class", &[][..]),
+    };
+    // Classes hold no addresses, so a recovery does not read them.
+    let origin = Some(context.tenant()?.clone()).filter(|_| export.what != Exported::Classes);
+    let time = Time(clock::now_ms());
+    let cluster = match context.client.tenant_recovery_show(context.tenant()?).await {
+        Ok(answer) => answer.body.cluster_id,
+        // A node of 0.1.0 lacks the route. The list reports any other cause.
+        Err(Error::Refused(problem)) if matches!(problem.status, 403 | 404) => None,
+        Err(error) => return Err(error.into()),
+    };
+    // Rows that scroll past are progress enough.
+    let progress = if io::stdout().is_terminal() {
+        Progress::none()
+    } else {
+        Progress::spinner()
+    };
+    // A thread writes one page while the next is requested.
+    let (to, mut pages) = channel::<ExportPage>(1);
+    let writer = spawn_blocking(move || {
+        write_export_pages(format, kind, columns, origin.as_ref(), || {
+            pages.blocking_recv()
+        })
+    });
+    let mut sink = ExportPageSender {
+        to,
+        progress: &progress,
+        rows: 0,
+        cluster,
+        time,
+        revision: None,
+    };
+    let read = sink.export_all(context, export).await;
+    let rows = sink.rows;
+    drop(sink);
+    let written = writer.await.unwrap_or_else(|error| Err(error.into()));
+    progress.end();
+    match written {
+        Ok(()) => read?,
+        // The reader closed the pipe.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+        Err(source) => {
+            let what = "cannot write to stdout".to_owned();
+            return Err(CliError::Local { what, source });
+        }
+    }
+    output::note(&counted(rows, "row"));
+    Ok(())
+}
+
+/// Passes pages to the writer.
+struct ExportPageSender<'a> {
+    to: Sender<ExportPage>,
+    progress: &'a Progress,
+    rows: usize,
+    cluster: Option<Hex128>,
+    time: Time,
+    /// That of the first page. The others may be newer.
+    revision: Option<u64>,
+}
+
+impl ExportPageSender<'_> {
+    async fn export_all(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
+        self.export_rows(context, export).await?;
+        // To a list, a pool that does not exist is a filter that matches nothing.
+        if let (0, Some(pool)) = (self.rows, &export.pool) {
+            context.client.pool_show(context.tenant()?, pool).await?;
+        }
+        // An export without rows still has its headings.
+        self.send(Vec::<Value>::new()).await;
+        Ok(())
+    }
+
+    async fn export_rows(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
+        let (client, tenant) = (&context.client, context.tenant()?);
+        let by_pool = [("pool", export.pool.as_ref().map(Name::to_string))];
+        let filter = export.narrow.filter(by_pool);
+        match export.what {
+            Exported::Allocations => {
+                self.send_all_pages(filter, async |it| client.allocation_list(tenant, it).await)
+                    .await
+            }
+            Exported::Pools => {
+                self.send_all_pages(filter, async |it| client.pool_list(tenant, it).await)
+                    .await
+            }
+            Exported::Classes => {
+                self.send_all_pages(filter, async |it| client.class_list(tenant, it).await)
+                    .await
+            }
+            Exported::Claims => {
+                let mut others = OtherTenantUsage::default();
+                for filter in [filter.clone(), filter.by("phase", "Released")] {
+                    let page = async |filter: &Filter| {
+                        let answer: Answer<List<Claim>> = client.claim_list(tenant, filter).await?;
+                        others.count_own_claims(&answer.body.items);
+                        Ok(answer)
+                    };
+                    self.send_all_pages(filter, page).await?;
+                }
+                if !self.to.is_closed() {
+                    let rows = others
+                        .export_as_reservations(client, tenant, export)
+                        .await?;
+                    if !rows.is_empty() {
+                        self.send(rows).await;
+                    }
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn send_all_pages<T: Serialize + Send + 'static>(
+        &mut self,
+        filter: Filter,
+        mut page: impl AsyncFnMut(&Filter) -> Result<Answer<List<T>>, Error>,
+    ) -> Result<(), CliError> {
+        let mut pager = Pager::new(filter);
+        while !self.to.is_closed()
+            && let Some(list) = pager.next(|it| page(it)).await?
+        {
+            self.revision.get_or_insert(list.revision);
+            if !list.items.is_empty() {
+                self.send(list.items).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn send<T: Serialize + Send + 'static>(&mut self, items: Vec<T>) {
+        self.rows += items.len();
+        let stamp = self.revision.map(|revision| ExportStamp {
+            cluster: self.cluster,
+            revision,
+            time: self.time,
+        });
+        // The writer reports why it has ended.
+        self.to
+            .send((stamp, Box::new(items.into_iter().map(serde_json::to_value))))
+            .await
+            .ok();
+        self.progress.set_status(counted(self.rows, "row"));
+    }
+}
+
+fn write_export_pages(
+    format: ExportFormat,
+    kind: &str,
+    columns: &[CsvColumn],
+    origin: Option<&Name>,
+    mut next: impl FnMut() -> Option<ExportPage>,
+) -> io::Result<()> {
+    let mut text = String::new();
+    if format == ExportFormat::Csv {
+        text = format_csv_row(columns.iter().map(|(title, _)| title));
+    }
+    while let Some((stamp, page)) = next() {
+        let stamp = serde_json::to_value(stamp)?;
+        for document in page {
+            let mut document = document?;
+            if let Some(tenant) = origin {
+                document["status"][EXPORTED_FROM] = tenant.as_str().into();
+                document["status"][EXPORT_STAMP] = stamp.clone();
+            }
+            if format == ExportFormat::Csv {
+                append_csv_row(&mut text, columns, &document);
+            } else {
+                document["kind"] = kind.into();
+                text += &serde_json::to_string(&document)?;
+                text.push('\n');
+            }
+        }
+        let mut stdout = io::stdout().lock();
+        stdout.write_all(text.as_bytes())?;
+        stdout.flush()?;
+        text.clear();
+    }
+    Ok(())
+}

@@ -1,0 +1,185 @@
+//! Runs the first stages for all commands: reads the files, resolves their tables, and yields the facts.
+
+use api::plural::counted;
+use ctl_core::context::Context;
+use ctl_core::failure::CliError;
+use ctl_core::progress::Progress;
+use ipam_types::name::Name;
+
+use super::slices::SlicePlacer;
+use super::tables::{TableCheck, resolve_tables};
+use crate::args::{Import, Task};
+use crate::facts::origin::SourceLine;
+use crate::facts::servers::ServerFacts;
+use crate::facts::{Fact, Item};
+use crate::inventory::loader::Loader;
+use crate::inventory::pools::ImportPoolIndex;
+use crate::read::files::{ImportInputs, StreamedFileQueue};
+use crate::read::parsed_row::ParsedRow;
+use crate::resolve::ImportTables;
+
+/// Rows between two updates of the progress.
+const PROGRESS_INTERVAL_ROWS: usize = 500;
+
+/// The content of a command's files.
+pub(super) struct Input {
+    /// The notes, the networks of the tables, and the rows before the first claim of each streamed file.
+    pub(super) head: Vec<Item>,
+    pub(super) servers: ServerFacts,
+    /// Addresses that cells mention as used, and that are allocated already. They need no step.
+    pub(super) held_mentions: Vec<Fact>,
+    /// The pools, with those that the networks of the tables will get.
+    pub(super) planned: ImportPoolIndex,
+    pub(super) rows: Rows,
+    pub(super) progress: Progress,
+}
+
+/// The other rows: first those that are streamed, then those of the tables.
+pub(super) struct Rows {
+    tenant: Name,
+    streams: StreamedFileQueue,
+    pub(super) tables: ImportTables,
+    /// The rows so far. Those of the tables have the first numbers, and the servers' subnets the next.
+    pub(super) count: usize,
+}
+
+impl Input {
+    /// # Errors
+    /// A file cannot be read, or a table has addresses that would stay free.
+    pub(super) async fn resolve<'a>(
+        context: &'a Context,
+        import: &'a Import,
+        task: Task,
+        files: ImportInputs,
+        loader: &mut Loader<'a>,
+    ) -> Result<Self, CliError> {
+        let (tenant, mut servers) = (context.tenant()?, files.tables.servers);
+        let tables = ImportTables::new(files.tables.grids, &import.columns, &import.space, task)?;
+        let count = tables.row_count() + servers.subnets.len();
+        let mut rows = Rows {
+            tenant: tenant.clone(),
+            streams: files.streams,
+            tables,
+            count,
+        };
+        let mut leading = SlicePlacer {
+            context,
+            tenant,
+            import,
+            loader,
+        }
+        .expand_slices(files.leading_rows)
+        .await?;
+        leading.extend(rows.tables.parse_native_pool_rows(tenant));
+        let mut head: Vec<Item> = files.notes.into_iter().map(Item::Note).collect();
+        head.extend(
+            leading
+                .into_iter()
+                .map(|(source, parsed)| rows.number(source, parsed)),
+        );
+        if !servers.is_empty() {
+            complete_subnets(
+                &mut servers,
+                loader.load(&import.space).await?,
+                &import.space,
+                task,
+            )?;
+            loader.load_forced_pool().await?;
+        }
+        let (mut planned, mut held_mentions) = (ImportPoolIndex::default(), Vec::new());
+        let scanned = &files.tables.scanned;
+        if rows.tables.row_count() > 0 || scanned.iter().any(|it| !it.found.is_empty()) {
+            for space in rows.tables.spaces() {
+                loader.load(space).await?;
+            }
+            for fact in head.iter().filter_map(Item::fact) {
+                loader.load_for(fact).await?;
+            }
+            loader.load_forced_pool().await?;
+            planned = resolve_tables(
+                &mut rows.tables,
+                &mut head,
+                &servers,
+                loader.pools.clone(),
+                &import.space,
+            );
+            let check = TableCheck {
+                import,
+                task,
+                loader,
+                progress: &files.progress,
+                tables: &mut rows.tables,
+                pools: &mut planned,
+            };
+            held_mentions = check
+                .run(scanned, &mut head)
+                .await
+                .inspect_err(|_| files.progress.end())?;
+        }
+        Ok(Self {
+            head,
+            servers,
+            held_mentions,
+            planned,
+            rows,
+            progress: files.progress,
+        })
+    }
+}
+
+impl Rows {
+    pub(super) async fn next_streamed(
+        &mut self,
+        progress: &Progress,
+    ) -> Result<Option<Item>, CliError> {
+        show_progress(progress, self.count - self.tables.row_count());
+        let next = self.streams.next().await?;
+        Ok(next.map(|(source, parsed)| self.number(source, parsed)))
+    }
+
+    pub(super) fn of_table_row(
+        &self,
+        row: usize,
+        pools: &ImportPoolIndex,
+        progress: &Progress,
+    ) -> Vec<Item> {
+        show_progress(progress, self.count - self.tables.row_count() + row);
+        self.tables.row_items(row, pools, &self.tenant)
+    }
+
+    fn number(&mut self, mut source: SourceLine, parsed: ParsedRow) -> Item {
+        source.row = self.count;
+        self.count += usize::from(!matches!(parsed, ParsedRow::Remark(_)));
+        parsed.into_item(source, &self.tenant)
+    }
+}
+
+/// Gives a subnet whose file states no mask that of its pool.
+fn complete_subnets(
+    servers: &mut ServerFacts,
+    pools: &ImportPoolIndex,
+    space: &Name,
+    task: Task,
+) -> Result<(), CliError> {
+    for subnet in servers.subnets.iter_mut().filter(|it| !it.has_mask) {
+        let pool = pools.innermost_pool_containing(space, subnet.prefix);
+        // A pool with children is no subnet.
+        match pool.filter(|(block, _)| pools.pools_within(space, *block).count() == 1) {
+            Some((block, _)) => subnet.prefix = block,
+            None if task == Task::Compare => {}
+            None => {
+                return Err(CliError::File(format!(
+                    "{}: the range has no netmask, and its subnet has no pool. Add the netmask to that line, or create the pool first. Nothing was changed",
+                    subnet.at
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn show_progress(progress: &Progress, rows: usize) {
+    if rows % PROGRESS_INTERVAL_ROWS == 1 {
+        progress.set_status(counted(rows, "row"));
+    }
+}

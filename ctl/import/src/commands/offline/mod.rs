@@ -1,0 +1,145 @@
+//! Plans the import of a file without a cluster, for fuzzing and tests.
+
+use std::path::Path;
+
+use api::fields::PoolRef;
+use api::requests::{ClaimCreate, PoolCreate};
+use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+
+use super::tables::resolve_tables;
+use crate::args::Task;
+use crate::facts::Item;
+use crate::facts::server_hosts::merge_hosts;
+use crate::inventory::pools::ImportPoolIndex;
+use crate::plan::import::plan_import;
+use crate::plan::options::PlanOptions;
+use crate::plan::server_hosts::{HostPlanner, HostStep, SpaceContent};
+use crate::plan::step::ImportStep;
+use crate::read::open::read_import_file;
+use crate::read::text_file::{FreeTextMode, ReadOptions};
+use crate::resolve::ImportTables;
+
+/// What a file asks of an empty tenant.
+#[derive(Debug, Default, PartialEq)]
+pub struct OfflinePlan {
+    /// The pools whose names and places the import has chosen.
+    pub pools: Vec<PoolCreate>,
+    /// The claims whose names it has chosen.
+    pub claims: Vec<ClaimCreate>,
+    /// The names of the other pools and claims.
+    pub stated: Vec<String>,
+    /// Whether a check would stop the import.
+    pub is_stopped: bool,
+}
+
+impl OfflinePlan {
+    /// Reads a file of any format that `ipamctl compare` recognizes.
+    pub fn of_file(path: &Path) -> Result<Self, CliError> {
+        // With a pool for all claims, the hosts outside the file's networks are planned too.
+        let any_pool = PoolRef {
+            tenant: None,
+            name: "any".to_owned(),
+        };
+        let options = PlanOptions {
+            pool: Some(any_pool),
+            ..PlanOptions::new(Name::new("default").expect("it is a name"))
+        };
+        let PlanOptions { tenant, space, .. } = &options;
+        let reading = ReadOptions {
+            text: FreeTextMode::Fallback,
+            ..ReadOptions::new(tenant.clone())
+        };
+        let mut items = Vec::new();
+        let mut file = read_import_file(path, &reading, |source, row| {
+            items.push(row.into_item(source, tenant));
+            true
+        })?;
+        file.servers.resolve_all_names().map_err(CliError::File)?;
+        let mut tables = ImportTables::new(file.grids, &[], space, Task::Import)?;
+        let pools = resolve_tables(
+            &mut tables,
+            &mut items,
+            &file.servers,
+            ImportPoolIndex::default(),
+            space,
+        );
+        let stops = [
+            tables.unreadable_row_messages(),
+            tables.leasable_address_messages(&pools),
+            tables
+                .account_for_addresses(&file.scanned, &pools, true)
+                .fatal_errors,
+            tables.check_plan(&pools),
+        ];
+        let is_stopped = stops.iter().any(|it| !it.is_empty())
+            || tables
+                .find_addresses_left_free(&pools)
+                .iter()
+                .any(|it| it.is_fatal);
+        let subnets = &file.servers.subnets;
+        items.extend(
+            subnets
+                .iter()
+                .map(|it| Item::Fact(it.network(space, 0, None))),
+        );
+        items.extend((0..tables.row_count()).flat_map(|row| tables.row_items(row, &pools, tenant)));
+        items.extend(
+            subnets
+                .iter()
+                .flat_map(|it| it.dynamic_ranges(space).chain(it.reservations(space, 0)))
+                .map(Item::Fact),
+        );
+        let mut plan = Self {
+            is_stopped,
+            ..Self::default()
+        };
+        for step in plan_import(
+            items,
+            &mut ImportPoolIndex::default(),
+            |_, _| Vec::new(),
+            &options,
+        ) {
+            plan.add(step);
+        }
+        let content = SpaceContent::new(&file.servers, &[], Vec::new());
+        let mut hosts = HostPlanner::new(&content, &pools, &options);
+        for step in merge_hosts(&file.servers)
+            .iter()
+            .flat_map(|it| hosts.steps(it, 0))
+        {
+            if let HostStep::Import(step) = step {
+                plan.add(step);
+            }
+        }
+        Ok(plan)
+    }
+
+    fn add(&mut self, step: ImportStep) {
+        match step {
+            ImportStep::Pool { location, pool } if location.origin.has_derived_name() => {
+                self.pools.push(*pool);
+            }
+            ImportStep::Claim {
+                location, claim, ..
+            } if location.origin.has_derived_name() => self.claims.push(*claim),
+            // The checks of names and blocks must see these too.
+            ImportStep::Refused { location, .. }
+                if location.origin.has_derived_name() && !location.cidr.is_empty() =>
+            {
+                self.claims.push(ClaimCreate {
+                    name: Some(location.name),
+                    cidr: Some(location.cidr),
+                    ..ClaimCreate::default()
+                });
+            }
+            ImportStep::Pool { location, .. } | ImportStep::Claim { location, .. } => {
+                self.stated.push(location.name);
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

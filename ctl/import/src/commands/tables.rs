@@ -1,0 +1,216 @@
+//! Resolves the tables among the pools that their networks will get, and checks the result against the cluster.
+
+use api::views::Allocation;
+use ctl_core::failure::CliError;
+use ctl_core::progress::Progress;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::Purpose;
+
+use crate::args::{Import, Task};
+use crate::facts::origin::{Authority, Origin};
+use crate::facts::servers::ServerFacts;
+use crate::facts::{Addresses, Fact, Item, Network, ReservedFor, Subject};
+use crate::inventory::loader::Loader;
+use crate::inventory::pools::ImportPoolIndex;
+use crate::plan::layout::with_networks;
+use crate::read::open::FROM_TEXT_HINT;
+use crate::read::text_file::has_extension;
+use crate::resolve::ImportTables;
+use crate::resolve::coverage::AddressesLeftFree;
+use crate::scanner::ScannedAddresses;
+use crate::text::sanitize_names::REFUSED_ROW_NAME_PREFIX;
+
+/// Adds the networks of the tables to `head`. Returns the pools with those of all networks.
+pub(super) fn resolve_tables(
+    tables: &mut ImportTables,
+    head: &mut Vec<Item>,
+    servers: &ServerFacts,
+    pools: ImportPoolIndex,
+    space: &Name,
+) -> ImportPoolIndex {
+    let pools = with_networks(pools, head.iter().filter_map(Item::fact), space);
+    let blocks = servers.subnets.iter().map(|it| it.prefix);
+    let networks = tables.resolve_networks(&pools, blocks.filter(|it| !it.is_single()).collect());
+    let others: Vec<Fact> = servers
+        .subnets
+        .iter()
+        .map(|it| it.network(space, 0, None))
+        .collect();
+    let pools = with_networks(pools, networks.iter().chain(&others), space);
+    tables.resolve_addresses(&pools);
+    head.extend(networks.into_iter().map(Item::Fact));
+    pools
+}
+
+pub(super) struct TableCheck<'a> {
+    pub(super) import: &'a Import,
+    pub(super) task: Task,
+    pub(super) loader: &'a Loader<'a>,
+    pub(super) progress: &'a Progress,
+    pub(super) tables: &'a mut ImportTables,
+    pub(super) pools: &'a mut ImportPoolIndex,
+}
+
+impl TableCheck<'_> {
+    /// Adds the notes to `head`. Returns the mentioned addresses that would have stopped the command if they were free.
+    pub(super) async fn run(
+        mut self,
+        scanned: &[ScannedAddresses],
+        head: &mut Vec<Item>,
+    ) -> Result<Vec<Fact>, CliError> {
+        let only_reads = self.task == Task::Compare;
+        let (mut stops, mut mentions) = (self.tables.unreadable_row_messages(), Vec::new());
+        if !only_reads {
+            stops.extend(self.tables.leasable_address_messages(self.pools));
+        }
+        for mut finding in self.tables.find_addresses_left_free(self.pools) {
+            mentions.extend(finding.examples.iter().filter(|_| finding.is_fatal).map(
+                |(source, space, span)| {
+                    let origin = Origin {
+                        is_implied: true,
+                        ..Origin::derived(source.clone(), Authority::Holder)
+                    };
+                    let addresses = Addresses {
+                        parts: Vec::new(),
+                        ..Addresses::unnamed(space, *span)
+                    };
+                    Fact::new(
+                        origin,
+                        Subject::Reservation(Box::new(addresses), ReservedFor::Other),
+                    )
+                },
+            ));
+            self.drop_allocated_addresses(&mut finding).await?;
+            let list = if finding.is_fatal {
+                &mut stops
+            } else {
+                &mut self.tables.notes
+            };
+            list.extend(finding.message());
+        }
+        let account = self.tables.account_for_addresses(
+            scanned,
+            self.pools,
+            self.import.report.is_some() || only_reads,
+        );
+        // The items of a row that cannot be read need no second message.
+        if stops.is_empty() {
+            stops = account.fatal_errors;
+        }
+        let reason = match (only_reads, stops.is_empty()) {
+            (true, _) => "addresses that may be in use would be missed: nothing was compared",
+            (false, false) => {
+                "the import would leave addresses free that may be in use: nothing was changed"
+            }
+            (false, true) => "the result would differ from the rows: nothing was changed",
+        };
+        if self.task == Task::Import {
+            self.forget_blocked_subnets(head).await?;
+        }
+        if only_reads {
+            self.tables.notes = self.tables.column_remarks();
+        } else {
+            stops.extend(self.tables.check_plan(self.pools));
+            head.extend(account.summary.into_iter().map(Item::Note));
+        }
+        if !stops.is_empty() {
+            self.print_stops(&stops);
+            return Err(CliError::File(reason.to_owned()));
+        }
+        head.extend(account.skipped);
+        // The tables of one file may have the same remarks.
+        self.tables.notes.dedup();
+        head.extend(self.tables.notes.drain(..).map(Item::Note));
+        Ok(mentions)
+    }
+
+    fn print_stops(&self, stops: &[String]) {
+        for stop in stops {
+            self.progress.note(&format!("error: {stop}"));
+        }
+        let are_sheets = self
+            .import
+            .files
+            .iter()
+            .all(|file| has_extension(file, &["csv", "tsv", "xlsx", "xlsb", "xls", "ods"]));
+        if self.import.from.is_none() && !self.tables.has_free_text_table() && !are_sheets {
+            self.progress.note(FROM_TEXT_HINT);
+        }
+    }
+
+    /// Forgets a subnet without a row if the pool around it uses its addresses: its hosts would go to that pool.
+    async fn forget_blocked_subnets(&mut self, head: &[Item]) -> Result<(), CliError> {
+        for fact in head
+            .iter()
+            .filter_map(Item::fact)
+            .filter(|it| it.origin.is_implied)
+        {
+            let Subject::Network(Network::Subnet(subnet)) = &fact.subject else {
+                continue;
+            };
+            let (space, block) = (&subnet.space, subnet.block);
+            let Some(pool) = self
+                .pools
+                .find_exact(space, block)
+                .filter(|it| it.is_pending)
+            else {
+                continue;
+            };
+            if self.tables.other_networks.contains(&block)
+                || self
+                    .loader
+                    .pools
+                    .innermost_pool_containing(space, block)
+                    .is_none()
+            {
+                continue;
+            }
+            let taken = self
+                .loader
+                .list_allocations(space, "within", block.to_string())
+                .await?;
+            // Neither an earlier import of these rows nor the pool's own bounds show that it has other hosts.
+            let is_in_use = |one: &Allocation| match &one.claim {
+                Some(name) => {
+                    !name.as_str().starts_with(REFUSED_ROW_NAME_PREFIX)
+                        && !self.tables.has_row_for(space, one.cidr.0)
+                }
+                None => ![block.first(), block.last()]
+                    .map(Prefix::single)
+                    .contains(&one.cidr.0),
+            };
+            if taken.iter().any(is_in_use) {
+                self.pools.remove_pending_pool(&pool.name.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// An address that is allocated already cannot stay free.
+    async fn drop_allocated_addresses(
+        &self,
+        finding: &mut AddressesLeftFree,
+    ) -> Result<(), CliError> {
+        if !finding.examples_are_exhaustive() {
+            return Ok(());
+        }
+        for (at, space, span) in std::mem::take(&mut finding.examples) {
+            let taken = self
+                .loader
+                .list_allocations(&space, "contains", span.first.to_string())
+                .await?;
+
+            if !taken
+                .iter()
+                .filter(|one| one.cidr.0.contains_address(span.last))
+                .any(|one| {
+                    one.purpose != Purpose::Child && !one.awaits_reclaim() && !one.is_dhcp_range()
+                })
+            {
+                finding.examples.push((at, space, span));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+//! Recognizes columns that only show where a network begins and ends. They are not addresses in use.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_number};
+
+use super::classify::{ClassificationBasis, ClassifiedColumns};
+use super::headings::{ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
+use crate::grid::{HEADING_SEARCH_ROWS, ImportTable};
+use crate::text::address::{self, AddressItem, AddressSpan};
+
+impl ClassifiedColumns {
+    /// Finds the columns of network addresses, and of first and last usable addresses, by their values.
+    pub(crate) fn classify_network_bounds(&mut self, grid: &ImportTable) {
+        use ColumnMeaning::{Address, First, Last, Mask, Network, Other, Reference};
+        let rows: Vec<_> = (0..grid.len().min(HEADING_SEARCH_ROWS))
+            .map(|row| grid.cells(row))
+            .collect();
+        self.find_column_of_lengths(&rows);
+        let mask = self.indexes_with(&[Mask]).next();
+        let item = |row: &[&str], at: usize| {
+            let mask = mask.and_then(|mask| row.get(mask)).unwrap_or(&"");
+            address::parse_address_cell(row.get(at)?, mask)
+                .ok()?
+                .first()
+                .copied()
+        };
+        let network = |row: &[&str], at: usize| match item(row, at)? {
+            AddressItem::Network(block) => Some(block),
+            _ => None,
+        };
+        let is_of_networks = |at: &usize| {
+            let filled = rows.iter().filter_map(|row| item(row, *at)).count();
+            rows.iter().filter_map(|row| network(row, *at)).count() * 2 > filled
+        };
+        let meanings = [[Network], [Address], [Other]];
+        let candidates: Vec<usize> = meanings
+            .iter()
+            .flat_map(|it| self.indexes_with(it))
+            .collect();
+        let Some(networks) = candidates.into_iter().find(is_of_networks) else {
+            return;
+        };
+        let listed = self.indexes_with(&[Address]).find(is_of_networks);
+        self.networks = listed;
+        if self.columns[networks].meaning == Other
+            && mask.is_some()
+            && !self.has_column_meaning(&Network)
+        {
+            self.columns[networks].set_guessed_meaning(Network);
+        }
+        let are_bounds = |&(first, last): &(usize, usize)| {
+            let mut verdicts = rows.iter().filter_map(|row| {
+                let address = |at| Some(item(row, at)?.span().first);
+                let (first, last) = (address(first)?, address(last)?);
+                let (span, block) = (AddressSpan { first, last }, network(row, networks)?);
+                let is_in_row = |it| (0..row.len()).any(|at| address(at) == Some(it));
+                let is_inside = block.contains(span.smallest_enclosing_block());
+                Some(is_inside && covers_whole_network(span, block, is_in_row))
+            });
+            // `Core 1` and `Core 2` are two routers.
+            let stem = |at: usize| grid.headings[at].trim_end_matches(char::is_numeric);
+            let are_peers =
+                stem(first) == stem(last) && grid.headings[first] != grid.headings[last];
+            !are_peers && verdicts.next() == Some(true) && verdicts.all(|it| it)
+        };
+        // The two hosts of a link are its bounds too.
+        let mut blocks = rows.iter().filter_map(|row| network(row, networks));
+        if blocks.all(|it| it.length() + 2 >= it.family().bits()) {
+            return;
+        }
+        let is_end = |at: &usize| {
+            let column = &self.columns[*at];
+            let is_usable = column.meaning == Reference
+                && heading_has_any_word(&column.heading, "usable useable assignable");
+            *at != networks
+                && !column.content.has_only_networks()
+                && column.basis != ClassificationBasis::Flag
+                && (is_usable || matches!(column.meaning, Other | First | Last))
+        };
+        let ends: Vec<usize> = (0..self.columns.len()).filter(is_end).collect();
+        let pairs = ends
+            .iter()
+            .flat_map(|first| ends.iter().map(|last| (*first, *last)));
+        if let Some((first, last)) = pairs
+            .filter(are_bounds)
+            .min_by_key(|(first, last)| first.abs_diff(*last))
+        {
+            self.columns[first].set_guessed_meaning(First);
+            self.columns[last].set_guessed_meaning(Last);
+            self.pairs.push((first, last));
+        }
+        let has_lone_end = self.indexes_with(&[First, Last]).count() == 1;
+        for (at, column) in self.columns.iter_mut().enumerate() {
+            let cells = rows
+                .iter()
+                .map(|row| (network(row, networks), *row.get(at).unwrap_or(&"")));
+            // `First host` beside `Last host / Gateway`.
+            let is_bound = |row: &Vec<&str>| {
+                network(row, networks)
+                    .zip(item(row, at))
+                    .is_none_or(|(block, item)| is_first_or_last_host(item.span().first, block))
+            };
+            let is_lone_end = has_lone_end
+                && matches!(column.meaning, First | Last)
+                && column.basis == ClassificationBasis::Content
+                && !heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS);
+            if (column.meaning == Other && has_both_bounds(cells))
+                || (is_lone_end && rows.iter().all(is_bound))
+            {
+                column.set_guessed_meaning(Reference);
+            }
+        }
+    }
+}
+
+impl ClassifiedColumns {
+    /// Numbers under an unknown heading are prefix lengths if each makes a network of its row's address.
+    fn find_column_of_lengths(&mut self, rows: &[Vec<&str>]) {
+        use ColumnMeaning::{Address, Mask, Network, Other, Unknown};
+        let addresses: Vec<usize> = self.indexes_with(&[Address, Network, Other]).collect();
+        let are_lengths = |lengths: &usize| {
+            let is_network = |row: &Vec<&str>, at: usize| {
+                let [address, length] = [at, *lengths].map(|at| *row.get(at).unwrap_or(&""));
+                let items = address::parse_address_cell(address, length).unwrap_or_default();
+                !address.contains('/')
+                    && matches!(items[..], [AddressItem::Network(it)] if it.length() >= 8)
+            };
+            rows.len() > 2
+                && addresses
+                    .iter()
+                    .any(|at| rows.iter().all(|row| is_network(row, *at)))
+        };
+        let found = self.indexes_with(&[Unknown]).find(are_lengths);
+        if let Some(at) = found.filter(|_| !self.has_column_meaning(&Mask)) {
+            self.columns[at].set_guessed_meaning(Mask);
+        }
+    }
+}
+
+/// Whether an address is the second or the last but one of a network.
+pub(crate) fn is_first_or_last_host(address: Address, network: Prefix) -> bool {
+    let is_near = |end| address_number(address).abs_diff(address_number(end)) == 1;
+    network.contains_address(address) && (is_near(network.first()) || is_near(network.last()))
+}
+
+/// Whether the cells of a column have just the two ends of each network, in one row or in two. Each comes with its row's network.
+fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -> bool {
+    let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
+    for (network, cell) in cells {
+        block = network.or(block);
+        for item in address::scan_for_addresses(cell).items {
+            ends.entry(block).or_default().insert(item.span().first);
+        }
+    }
+    !ends.is_empty()
+        && ends.iter().all(|(block, ends)| {
+            matches!((*block, ends.len(), ends.first(), ends.last()), (Some(block), 2, Some(&first), Some(&last))
+                if block.contains_address(first)
+                    && block.contains_address(last)
+                    && covers_whole_network(AddressSpan { first, last }, block, |_| false))
+        })
+}
+
+/// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.
+/// Its end may be abbreviated: it lacks at most a 256th of the network, or has `::` in place of the last groups of `ffff`.
+pub(crate) fn covers_whole_network(
+    span: AddressSpan,
+    network: Prefix,
+    is_taken: impl Fn(Address) -> bool,
+) -> bool {
+    let [first, last, low, high] =
+        [span.first, span.last, network.first(), network.last()].map(address_number);
+    let reaches = |gap: u128, edge: u128| {
+        gap <= 1
+            || (gap == 2 && address_of_number(Family::of(span.first), edge).is_some_and(&is_taken))
+    };
+    let missing = high.saturating_sub(last);
+    first < last
+        && low < high
+        && span.overlaps(network.into())
+        && reaches(first.saturating_sub(low), low + 1)
+        && (reaches(missing, high - 1)
+            || missing <= (high - low) >> 8
+            || missing >> (last.trailing_zeros() / 16 * 16) == 0)
+}

@@ -1,0 +1,266 @@
+//! Separates tables that stand side by side in one sheet.
+//!
+//! A table may end at an empty column, or where a heading repeats. It does end there if both sides have addresses and holders of
+//! their own. A second interface or a gateway has no name, so it stays with its row.
+
+use std::collections::HashSet;
+use std::io;
+use std::ops::Range;
+
+use super::headings::{self, ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, TableStart};
+use super::tables::split_into_tables;
+use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource};
+use crate::text::address::{self, AddressItem};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ColumnKind {
+    Gap,
+    /// Addresses or networks that a table may be about.
+    Addresses,
+    Name,
+    Description,
+    UnknownText,
+    Other,
+}
+
+#[derive(Debug)]
+struct Column {
+    kind: ColumnKind,
+    written: String,
+    /// Without numbers, so that `IP 2` repeats `IP 1`.
+    heading: String,
+    /// For each of the first rows.
+    items: Vec<Option<AddressItem>>,
+}
+
+/// Replaces each table with those that it consists of.
+pub(crate) fn separate_tables(
+    grids: Vec<ImportTable>,
+    stated: &[(String, String)],
+) -> io::Result<Vec<ImportTable>> {
+    let mut separate = Vec::new();
+    for grid in grids {
+        let starts = if grid.origin == TableSource::Sheet {
+            table_starts(&grid)
+        } else {
+            Vec::new()
+        };
+        if starts.len() < 2 {
+            separate.push(grid);
+            continue;
+        }
+        for (start, end) in starts.iter().zip(starts[1..].iter().chain([&usize::MAX])) {
+            separate.extend(cut_out(&grid, *start..*end, stated)?);
+        }
+    }
+    Ok(separate)
+}
+
+/// The first column of each table.
+fn table_starts(grid: &ImportTable) -> Vec<usize> {
+    let rows: Vec<_> = (0..grid.len().min(HEADING_SEARCH_ROWS))
+        .map(|row| grid.cells(row))
+        .collect();
+    let columns: Vec<_> = (0..grid.headings.len())
+        .map(|at| Column::new(&grid.headings[at], &rows, at))
+        .collect();
+    let filled: Vec<usize> = (0..columns.len())
+        .filter(|at| columns[*at].kind != ColumnKind::Gap)
+        .collect();
+    let gaps = filled.windows(2).map(|pair| pair[1] - pair[0] - 1);
+    // Cells that are merged across two columns leave an empty one after each.
+    let spacers = gaps.clone().filter(|gap| *gap == 1).count();
+    let gap_min = 1 + usize::from(spacers > 2 && spacers * 2 > filled.len());
+    let mut cuts = vec![0];
+    for (at, gap) in filled.iter().skip(1).copied().zip(gaps) {
+        if gap >= gap_min || columns[at].repeats(&columns[cuts[cuts.len() - 1]..at]) {
+            cuts.push(at);
+        }
+    }
+    cuts.push(columns.len());
+    let mut starts = vec![0];
+    for piece in cuts[1..].windows(2) {
+        if are_separate(
+            &columns[starts[starts.len() - 1]..piece[0]],
+            &columns[piece[0]..piece[1]],
+            &columns,
+        ) {
+            starts.push(piece[0]);
+        }
+    }
+    starts
+}
+
+fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
+    use ColumnKind::{Addresses, Description, Gap, Name, UnknownText};
+    let has = |columns: &[Column], kinds: &[ColumnKind]| {
+        columns.iter().any(|it| kinds.contains(&it.kind))
+    };
+    let [Some(one), Some(other)] =
+        [left, right].map(|side| side.iter().find(|it| it.kind == Addresses))
+    else {
+        return false;
+    };
+    let has_gap = left.last().is_some_and(|it| it.kind == Gap);
+    let headings = |side: &[Column]| {
+        side.iter()
+            .filter(|it| it.kind != Gap)
+            .map(|it| it.heading.clone())
+            .collect::<Vec<_>>()
+    };
+    let is_same_layout = headings(left) == headings(right);
+    // `IPv6 Type` does not repeat `IPv4 Type`: both are about the host of their row.
+    let really_repeats = |it: &Column| {
+        (is_same_layout || it.kind == Name)
+            && left.iter().any(|earlier| earlier.written == it.written)
+    };
+    if !has_gap
+        && one.families().is_disjoint(&other.families())
+        && !right.iter().any(really_repeats)
+    {
+        return false;
+    }
+    // Hosts beside networks are one table if each row has its host's network.
+    let pairs = one
+        .items
+        .iter()
+        .zip(&other.items)
+        .filter_map(|pair| match pair {
+            (Some(AddressItem::Network(block)), Some(AddressItem::Host(host, _)))
+            | (Some(AddressItem::Host(host, _)), Some(AddressItem::Network(block))) => {
+                Some(block.contains_address(*host))
+            }
+            _ => None,
+        });
+    let contained: Vec<bool> = pairs.collect();
+    if contained.len() * 2
+        > one
+            .items
+            .iter()
+            .flatten()
+            .count()
+            .min(other.items.iter().flatten().count())
+    {
+        return has_gap && contained.contains(&false);
+    }
+    if !has(all, &[Name, Description, UnknownText]) {
+        return is_same_layout;
+    }
+    let is_holder = |column: &Column| match column.kind {
+        Name => true,
+        UnknownText if has_gap && (other.heading.is_empty() || other.repeats(left)) => true,
+        Description | UnknownText => !has(left, &[Name]),
+        _ => false,
+    };
+    (has(left, &[Name, Description, UnknownText]) || (has_gap && other.repeats(left)))
+        && right
+            .iter()
+            .any(|it| is_holder(it) && (has_gap || it.repeats(left)))
+}
+
+/// The tables in some columns. Their headings may be further down than those of the first table.
+fn cut_out(
+    grid: &ImportTable,
+    columns: Range<usize>,
+    stated: &[(String, String)],
+) -> io::Result<Vec<ImportTable>> {
+    let headings = InputRow {
+        line: 0,
+        cells: grid.headings.clone(),
+    };
+    let rows = std::iter::once(headings).chain((0..grid.len()).map(|row| grid.row(row)));
+    let rows = rows.filter_map(|InputRow { line, cells }| {
+        let cells: Vec<String> = cells
+            .into_iter()
+            .take(columns.end)
+            .skip(columns.start)
+            .collect();
+        cells
+            .iter()
+            .any(|cell| !cell.is_empty())
+            .then_some(InputRow { line, cells })
+    });
+    let head: Vec<InputRow> = rows.clone().take(HEADING_SEARCH_ROWS).collect();
+    let start = match headings::find_table_start(&head, stated) {
+        Some(TableStart::Data(_)) if head[0].line == 0 => Some(TableStart::Headings(0)),
+        // Only known headings replace those of the sheet: any other row may be data that lacks an address.
+        Some(TableStart::Headings(at))
+            if head[0].line == 0
+                && headings::count_non_empty_cells(&head[0].cells) > 1
+                && headings::count_known_headings(&head[at].cells, stated) == 0 =>
+        {
+            Some(TableStart::Headings(0))
+        }
+        start => start,
+    };
+    let mut tables = split_into_tables(&grid.file, start, rows.map(Ok), stated)?;
+    for table in &mut tables {
+        table.first_column = columns.start;
+    }
+    Ok(tables)
+}
+
+impl Column {
+    fn new(heading: &str, rows: &[Vec<&str>], at: usize) -> Self {
+        let cells = rows
+            .iter()
+            .map(|row| row.get(at).copied().unwrap_or_default());
+        let items = cells.clone().map(|cell| {
+            let scan = address::scan_for_addresses(cell);
+            let item = scan.items.first().filter(|_| scan.has_only_addresses());
+            item.copied()
+                .filter(|it| !address::is_special_use_address(it.span().first))
+        });
+        let items: Vec<_> = items.collect();
+        let filled = cells.clone().filter(|cell| !cell.is_empty()).count();
+        let distinct: HashSet<_> = items.iter().flatten().map(|it| it.span()).collect();
+        let has_addresses = !distinct.is_empty() && items.iter().flatten().count() * 2 >= filled;
+        let has_words = cells
+            .filter(|it| it.contains(char::is_alphabetic) && !address::is_mac(it))
+            .count()
+            * 2
+            > filled;
+        let written = headings::normalize_heading(heading);
+        let kind = match headings::known_heading_meaning(heading) {
+            _ if filled == 0 && heading.is_empty() => ColumnKind::Gap,
+            Some(ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First)
+                if has_addresses =>
+            {
+                ColumnKind::Addresses
+            }
+            None if has_addresses => {
+                let is_own = distinct.len() * 2 >= filled
+                    && headings::guess_heading_meaning(heading) == ColumnMeaning::Other
+                    && !headings::heading_has_any_word(heading, EXTRA_INTERFACE_KEYWORDS);
+                if is_own {
+                    ColumnKind::Addresses
+                } else {
+                    ColumnKind::Other
+                }
+            }
+            Some(ColumnMeaning::Name) if !has_addresses => ColumnKind::Name,
+            Some(ColumnMeaning::Label(key)) if key == "device" => ColumnKind::Name,
+            Some(ColumnMeaning::Description | ColumnMeaning::Owner) => ColumnKind::Description,
+            None if has_words => ColumnKind::UnknownText,
+            _ => ColumnKind::Other,
+        };
+        Self {
+            kind,
+            heading: written.matches(char::is_alphabetic).collect(),
+            written,
+            items,
+        }
+    }
+
+    fn families(&self) -> HashSet<bool> {
+        self.items
+            .iter()
+            .flatten()
+            .map(|it| it.span().first.is_ipv4())
+            .collect()
+    }
+
+    fn repeats(&self, others: &[Self]) -> bool {
+        !self.heading.is_empty() && others.iter().any(|it| it.heading == self.heading)
+    }
+}

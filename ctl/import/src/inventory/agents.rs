@@ -1,0 +1,92 @@
+//! The CNI agents and node CIDR controllers that have to report on a restored tenant.
+
+use std::collections::BTreeSet;
+
+use api::node_cidrs::node_cidr_cluster;
+use api::views::{Pool, TenantRecovery};
+use ipam_types::command::Manager;
+
+use super::claims::Inventory;
+
+/// Most names in a message.
+const NAMES_SHOWN_MAX: usize = 10;
+
+/// Why the pools that may have pods stay closed. Any host may have started its first pod in one of them after the backup.
+pub(crate) fn reason_to_wait_for_hosts(
+    inventory: &Inventory,
+    state: &TenantRecovery,
+) -> Option<String> {
+    let conflicts = state.hosts.iter().filter(|host| host.conflict_count > 0);
+    let reasons: [(BTreeSet<String>, _); 2] = [
+        (unreported_hosts(inventory, state), "have not reported"),
+        (
+            conflicts.map(|host| host.node.to_string()).collect(),
+            "report conflicts",
+        ),
+    ];
+    let (hosts, what) = reasons.iter().find(|(hosts, _)| !hosts.is_empty())?;
+    let clusters = cluster_names(inventory);
+    let (who, names) = match hosts - &clusters {
+        others if others.is_empty() => ("the node CIDR controllers", hosts.clone()),
+        others => ("the CNI agents", others),
+    };
+    Some(format!("{who} of {} {what}", format_name_list(&names)))
+}
+
+/// The pools that have pods, or belong to a CNI network or to the Nodes of a cluster.
+pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
+    let pods = inventory.claims.values().filter(|held| held.host.is_some());
+    let networks = inventory
+        .pools
+        .iter()
+        .filter(|(_, pool)| pool.manager() == Some(Manager::Cni));
+    pods.map(|held| inventory.parent_if_node_block(&held.pool))
+        .chain(networks.map(|(name, _)| name.clone()))
+        .chain(pools_of_clusters(inventory).map(|(pool, _)| pool.to_owned()))
+        .collect()
+}
+
+/// The pools of Nodes' pod CIDRs, each with its Kubernetes cluster. A pool that is still empty may name it itself.
+fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)> {
+    let claims = inventory.claims.values();
+    let claims = claims.filter_map(|held| Some((held.pool.as_str(), held.cluster.as_deref()?)));
+    claims.chain(inventory.pools.iter().filter_map(|(name, pool)| {
+        Some((
+            name.as_str(),
+            node_cidr_cluster(pool.manager(), pool.owner.as_ref())?,
+        ))
+    }))
+}
+
+/// The Kubernetes clusters whose Nodes have their pod CIDRs in the tenant.
+pub fn cluster_names(inventory: &Inventory) -> BTreeSet<String> {
+    pools_of_clusters(inventory)
+        .map(|(_, cluster)| cluster.to_owned())
+        .collect()
+}
+
+/// The hosts and clusters that use closed pools according to the backup, and have not reported.
+pub fn unreported_hosts(inventory: &Inventory, state: &TenantRecovery) -> BTreeSet<String> {
+    let reported: BTreeSet<&str> = state.hosts.iter().map(|host| host.node.as_str()).collect();
+    let claims = inventory.claims.values();
+    let hosts = claims.filter_map(|held| Some((held.pool.as_str(), held.host.as_deref()?)));
+    hosts
+        .chain(pools_of_clusters(inventory))
+        .filter(|(pool, _)| state.active && inventory.pools.get(*pool).is_none_or(Pool::is_closed))
+        .filter(|(_, name)| !reported.contains(name))
+        .map(|(_, name)| name.to_owned())
+        .collect()
+}
+
+/// The first names, and the number of the others.
+pub fn format_name_list(names: &BTreeSet<String>) -> String {
+    let first: Vec<&str> = names
+        .iter()
+        .take(NAMES_SHOWN_MAX)
+        .map(String::as_str)
+        .collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}

@@ -1,0 +1,214 @@
+//! A tenant's pools and claims, indexed by address, with which `compare` and `cluster recover` compare files.
+
+use std::collections::BTreeMap;
+
+use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
+use api::node_cidrs::node_cidr_cluster;
+use api::views::{Claim, Pool};
+use ctl_servers::DHCP_RANGE_LABEL;
+use ipam_types::command::{Manager, Placement, Range};
+use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::Phase;
+
+/// The parts of a claim that are compared.
+#[derive(Debug, Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
+pub(crate) struct ClaimSummary {
+    pub(crate) name: String,
+    /// `NAME`, or `TENANT/NAME` for another tenant's pool.
+    pub(crate) pool: String,
+    pub(crate) pool_ref: PoolRef,
+    pub(crate) block: Prefix,
+    pub(crate) owner: Option<String>,
+    pub(crate) generation: u64,
+    pub(crate) phase: Phase,
+    /// The marker of its Terraform resource.
+    pub(crate) marker: Option<String>,
+    pub(crate) has_lease: bool,
+    pub(crate) is_reservation: bool,
+    /// It stands for a DHCP range, as before state version 6.
+    pub(crate) is_labelled_range: bool,
+    pub(crate) placement: Placement,
+    /// Nobody has confirmed or changed it since the restore.
+    pub(crate) is_from_backup: bool,
+    /// The host whose CNI plugin made it.
+    pub(crate) host: Option<String>,
+    /// The Kubernetes cluster, if it is the pod CIDR of a Node.
+    pub(crate) cluster: Option<String>,
+    /// The normalized MAC addresses of its label `mac`.
+    pub(crate) macs: Vec<String>,
+    pub(crate) dns_name: Option<String>,
+}
+
+/// The pools and claims of a tenant.
+#[derive(Debug)]
+pub struct Inventory {
+    /// By name.
+    pub pools: BTreeMap<String, Pool>,
+    pub(crate) claims: BTreeMap<String, ClaimSummary>,
+    /// The blocks of the range claims, which are not among `claims`.
+    pub(crate) ranges: BTreeMap<String, Prefix>,
+    /// The claims' names, by pool and first address.
+    by_address: BTreeMap<(String, Address), String>,
+}
+
+impl Inventory {
+    /// These pools, without claims.
+    pub(crate) fn new(pools: Vec<Pool>, tenant: &Name) -> Self {
+        let pools = pools.into_iter().map(|mut pool: Pool| {
+            drop_own_tenant(pool.parent.as_mut(), tenant);
+            (pool.name.to_string(), pool)
+        });
+        Self {
+            pools: pools.collect(),
+            claims: BTreeMap::new(),
+            ranges: BTreeMap::new(),
+            by_address: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a claim. `restore_revision` is the first revision after the restore.
+    pub(crate) fn add_claim(&mut self, claim: &Claim, restore_revision: u64) {
+        let held = ClaimSummary::from_claim(claim, restore_revision);
+        if claim.target == Some(ClaimTarget::ScopeRange) {
+            self.ranges.insert(held.name, held.block);
+            return;
+        }
+        let key = (held.pool.clone(), held.block.first());
+        self.by_address.insert(key, held.name.clone());
+        self.claims.insert(held.name.clone(), held);
+    }
+
+    /// The claims of a pool that overlap a block.
+    pub(crate) fn overlapping(&self, pool: &str, block: impl Into<Range>) -> Vec<&ClaimSummary> {
+        let range: Range = block.into();
+        let up_to = self.by_address.range(..=(pool.to_owned(), range.last));
+        up_to
+            .rev()
+            .map(|(_, name)| &self.claims[name])
+            .take_while(|held| held.pool == pool && range.overlaps(held.block.into()))
+            .collect()
+    }
+
+    /// The pool that has the block, if a row names one of its aliases.
+    pub(crate) fn resolve_alias(&self, named: &PoolRef, block: Prefix) -> Option<String> {
+        if named.tenant.is_some() || self.pools.contains_key(&named.name) {
+            return None;
+        }
+        let has_block = |cidr: &String| cidr.parse().is_ok_and(|cidr: Prefix| cidr.contains(block));
+        let (name, _) = self.pools.iter().find(|(_, pool)| {
+            let mut aliases = pool.status.aliases.iter();
+            aliases.any(|alias| alias.name == named.name && alias.cidrs.iter().any(has_block))
+        })?;
+        Some(name.clone())
+    }
+
+    /// A pool and those of its ancestors that the tenant owns, upwards.
+    pub(crate) fn pool_and_ancestors(&self, pool: &str) -> impl Iterator<Item = &Pool> {
+        std::iter::successors(self.pools.get(pool), |pool| {
+            self.pools.get(&pool.parent.as_ref()?.to_string())
+        })
+    }
+
+    /// Forgets a pool with everything in it.
+    pub(crate) fn remove_pool_subtree(&mut self, top: &Name) {
+        let names = self
+            .pools
+            .keys()
+            .filter(|name| self.pool_and_ancestors(name).any(|it| it.name == *top));
+        let gone: Vec<String> = names.cloned().collect();
+        let blocks: Vec<Prefix> = gone
+            .iter()
+            .flat_map(|name| &self.pools[name].status.allocated_cidrs)
+            .map(|it| it.0)
+            .collect();
+        self.pools.retain(|name, _| !gone.contains(name));
+        self.claims.retain(|_, claim| !gone.contains(&claim.pool));
+        self.by_address.retain(|(pool, _), _| !gone.contains(pool));
+        self.ranges.retain(|_, block| !blocks.contains(block));
+    }
+
+    /// The pool that an operator opens for a claim's sake: for a host's block, that is the parent.
+    pub(crate) fn parent_if_node_block(&self, pool: &str) -> String {
+        let block = self.pools.get(pool).filter(|pool| is_node_block_pool(pool));
+        let parent = block.and_then(|block| block.parent.as_ref());
+        parent.map_or_else(|| pool.to_owned(), PoolRef::to_string)
+    }
+}
+
+impl ClaimSummary {
+    fn from_claim(claim: &Claim, restore_revision: u64) -> Self {
+        let is_of_plugin = claim.manager() == Some(Manager::Cni);
+        Self {
+            name: claim.name.to_string(),
+            pool: claim.status.pool.to_string(),
+            pool_ref: claim.status.pool.clone(),
+            block: claim.status.allocated_cidr.0,
+            owner: claim.owner.as_ref().map(ToString::to_string),
+            generation: claim.status.generation,
+            phase: claim.status.phase,
+            marker: terraform_marker(&claim.annotations).cloned(),
+            has_lease: claim.status.expires_at.is_some(),
+            is_reservation: claim.purpose == Some(ClaimPurpose::Reservation),
+            is_labelled_range: claim.labels.0.contains_key(DHCP_RANGE_LABEL),
+            placement: match (claim.router, claim.in_dhcp_range) {
+                (true, _) => Placement::Router,
+                (_, true) => Placement::InDhcpRange,
+                _ => Placement::Ordinary,
+            },
+            is_from_backup: claim.status.revision < restore_revision,
+            macs: labelled_macs(&claim.labels),
+            dns_name: labelled_dns_name(&claim.labels),
+            host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),
+            cluster: node_cidr_cluster(claim.manager(), claim.owner.as_ref()).map(str::to_owned),
+        }
+    }
+
+    /// The claim in a few words.
+    pub(crate) fn short_description(&self) -> String {
+        let Self { name, block, .. } = self;
+        match &self.owner {
+            Some(owner) => format!("{name} of {owner} at {block}"),
+            None => format!("{name} at {block}"),
+        }
+    }
+}
+
+/// A reference is shown as it was written, which may be with the tenant's own name.
+pub(crate) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
+    if let Some(pool) = pool {
+        pool.tenant.take_if(|it| it == tenant.as_str());
+    }
+}
+
+/// The normalized MAC addresses of the label `mac`.
+pub(crate) fn labelled_macs(labels: &Labels) -> Vec<String> {
+    let label = labels.0.get(MAC_LABEL);
+    label.map(|it| macs_in_label(it)).unwrap_or_default()
+}
+
+/// The normalized label `dns-name`.
+pub(crate) fn labelled_dns_name(labels: &Labels) -> Option<String> {
+    parse_dns_name(labels.0.get(DNS_NAME_LABEL)?).ok()
+}
+
+/// The marker by which a Terraform resource recognizes the object with these annotations.
+pub(crate) fn terraform_marker(annotations: &Labels) -> Option<&String> {
+    annotations.0.get(TERRAFORM_MARKER_ANNOTATION)
+}
+
+/// It is a block that a host has of its parent (`nodeBlock`).
+pub fn is_node_block_pool(pool: &Pool) -> bool {
+    pool.owner.is_some() && pool.keep_empty_seconds.is_some()
+}
+
+/// Whether both lists have MAC addresses, and none in common.
+pub(crate) fn macs_differ(one: &[String], other: &[String]) -> bool {
+    !one.is_empty() && !other.is_empty() && one.iter().all(|mac| !other.contains(mac))
+}

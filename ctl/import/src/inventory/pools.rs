@@ -1,0 +1,453 @@
+//! An index of the existing and pending pools of an import, by space and block.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::requests::PoolCreate;
+use api::views::Pool;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Family, Prefix};
+use serde_json::{Value, json};
+
+use super::dhcp_ranges::PoolDhcpRanges;
+use crate::facts::skip_reason::SkipReason;
+use crate::text::address::AddressSpan;
+
+/// A field of a pool that a sheet can state.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PoolFact {
+    Gateway,
+    Name,
+    Description,
+    Owner,
+    Label(String),
+}
+
+impl PoolFact {
+    pub(crate) fn vlan() -> Self {
+        Self::Label("vlan".to_owned())
+    }
+
+    /// The facts in the fields of a pool, except the gateway.
+    fn all_in(fields: &Value) -> BTreeMap<Self, String> {
+        let labels = fields["labels"].as_object().into_iter().flatten();
+        let labels = labels.map(|(key, value)| (Self::Label(key.clone()), value));
+        let others = [
+            (Self::Name, &fields["name"]),
+            (Self::Description, &fields["description"]),
+            (Self::Owner, &fields["owner"]),
+            (Self::Owner, &fields["annotations"]["owner"]),
+            (Self::vlan(), &fields["parameters"]["vlan"]),
+        ];
+        let texts = labels
+            .chain(others)
+            .filter_map(|(fact, it)| Some((fact, it.as_str()?.to_owned())));
+        texts.filter(|(_, text)| !text.is_empty()).collect()
+    }
+}
+
+impl std::fmt::Display for PoolFact {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Gateway => "gateway",
+            Self::Name => "name",
+            Self::Description => "description",
+            Self::Owner => "owner",
+            Self::Label(key) => key,
+        })
+    }
+}
+
+/// One block of a pool.
+#[derive(Debug, Clone)]
+pub(crate) struct PoolBlock {
+    pub(crate) name: String,
+    /// The gateway, if the pool reserves it.
+    pub(crate) gateway: Option<Address>,
+    /// The subnet that its hosts and new child pools get, if that is not simply their block.
+    pub(crate) subnet: Option<Prefix>,
+    /// The subnet whose network and broadcast addresses the pool reserves.
+    usable_only_subnet: Option<Prefix>,
+    dhcp_ranges: PoolDhcpRanges,
+    facts: BTreeMap<PoolFact, String>,
+    /// It does not exist yet.
+    pub(crate) is_pending: bool,
+    /// The files name its network.
+    pub(crate) is_declared: bool,
+}
+
+impl PoolBlock {
+    pub(crate) fn pending(
+        name: &str,
+        usable_only_subnet: Option<Prefix>,
+        gateway: Option<Address>,
+    ) -> Self {
+        Self {
+            name: name.to_owned(),
+            gateway,
+            subnet: None,
+            usable_only_subnet,
+            dhcp_ranges: PoolDhcpRanges::default(),
+            facts: BTreeMap::new(),
+            is_pending: true,
+            is_declared: false,
+        }
+    }
+
+    /// The blocks of a pool that exists.
+    pub(crate) fn blocks_of_existing_pool(pool: &Pool) -> impl Iterator<Item = (Prefix, Self)> {
+        let status = &pool.status;
+        // A pool of wider blocks reserves no single addresses.
+        let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
+        let facts = PoolFact::all_in(&json!(pool));
+        status.allocated_cidrs.iter().map(move |block| {
+            let resolved = status.cidrs.iter().find(|one| one.cidr == *block);
+            let subnet = resolved
+                .map(|one| one.subnet.0)
+                .filter(|it| *it != block.0 || pool.subnet.is_some());
+            let resolved = resolved.filter(|_| is_of_hosts);
+            let known = Self {
+                name: pool.name.to_string(),
+                subnet,
+                gateway: resolved.and_then(|one| one.gateway),
+                usable_only_subnet: resolved
+                    .filter(|_| pool.usable_only)
+                    .map(|one| one.subnet.0),
+                dhcp_ranges: PoolDhcpRanges::of(pool),
+                facts: facts.clone(),
+                is_pending: false,
+                is_declared: false,
+            };
+            (block.0, known)
+        })
+    }
+
+    pub(crate) fn fact(&self, fact: &PoolFact) -> Option<String> {
+        match fact {
+            PoolFact::Gateway => self.gateway.map(|it| it.to_string()),
+            _ => self.facts.get(fact).cloned(),
+        }
+    }
+
+    /// Why the pool reserves an address, if it does.
+    pub(crate) fn reservation_reason(&self, address: Address) -> Option<SkipReason> {
+        let found = self
+            .reserved_addresses()
+            .find(|(reserved, _)| *reserved == address);
+        found.map(|(_, what)| what)
+    }
+
+    pub(crate) fn reserved_addresses(&self) -> impl Iterator<Item = (Address, SkipReason)> {
+        let subnet = self
+            .usable_only_subnet
+            .filter(|subnet| subnet.length() + 1 < subnet.family().bits());
+        let broadcasts = subnet.filter(|subnet| subnet.family() == Family::IPv4);
+        let all = [
+            self.gateway
+                .map(|gateway| (gateway, SkipReason::PoolGateway)),
+            subnet.map(|subnet| (subnet.first(), SkipReason::PoolNetwork)),
+            broadcasts.map(|subnet| (subnet.last(), SkipReason::PoolBroadcast)),
+        ];
+        all.into_iter().flatten()
+    }
+}
+
+/// The blocks of a tenant's pools, by space.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ImportPoolIndex {
+    spaces: BTreeMap<Name, BTreeMap<Prefix, PoolBlock>>,
+    /// The space of each pool.
+    names: BTreeMap<String, Name>,
+    /// The blocks of the pool that `--pool` names, as far as they can be read.
+    forced_pool_blocks: Option<Vec<(Prefix, PoolBlock)>>,
+}
+
+impl ImportPoolIndex {
+    /// Replaces the pools of a space.
+    pub(crate) fn replace_space_pools(&mut self, space: &Name, pools: &[Pool]) {
+        self.names.extend(
+            pools
+                .iter()
+                .map(|pool| (pool.name.to_string(), space.clone())),
+        );
+        // A child may have a whole CIDR of its parent.
+        let mut carved = BTreeSet::new();
+        for pool in pools {
+            let parent = pool.parent.iter().filter(|it| it.tenant.is_none());
+            let cidrs = &pool.status.allocated_cidrs;
+            carved
+                .extend(parent.flat_map(|it| cidrs.iter().map(|cidr| (it.name.as_str(), cidr.0))));
+        }
+        let blocks = pools.iter().flat_map(PoolBlock::blocks_of_existing_pool);
+        let innermost = blocks.filter(|(block, pool)| !carved.contains(&(&*pool.name, *block)));
+        self.spaces.insert(space.clone(), innermost.collect());
+    }
+
+    pub(crate) fn set_forced_pool(&mut self, pool: Option<&Pool>) {
+        self.forced_pool_blocks = Some(
+            pool.into_iter()
+                .flat_map(PoolBlock::blocks_of_existing_pool)
+                .collect(),
+        );
+    }
+
+    pub(crate) fn has_forced_pool(&self) -> bool {
+        self.forced_pool_blocks.is_some()
+    }
+
+    /// Adds a pending pool, unless another one has the block.
+    pub(crate) fn add_pending_pool(&mut self, space: &Name, block: Prefix, mut pool: PoolBlock) {
+        pool.subnet = pool
+            .subnet
+            .or_else(|| self.innermost_pool_containing(space, block)?.1.subnet);
+        self.names
+            .entry(pool.name.clone())
+            .or_insert_with(|| space.clone());
+        self.spaces
+            .entry(space.clone())
+            .or_default()
+            .entry(block)
+            .or_insert(pool);
+    }
+
+    /// Adds the ranges of a row to the existing or pending pool that has the block. A pending pool also gets the row's facts.
+    pub(crate) fn add_pool_row(&mut self, space: &Name, block: Prefix, row: &PoolCreate) {
+        if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
+            pool.dhcp_ranges.add_row(row);
+            if pool.is_pending && pool.name == row.name {
+                pool.facts = PoolFact::all_in(&json!(row));
+            }
+        }
+    }
+
+    /// Forgets a pending pool.
+    pub(crate) fn remove_pending_pool(&mut self, name: &str) {
+        for pools in self.spaces.values_mut() {
+            pools.retain(|_, pool| !pool.is_pending || pool.name != name);
+        }
+    }
+
+    /// Notes that the files name a network.
+    pub(crate) fn mark_pool_declared(&mut self, space: &Name, block: Prefix) {
+        if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
+            pool.is_declared = true;
+        }
+    }
+
+    /// The pool that has exactly this block.
+    pub(crate) fn find_exact(&self, space: &Name, block: Prefix) -> Option<&PoolBlock> {
+        self.spaces.get(space)?.get(&block)
+    }
+
+    pub(crate) fn space_of_pool(&self, name: &str) -> Option<&Name> {
+        self.names.get(name)
+    }
+
+    /// The space that a request states, or that of its parent.
+    pub(crate) fn space_of_new_pool(&self, pool: &PoolCreate, default: &Name) -> Name {
+        let stated = pool.space.as_deref().and_then(|it| Name::new(it).ok());
+        let of_parent = pool
+            .parent
+            .as_ref()
+            .and_then(|it| self.space_of_pool(&it.name));
+        stated.unwrap_or_else(|| of_parent.unwrap_or(default).clone())
+    }
+
+    /// The pools of a space.
+    pub(crate) fn pools_in_space(&self, space: &Name) -> impl Iterator<Item = &PoolBlock> {
+        self.spaces
+            .get(space)
+            .into_iter()
+            .flat_map(BTreeMap::values)
+    }
+
+    /// The smallest pool that contains or equals `block`.
+    pub(crate) fn innermost_pool_containing(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> Option<(Prefix, &PoolBlock)> {
+        let pools = self.spaces.get(space)?;
+        // It is usually the preceding entry.
+        let before = pools.range(..=block).next_back()?;
+        if before.0.contains(block) {
+            return Some((*before.0, before.1));
+        }
+        enclosing_blocks(block).find_map(|block| Some((block, pools.get(&block)?)))
+    }
+
+    /// The pool that a block is claimed from: that of `--pool` if it has the block, else the innermost.
+    pub(crate) fn pool_for_block(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> Option<(Prefix, &PoolBlock)> {
+        let forced = self
+            .forced_pool_blocks
+            .iter()
+            .flatten()
+            .find(|(existing, _)| existing.contains(block));
+        let forced = forced.map(|(existing, pool)| (*existing, pool));
+        forced.or_else(|| self.innermost_pool_containing(space, block))
+    }
+
+    /// The pools inside a block or equal to it.
+    pub(crate) fn pools_within(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> impl Iterator<Item = (&Prefix, &PoolBlock)> {
+        let pools = self.spaces.get(space).into_iter();
+        pools.flat_map(move |pools| pools.range(block..=Prefix::single(block.last())))
+    }
+
+    /// Addresses that the pools of a block reserve.
+    pub(crate) fn reserved_addresses(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> impl Iterator<Item = Address> {
+        self.pools_of_block(space, block)
+            .flat_map(PoolBlock::reserved_addresses)
+            .map(|(address, _)| address)
+    }
+
+    /// The DHCP ranges of the pools of a span.
+    pub(crate) fn dhcp_ranges(
+        &self,
+        space: &Name,
+        span: AddressSpan,
+    ) -> impl Iterator<Item = &PoolDhcpRanges> {
+        self.pools_of_block(space, span.smallest_enclosing_block())
+            .map(|pool| &pool.dhcp_ranges)
+    }
+
+    /// Whether a span overlaps a current or former DHCP range.
+    pub(crate) fn overlaps_dhcp_range(&self, space: &Name, span: AddressSpan) -> bool {
+        let mut ranges = self.dhcp_ranges(space, span).flat_map(|it| &it.whole);
+        ranges.any(|range| range.overlaps(span))
+    }
+
+    /// Whether a span is exactly such a range. A single address is more likely a host.
+    pub(crate) fn is_dhcp_range(&self, space: &Name, span: AddressSpan) -> bool {
+        span.first != span.last
+            && self
+                .dhcp_ranges(space, span)
+                .any(|it| it.whole.contains(&span))
+    }
+
+    /// The pools inside a block, and the one around it.
+    pub(crate) fn pools_of_block(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> impl Iterator<Item = &PoolBlock> {
+        let inside = self.pools_within(space, block).map(|(_, pool)| pool);
+        inside.chain(self.pool_for_block(space, block).map(|(_, pool)| pool))
+    }
+
+    /// The network to suggest as a pool for a block that is in none: its /24 or /64, or less if other pools are in that.
+    pub(crate) fn suggested_network(&self, space: &Name, block: Prefix) -> Prefix {
+        let length = if block.first().is_ipv4() { 24 } else { 64 };
+        let is_free =
+            |it: &Prefix| it.length() >= length && self.pools_within(space, *it).next().is_none();
+        enclosing_blocks(block)
+            .take_while(is_free)
+            .last()
+            .unwrap_or(block)
+    }
+
+    /// Halves a block until no part has a smaller pool in it.
+    pub(crate) fn split_around_pools(&self, space: &Name, block: Prefix) -> Vec<Prefix> {
+        if self
+            .pools_within(space, block)
+            .all(|(inner, _)| *inner == block)
+        {
+            return vec![block];
+        }
+        halves(block)
+            .flat_map(|half| self.split_around_pools(space, half))
+            .collect()
+    }
+}
+
+/// The two halves of a block; none for a single address.
+pub(crate) fn halves(block: Prefix) -> impl Iterator<Item = Prefix> {
+    let ends = [block.first(), block.last()].into_iter();
+    ends.filter_map(move |end| Prefix::around(end, block.length() + 1))
+}
+
+/// A block and all that contain it, the narrowest first.
+pub(crate) fn enclosing_blocks(block: Prefix) -> impl Iterator<Item = Prefix> {
+    std::iter::successors(Some(block), |block| block.parent())
+}
+
+/// Whether a host of the network can have the address.
+pub(crate) fn is_host_address(address: Address, block: Prefix) -> bool {
+    let pool = PoolBlock::pending("", Some(block), None);
+    !block.is_single()
+        && block.contains_address(address)
+        && pool.reservation_reason(address).is_none()
+}
+
+/// One or two blocks that cover a range, and not much more.
+pub(crate) fn covering_blocks(range: AddressSpan) -> Vec<Prefix> {
+    let whole = range.smallest_enclosing_block();
+    if whole.family().bits() - whole.length() <= 8 {
+        return vec![whole];
+    }
+    let parts = halves(whole).flat_map(|half| range.without([half.into()]));
+    parts.map(AddressSpan::smallest_enclosing_block).collect()
+}
+
+/// The gateways and next hops of a pool.
+pub(crate) fn routers_of(pool: &Pool) -> impl Iterator<Item = Address> {
+    let hops = pool
+        .status
+        .routes
+        .iter()
+        .flatten()
+        .filter_map(|it| it.gw.as_ref()?.parse().ok());
+    pool.status
+        .cidrs
+        .iter()
+        .filter_map(|it| it.gateway)
+        .chain(hops)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn innermost_pool_containing_block_is_found() {
+        let pools = [
+            ("10.0.0.0/8", "root"),
+            ("10.1.0.0/16", "child"),
+            ("::/0", "six"),
+        ];
+        let (space, mut known) = (Name::new("default").unwrap(), ImportPoolIndex::default());
+        for (block, name) in pools {
+            known.add_pending_pool(
+                &space,
+                block.parse().unwrap(),
+                PoolBlock::pending(name, None, None),
+            );
+        }
+        for (block, expected) in [
+            ("10.1.2.3/32", Some("child")),
+            ("10.1.0.0/16", Some("child")),
+            ("10.0.0.0/15", Some("root")),
+            ("10.2.0.0/24", Some("root")),
+            ("0.0.0.0/0", None),
+            ("11.0.0.0/24", None),
+            ("2001:db8::/64", Some("six")),
+        ] {
+            let found = known.innermost_pool_containing(&space, block.parse().unwrap());
+            assert_eq!(
+                found.map(|(_, pool)| pool.name.as_str()),
+                expected,
+                "{block}"
+            );
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Adapts exported facts to a cluster or a role that cannot record them as they were.
+
+use api::fields::PoolRef;
+use api::requests::ClaimCreate;
+use api::views::ExportedStatus;
+use client::Client;
+use ctl_core::failure::CliError;
+use ctl_core::marks::MarkSupport;
+use ctl_core::progress::Progress;
+use ipam_types::name::Name;
+use ipam_types::view::Phase;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::facts::{Fact, Network, Subject, drop_exported_status};
+
+/// What the cluster accepts. It is asked once, by the first fact that depends on it.
+pub(crate) struct ExportSupport<'a> {
+    client: &'a Client,
+    tenant: &'a Name,
+    progress: &'a Progress,
+    accepts_exports: Option<bool>,
+    marks: MarkSupport,
+}
+
+impl<'a> ExportSupport<'a> {
+    pub(crate) fn new(client: &'a Client, tenant: &'a Name, progress: &'a Progress) -> Self {
+        Self {
+            client,
+            tenant,
+            progress,
+            accepts_exports: None,
+            marks: MarkSupport::default(),
+        }
+    }
+
+    pub(crate) async fn fit(&mut self, fact: &mut Fact) -> Result<(), CliError> {
+        match &mut fact.subject {
+            Subject::Network(Network::Pool(pool)) => self.fit_marks(pool).await,
+            Subject::Host(host) => {
+                let claim = &mut host.claim;
+                let is_own = claim.pool.as_ref().is_none_or(|it| it.tenant.is_none());
+                if is_own && claim.exported.is_some() && !self.cluster_accepts_exports().await? {
+                    fact.skip = drop_exported_status(claim).map(Box::new);
+                }
+                let has_marks =
+                    claim.moved.or(claim.taken_in).is_some() || claim.pool_selector.is_some();
+                if claim.manager.is_some() || (has_marks && claim.exported.is_some()) {
+                    self.fit_marks(claim).await?;
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn fit_marks<T: Serialize + DeserializeOwned>(
+        &self,
+        request: &mut T,
+    ) -> Result<(), CliError> {
+        if !self.marks.is_confirmed()
+            && let Value::Object(mut fields) = json!(request)
+        {
+            self.marks
+                .fit_request(self.client, self.tenant, &mut fields)
+                .await?;
+            *request = serde_json::from_value(fields.into()).map_err(client::Error::Unwritable)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the cluster records exported pools and claims as they were. That needs state version 5 and the role `operator`.
+    pub(crate) async fn cluster_accepts_exports(&mut self) -> Result<bool, CliError> {
+        if let Some(accepts) = self.accepts_exports {
+            return Ok(accepts);
+        }
+        let probe = ClaimCreate {
+            name: Some("probe".to_owned()),
+            pool: Some(PoolRef {
+                tenant: None,
+                name: "no-such-pool".to_owned(),
+            }),
+            cidr: Some("192.0.2.0/32".to_owned()),
+            exported: Some(ExportedStatus {
+                phase: Phase::Allocated,
+                ends_at: None,
+            }),
+            ..ClaimCreate::default()
+        };
+        let accepts = match self
+            .client
+            .with_dry_run()
+            .claim_create(self.tenant, &probe)
+            .await
+        {
+            Ok(_) => true,
+            Err(client::Error::Refused(problem)) => problem.status == 404,
+            Err(error) => return Err(error.into()),
+        };
+        if !accepts {
+            self.progress.note("an exact import needs state version 5 and the role operator: released blocks are skipped, and the policies of the pools apply");
+        }
+        Ok(*self.accepts_exports.insert(accepts))
+    }
+}

@@ -1,0 +1,349 @@
+//! Compares the rows that describe claims with the restored claims.
+
+use api::fields::{ClaimTarget, PoolRef};
+use api::requests::ClaimCreate;
+use ctl_core::output::shown;
+use ipam_types::command::Placement;
+use ipam_types::prefix::Prefix;
+
+use super::{RecoveryClaim, RecoveryDiff};
+use crate::inventory::allocations::BlockUse;
+use crate::inventory::claims::{ClaimSummary, labelled_macs, terraform_marker};
+use crate::plan::recovery::evidence::is_released;
+use crate::plan::recovery::merge::{Verdict, stated_dns_name};
+use crate::plan::recovery::report::{RecoveryChange, claim_report_row, describe_replaced_claims};
+use crate::plan::step::{RowRef, is_name_of_row};
+
+impl<'a> RecoveryDiff<'a> {
+    /// Takes a row that describes a claim.
+    pub(crate) fn compare_claim_row(
+        &mut self,
+        location: &RowRef,
+        mut claim: ClaimCreate,
+        verdict: Option<Verdict>,
+    ) {
+        let name = claim.name.clone().unwrap_or_default();
+        let Some(block) = claim.cidr.as_ref().and_then(|cidr| cidr.parse().ok()) else {
+            return self.record_conflict(&claim, format!("{} names no block", location.at()));
+        };
+        let carved_from = self.place_terraform_claim(location, &mut claim, block);
+        if claim.target == Some(ClaimTarget::ScopeRange) {
+            return self.compare_range_row(location, claim, &name, block);
+        }
+        if let Some(parent) = claim
+            .pool
+            .as_ref()
+            .and_then(|pool| self.merged.get(&pool.name))
+        {
+            claim.pool = Some(parent.clone());
+        }
+        if let Some(named) = &mut claim.pool
+            && let Some(pool) = self.inventory.resolve_alias(named, block)
+        {
+            named.name = pool;
+        }
+        let pool = carved_from.unwrap_or_else(|| self.pool_for_claim_row(&claim, &name, block));
+        self.cover_pool(&location.origin, &claim, &pool);
+        let blocking = self.inventory.overlapping(&pool, block);
+        match verdict {
+            None => {}
+            Some(Verdict::Merged) => return self.settle_macs(location, &claim, &pool, block),
+            Some(Verdict::Ended(note)) => {
+                return self
+                    .remarks
+                    .add("ended", location.origin.source.clone(), || note);
+            }
+            Some(Verdict::Conflict(detail)) => {
+                self.matched_claims
+                    .extend(blocking.iter().map(|held| held.name.as_str()));
+                return self.record_conflict(&claim, detail);
+            }
+        }
+        if is_released(&claim) {
+            return self.compare_released_row(location, claim, &blocking);
+        }
+        self.record_evidence(location, &claim, &pool, block);
+        if !location.origin.names_holder() {
+            return self.compare_sighting(location, claim, &pool, block);
+        }
+        if claim.exported.is_none() {
+            inherit_placement(&mut claim, block, &blocking);
+        }
+        if location.origin.is_dynamic_range()
+            && blocking.is_empty()
+            && self.is_in_dhcp_range(&pool, block)
+        {
+            self.unchanged += 1;
+            return;
+        }
+        if location.origin.is_implied && !blocking.is_empty() {
+            return self
+                .matched_claims
+                .extend(blocking.iter().map(|held| held.name.as_str()));
+        }
+        // A row without a name of its own means the claim that has its block.
+        let name = match blocking[..] {
+            [held] if self.is_host_inside_claim(location, block, held) => {
+                return self.record_claim_in_use(held, None);
+            }
+            [held]
+                if held.block == block
+                    && (location.is_unnamed() || is_name_of_row(location, &held.name)) =>
+            {
+                held.name.clone()
+            }
+            // The files also list the address of the claim that has this name.
+            _ if location.origin.generation.is_none()
+                && self.mentioned_claims.contains(name.as_str()) =>
+            {
+                format!("{name}-{}", block.first())
+            }
+            _ => name,
+        };
+        claim.name = Some(name);
+        if location.origin.terraform.is_none()
+            || self.admit_terraform_claim(location, &mut claim, &pool, block)
+        {
+            self.compare_holder(location, claim, &pool, block);
+        }
+    }
+
+    /// Takes a row that names the holder of a block. It replaces the claims that have its block or its name.
+    fn compare_holder(
+        &mut self,
+        location: &RowRef,
+        mut claim: ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        let name = claim.name.clone().unwrap_or_default();
+        let mut blocking = self.inventory.overlapping(pool, block);
+        self.settle_macs(location, &claim, pool, block);
+        match self.check_duplicate_row(location, pool, &claim, block) {
+            Some(Err(detail)) if !location.origin.is_implied => {
+                return self.record_conflict(&claim, detail);
+            }
+            Some(_) => return,
+            None => {}
+        }
+        let namesake = self.inventory.claims.get(&name);
+        let mut is_superseded = false;
+        if let Some(held) = namesake {
+            let same_owner = claim.owner.is_none() || claim.owner == held.owner;
+            is_superseded = self.is_superseded(location, &claim, held);
+            if held.pool == pool && held.block == block && same_owner && !is_superseded {
+                if claim.exported.is_some()
+                    && held.is_from_backup
+                    && self.is_pool_closed_or_unknown(&held.pool)
+                {
+                    self.matched_claims.insert(&held.name);
+                    self.confirmations.push(ClaimCreate {
+                        recovery: true,
+                        ..claim.clone()
+                    });
+                }
+                return self.record_claim_in_use(held, claim.ttl_seconds);
+            }
+            blocking.retain(|other| other.name != name);
+            blocking.insert(0, held);
+            // In an export, an empty owner means none.
+            if location.origin.generation.is_none() {
+                claim.owner = claim.owner.or_else(|| held.owner.clone());
+            }
+        }
+        self.matched_claims
+            .extend(blocking.iter().map(|held| held.name.as_str()));
+        if let Some(detail) = blocking
+            .iter()
+            .find_map(|held| self.conflict_reason(location, held, block))
+        {
+            return self.record_conflict(&claim, detail);
+        }
+        let blockers = blocking.iter().filter(|held| {
+            held.is_reservation || !held.is_from_backup || (is_superseded && held.block == block)
+        });
+        self.blockers.extend(blockers);
+        self.ended_claims
+            .extend(blocking.iter().map(|held| held.name.as_str()));
+        let mut taken = self.allocations.overlapping(pool, block);
+        let (change, detail) = match taken.find(|it| it.used_as == BlockUse::Foreign) {
+            _ if !blocking.is_empty() => {
+                (RecoveryChange::Replace, describe_replaced_claims(&blocking))
+            }
+            Some(other) => (
+                RecoveryChange::Replace,
+                format!("another tenant had {}", other.block),
+            ),
+            None => (RecoveryChange::Add, String::new()),
+        };
+        self.lines.push(claim_report_row(change, &claim, detail));
+        self.mark_listed_as_new(pool, block);
+        self.claims.push(RecoveryClaim {
+            line: self.lines.len() - 1,
+            is_successor: namesake.is_some() && claim.exported.is_none(),
+            claim,
+            is_export: location.origin.generation.is_some(),
+            is_implied: location.origin.is_implied,
+            location: location.clone(),
+        });
+        let moved =
+            namesake.filter(|held| held.pool != pool && location.origin.generation.is_none());
+        self.moves
+            .extend(moved.map(|held| (self.lines.len() - 1, held)));
+    }
+
+    /// Whether a row replaces its namesake even at the same block and with the same owner.
+    fn is_superseded(&self, location: &RowRef, claim: &ClaimCreate, held: &ClaimSummary) -> bool {
+        let is_closed = self.is_pool_closed_or_unknown(&held.pool);
+        // The server updates only the backup's claims in place, and only from an export.
+        let is_updated = is_closed && held.is_from_backup && claim.exported.is_some();
+        // An export shows that the claim was released and made again, or that its lease was removed.
+        let is_newer = held.is_from_backup
+            && location.origin.generation.is_some_and(|generation| {
+                generation > held.generation
+                    || (held.has_lease && claim.ttl_seconds.is_none() && claim.exported.is_none())
+            });
+        let (dns_name, macs) = (stated_dns_name(claim), labelled_macs(&claim.labels));
+        let has_other_name = dns_name.is_some() && dns_name != held.dns_name && held.is_from_backup;
+        let has_other_mac = !macs.is_empty() && macs.iter().all(|it| !held.macs.contains(it));
+        let has_other_marker = location.origin.terraform.is_some()
+            && terraform_marker(&claim.annotations)
+                .is_some_and(|it| Some(it) != held.marker.as_ref());
+        (is_closed && is_newer)
+            || (!is_updated
+                && ((is_closed && (has_other_mac || has_other_name)) || has_other_marker))
+    }
+
+    /// Takes an exported block in its grace period. It is no error if a claim has been recovered there.
+    fn compare_released_row(
+        &mut self,
+        location: &RowRef,
+        claim: ClaimCreate,
+        blocking: &[&'a ClaimSummary],
+    ) {
+        self.matched_claims
+            .extend(blocking.iter().map(|held| held.name.as_str()));
+        let ended = blocking.iter().filter(|held| {
+            held.is_from_backup
+                && !held.is_reservation
+                && self.is_pool_closed_or_unknown(&held.pool)
+        });
+        let ended: Vec<&str> = ended.map(|held| held.name.as_str()).collect();
+        self.ended_claims.extend(ended);
+        self.lines.push(claim_report_row(
+            RecoveryChange::Add,
+            &claim,
+            "in its grace period".to_owned(),
+        ));
+        self.claims.push(RecoveryClaim {
+            line: self.lines.len() - 1,
+            claim,
+            is_successor: false,
+            is_export: true,
+            is_implied: true,
+            location: location.clone(),
+        });
+    }
+
+    /// Takes a row that describes a range claim. It holds a pool, so no claim of a block is in its way.
+    fn compare_range_row(
+        &mut self,
+        location: &RowRef,
+        claim: ClaimCreate,
+        name: &str,
+        block: Prefix,
+    ) {
+        if self.inventory.ranges.get(name) == Some(&block) {
+            if claim.exported.is_some()
+                && self.is_pool_closed_or_unknown(&shown(claim.pool.as_ref()))
+            {
+                self.confirmations.push(ClaimCreate {
+                    recovery: true,
+                    ..claim
+                });
+            }
+            self.unchanged += 1;
+            return;
+        }
+        self.lines
+            .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
+        self.claims.push(RecoveryClaim {
+            line: self.lines.len() - 1,
+            claim,
+            is_successor: false,
+            is_export: true,
+            is_implied: false,
+            location: location.clone(),
+        });
+    }
+
+    /// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
+    fn is_host_inside_claim(&self, location: &RowRef, block: Prefix, held: &ClaimSummary) -> bool {
+        let pool = self.inventory.pools.get(&held.pool);
+        let is_of_hosts =
+            pool.is_some_and(|pool| pool.status.default_prefix_length == Some(block.length()));
+        let is_host = block.is_single() && !is_of_hosts && location.origin.generation.is_none();
+        held.block != block && held.block.contains(block) && (location.is_unnamed() || is_host)
+    }
+
+    /// The pool of a row. That of a selector is known only if the cluster has the claim there.
+    fn pool_for_claim_row(&self, claim: &ClaimCreate, name: &str, block: Prefix) -> String {
+        let held = self.inventory.claims.get(name);
+        let held = held.filter(|held| held.block == block);
+        let named = claim.pool.as_ref().map(PoolRef::to_string);
+        named
+            .or_else(|| Some(held?.pool.clone()))
+            .unwrap_or_default()
+    }
+
+    /// Why a file does not win over this claim.
+    fn conflict_reason(
+        &self,
+        location: &RowRef,
+        held: &ClaimSummary,
+        block: Prefix,
+    ) -> Option<String> {
+        if !self.is_pool_closed_or_unknown(&held.pool) {
+            return Some(format!(
+                "the pool is open and has {}; release that claim if the file is right",
+                held.short_description()
+            ));
+        }
+        // A table would take the marker from a resource's claim.
+        let is_of_resource = held.marker.is_some()
+            && location.origin.generation.is_none()
+            && !is_name_of_row(location, &held.name);
+        if !held.is_from_backup && (is_of_resource || !block.contains(held.block)) {
+            return Some(format!(
+                "{} was recovered since the restore; if the file is right, release that claim, and pass all earlier files again with this one",
+                held.short_description()
+            ));
+        }
+        let is_export = location.origin.generation.is_some() && location.origin.terraform.is_none();
+        if held.is_reservation && held.block != block && held.block.contains(block) && !is_export {
+            return Some(format!(
+                "it would free the rest of the reservation {}; remove the row, or release that claim if it has ended",
+                held.short_description()
+            ));
+        }
+        let pod = held.host.as_ref().map(|host| format!("a pod on {host}"));
+        let node = held
+            .cluster
+            .as_ref()
+            .map(|it| format!("a Node of cluster {it}"));
+        let user = pod.or(node).filter(|_| !held.is_from_backup)?;
+        Some(format!("{user} is using {}", held.block))
+    }
+}
+
+/// A row that replaces a router or a fixed host is one too, or its pool would refuse the address.
+fn inherit_placement(claim: &mut ClaimCreate, block: Prefix, replaced: &[&ClaimSummary]) {
+    if let [held] = replaced
+        && held.block == block
+        && !claim.router
+        && !claim.in_dhcp_range
+    {
+        claim.router = held.placement == Placement::Router;
+        claim.in_dhcp_range = held.placement == Placement::InDhcpRange;
+    }
+}

@@ -1,0 +1,354 @@
+//! Compares the rows of the files with the restored state. Changes nothing.
+
+mod holders;
+mod opening;
+mod pools;
+mod sightings;
+mod terraform;
+mod unlisted;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::fields::{ClaimPurpose, PoolRef};
+use api::requests::{ClaimCreate, PoolCreate};
+use api::views::{Pool, TenantRecovery};
+use ipam_types::command::Range;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use serde_json::Value;
+
+use super::evidence::Evidence;
+use super::policy::Refusal;
+use super::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
+use crate::args::RecoverFlags;
+use crate::facts::findings::Findings;
+use crate::facts::origin::Authority;
+use crate::inventory::allocations::Allocations;
+use crate::inventory::claims::{ClaimSummary, Inventory, labelled_dns_name, labelled_macs};
+use crate::plan::step::RowRef;
+
+/// A recovery claim to send.
+#[derive(Debug)]
+pub(crate) struct RecoveryClaim {
+    /// Its line of the report.
+    pub(crate) line: usize,
+    pub(crate) claim: ClaimCreate,
+    /// The cluster has a claim of that name, whose other fields it keeps.
+    pub(crate) is_successor: bool,
+    /// The row is from an export, where no `ttlSeconds` means no lease.
+    pub(crate) is_export: bool,
+    /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
+    pub(crate) is_implied: bool,
+    pub(crate) location: RowRef,
+}
+
+/// The claim that holds a block according to a row.
+#[derive(Debug)]
+struct ListedClaim {
+    name: String,
+    block: Prefix,
+    macs: Vec<String>,
+    dns_name: Option<String>,
+
+    /// Its index among the claims to send, unless the cluster has it.
+    new_claim: Option<usize>,
+    /// Where the row is.
+    at: String,
+}
+
+/// The result of the comparison.
+#[derive(Debug)]
+pub(crate) struct RecoveryDiff<'a> {
+    pub(crate) inventory: &'a Inventory,
+    pub(crate) allocations: &'a Allocations,
+    /// The addresses that the files show in use.
+    pub(crate) evidence: Vec<Evidence>,
+    /// The claims whose addresses the files name without a row for them. They are in use.
+    mentioned_claims: BTreeSet<&'a str>,
+    recovery: &'a TenantRecovery,
+    pub(crate) flags: RecoverFlags,
+    /// Messages for the operator.
+    pub(crate) notes: Vec<String>,
+    /// Those that many rows may share, by cause.
+    remarks: Findings<&'static str>,
+    /// Number of rows that cannot be read.
+    pub(crate) unreadable: usize,
+    /// The backup's pools that are deleted first. The inventory lacks them.
+    pub(crate) replaced_pools: Vec<Pool>,
+    /// The DNS names and MAC addresses of the claims, once the first sighting needs them.
+    used_labels: Option<sightings::UsedLabels>,
+    pub(crate) lines: Vec<RecoveryReportRow>,
+    /// Number of rows that agree with the state.
+    pub(crate) unchanged: u64,
+    /// Pools to create, each with its line of the report.
+    pub(crate) pools: Vec<(usize, PoolCreate)>,
+    /// Claims that the cluster does not replace by itself: reservations, and those of an earlier run.
+    pub(crate) blockers: Vec<&'a ClaimSummary>,
+    /// The backup's reservations in the blocks of the pools to create.
+    pub(crate) pool_blockers: Vec<&'a ClaimSummary>,
+    pub(crate) claims: Vec<RecoveryClaim>,
+    /// Recovery claims for the backup's claims that a row confirms, so that no later recovery claim replaces them.
+    pub(crate) confirmations: Vec<ClaimCreate>,
+    /// Merge patches for closed pools, each with its line of the report. They come from exports, and make room for new child pools.
+    pub(crate) early_edits: Vec<(usize, Name, Value)>,
+    /// Those from other rows. They follow the new pools, which draining or an exclusion would refuse.
+    pub(crate) edits: Vec<(usize, Name, Value)>,
+    /// The exports of the backup's pools whose former addresses are restored exactly, by name.
+    pub(crate) exact_pools: BTreeMap<Name, PoolCreate>,
+    /// The pools of which an export lists a claim.
+    pools_with_exported_claims: BTreeSet<String>,
+    /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
+    moves: Vec<(usize, &'a ClaimSummary)>,
+    /// Pools that a row describes. Such a row says nothing about the addresses in use.
+    pub(crate) described_pools: BTreeSet<String>,
+    /// Pools that the backup lacks, and whose rows do not say whether they have a gateway.
+    pub(crate) without_gateway: BTreeSet<String>,
+    /// Pools that the files show as shared, or with another tenant's block.
+    pub(crate) shared: BTreeSet<String>,
+    /// A pool of the backup differs from its export, and may still be replaced.
+    pub(crate) has_replaceable_pool: bool,
+    /// The pools in which the files list a claim.
+    pub(crate) pools_with_claims: BTreeSet<String>,
+    pub(crate) coverage: unlisted::Coverage,
+    /// Names of the cluster's claims that a row confirms or replaces.
+    matched_claims: BTreeSet<&'a str>,
+    /// Those of them that a row replaces.
+    ended_claims: BTreeSet<&'a str>,
+    /// The pools that an export describes, and those that a Terraform state does.
+    exported_pools: BTreeSet<String>,
+    pub(crate) terraform_pools: BTreeSet<String>,
+    /// Pools that are draining in the backup only.
+    pub(crate) no_longer_draining: BTreeSet<String>,
+    /// The pools whose reserved addresses a row sets, with the DHCP ranges of that row.
+    stated_ranges: BTreeMap<String, Vec<Range>>,
+    /// Number of sightings in DHCP ranges that may be no leases.
+    pub(crate) seen_in_dhcp_ranges: u64,
+    /// The rows so far, by pool and first address, and by name: the block and where the row is.
+    blocks: BTreeMap<(String, Address), ListedClaim>,
+    names: BTreeMap<String, (Prefix, String)>,
+    /// The hosts whose MAC address a table states, with that row.
+    settled_macs: BTreeMap<(String, Prefix), String>,
+    /// Subnets that the rows' masks suggest and that the cluster has as a part of their parent.
+    merged: BTreeMap<String, PoolRef>,
+}
+
+impl<'a> RecoveryDiff<'a> {
+    pub(crate) fn new(
+        inventory: &'a Inventory,
+        allocations: &'a Allocations,
+        recovery: &'a TenantRecovery,
+        evidence: Vec<Evidence>,
+        flags: RecoverFlags,
+    ) -> Self {
+        Self {
+            inventory,
+            allocations,
+            mentioned_claims: unlisted::mentioned_claims(inventory, &evidence),
+            evidence,
+            ended_claims: BTreeSet::new(),
+            exported_pools: BTreeSet::new(),
+            terraform_pools: BTreeSet::new(),
+            no_longer_draining: BTreeSet::new(),
+            stated_ranges: BTreeMap::new(),
+            seen_in_dhcp_ranges: 0,
+            recovery,
+            flags,
+            notes: Vec::new(),
+            remarks: Findings::new(),
+            unreadable: 0,
+            replaced_pools: Vec::new(),
+            used_labels: None,
+            lines: Vec::new(),
+            unchanged: 0,
+            pools: Vec::new(),
+            blockers: Vec::new(),
+            pool_blockers: Vec::new(),
+            claims: Vec::new(),
+            confirmations: Vec::new(),
+            early_edits: Vec::new(),
+            edits: Vec::new(),
+            exact_pools: BTreeMap::new(),
+            pools_with_exported_claims: BTreeSet::new(),
+            moves: Vec::new(),
+            described_pools: BTreeSet::new(),
+            without_gateway: BTreeSet::new(),
+            shared: BTreeSet::new(),
+            has_replaceable_pool: false,
+            pools_with_claims: BTreeSet::new(),
+            coverage: unlisted::Coverage::default(),
+            matched_claims: BTreeSet::new(),
+            blocks: BTreeMap::new(),
+            names: BTreeMap::new(),
+            settled_macs: BTreeMap::new(),
+            merged: BTreeMap::new(),
+        }
+    }
+
+    /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
+    /// only if the files cover that pool, too.
+    pub(crate) fn finish(&mut self) {
+        self.matched_claims.extend(&self.mentioned_claims);
+        self.compare_seen_macs();
+        self.notes
+            .extend(std::mem::replace(&mut self.remarks, Findings::new()).into_messages());
+        for (line, held) in std::mem::take(&mut self.moves) {
+            if self.coverage.has_holders(&held.pool) {
+                continue;
+            }
+            self.claims.retain(|wanted| wanted.line != line);
+            self.blockers.retain(|blocker| blocker.name != held.name);
+            self.lines[line].change = RecoveryChange::Conflict;
+            self.lines[line].detail = format!(
+                "pool {} has {}, and no file covers that pool; rename the row, or release that claim",
+                held.pool,
+                held.short_description()
+            );
+        }
+    }
+
+    /// Records that the cluster's claim is in use.
+    fn record_claim_in_use(&mut self, held: &'a ClaimSummary, ttl_seconds: Option<u32>) {
+        self.unchanged += 1;
+        let is_first = self.matched_claims.insert(&held.name);
+        if is_first
+            && held.is_from_backup
+            && !held.is_reservation
+            && self.is_pool_closed_or_unknown(&held.pool)
+        {
+            self.confirmations.push(ClaimCreate {
+                name: Some(held.name.clone()),
+                pool: Some(held.pool_ref.clone()),
+                cidr: Some(held.block.to_string()),
+                owner: held.owner.clone(),
+                ttl_seconds,
+                recovery: true,
+                ..ClaimCreate::default()
+            });
+        }
+    }
+
+    /// Another tenant's pool is not in the inventory, and may be closed.
+    fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
+        self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
+    }
+
+    /// The number of rows that cannot be read or applied.
+    pub(crate) fn failed_count(&self) -> usize {
+        self.unreadable + self.conflict_count()
+    }
+
+    pub(crate) fn conflict_count(&self) -> usize {
+        let lines = self.lines.iter();
+        lines
+            .filter(|line| line.change == RecoveryChange::Conflict)
+            .count()
+    }
+
+    /// Records a row. If an earlier one has its block or its name: whether the two agree.
+    fn check_duplicate_row(
+        &mut self,
+        location: &RowRef,
+        pool: &str,
+        claim: &ClaimCreate,
+        block: Prefix,
+    ) -> Option<Result<(), String>> {
+        let name = claim.name.clone().unwrap_or_default();
+        let named = self.names.get(&name).map(|(block, at)| (*block, at));
+        if named.is_some_and(|(other, _)| other == block) {
+            return Some(Ok(()));
+        }
+        let before = self.listed_claim(pool, block).map(|it| (it.block, &it.at));
+        if let Some((other, at)) = named.or(before) {
+            return Some(Err(format!(
+                "{} contradicts {at}, which has {other}",
+                location.at()
+            )));
+        }
+        let (mut macs, at) = (labelled_macs(&claim.labels), location.at());
+        let mut dns_name = labelled_dns_name(&claim.labels);
+        if let Some(namesake) = self.inventory.claims.get(&name)
+            && claim.exported.is_none()
+        {
+            if macs.is_empty() {
+                macs.clone_from(&namesake.macs);
+            }
+            dns_name = dns_name.or(namesake.dns_name.clone());
+        }
+        self.names.insert(name.clone(), (block, at.clone()));
+        let listed = ListedClaim {
+            name,
+            block,
+            macs,
+            dns_name,
+            new_claim: None,
+            at,
+        };
+        self.blocks.insert((pool.to_owned(), block.first()), listed);
+        None
+    }
+
+    /// Notes that the row for this block has the next claim to send.
+    fn mark_listed_as_new(&mut self, pool: &str, block: Prefix) {
+        if let Some(listed) = self.blocks.get_mut(&(pool.to_owned(), block.first())) {
+            listed.new_claim = Some(self.claims.len());
+        }
+    }
+
+    /// The last row so far that overlaps a block.
+    fn listed_claim(&self, pool: &str, block: Prefix) -> Option<&ListedClaim> {
+        let mut up_to = self.blocks.range(..=(pool.to_owned(), block.last()));
+        let ((of, _), listed) = up_to.next_back()?;
+        (of == pool && listed.block.overlaps(block)).then_some(listed)
+    }
+
+    pub(crate) fn record_conflict(&mut self, claim: &ClaimCreate, detail: String) {
+        self.lines
+            .push(claim_report_row(RecoveryChange::Conflict, claim, detail));
+    }
+}
+
+impl RecoveryClaim {
+    /// The refused claim as a router or a fixed host, if that is what its address calls for.
+    pub(crate) fn with_placement(
+        &self,
+        claim: &ClaimCreate,
+        refusal: &Refusal,
+    ) -> Option<ClaimCreate> {
+        let (origin, block) = (
+            &self.location.origin,
+            claim.cidr.as_ref()?.parse::<Prefix>().ok()?,
+        );
+        if self.is_implied
+            || origin.is_dynamic_range()
+            || claim.exported.is_some()
+            || claim.purpose == Some(ClaimPurpose::Reservation)
+            || !block.is_single()
+        {
+            return None;
+        }
+        let mut claim = claim.clone();
+        match (refusal.reserved_as.as_deref()?, origin.authority) {
+            ("FormerDhcpRange", _) | ("DhcpRange", Authority::Holder | Authority::FixedHost) => {
+                claim.in_dhcp_range = true;
+            }
+            ("Gateway", Authority::Holder) if origin.has_derived_name() => claim.router = true,
+            _ => return None,
+        }
+        Some(claim)
+    }
+
+    /// Whether the refusal shows that the addresses are reserved, and the row asks for no more than that.
+    pub(crate) fn is_met_by(&self, refusal: &Refusal) -> bool {
+        let (origin, reserved_as) = (&self.location.origin, refusal.reserved_as.as_deref());
+        let is_covered = self
+            .location
+            .cidr
+            .parse()
+            .is_ok_and(|it: Prefix| Range::from(it).without(refusal.taken).is_empty());
+        (self.is_implied && refusal.taken.is_some())
+            || (!origin.names_holder() && reserved_as.is_some_and(|it| it != "FormerDhcpRange"))
+            || (origin.is_dynamic_range()
+                && is_covered
+                && matches!(reserved_as, Some("DhcpRange" | "Gateway")))
+    }
+}

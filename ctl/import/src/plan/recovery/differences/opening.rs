@@ -1,0 +1,90 @@
+//! Decides which pools a recovery opens, once every row is applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::views::TenantRecovery;
+
+use super::RecoveryDiff;
+use crate::inventory::agents::{pools_of_pods, reason_to_wait_for_hosts};
+use crate::inventory::claims::ClaimSummary;
+
+impl RecoveryDiff<'_> {
+    /// The closed pools that the files concern, each with the reason why it stays closed, if it does. `reports` are the latest.
+    pub(crate) fn openings(&self, reports: &TenantRecovery) -> Vec<(&str, Option<String>)> {
+        let inventory = self.inventory;
+        let (with_other_clients, with_unseen) = (
+            self.pools_with_other_clients(),
+            self.pools_with_unseen_claims(),
+        );
+        let (with_pods, hosts) = (
+            pools_of_pods(inventory),
+            reason_to_wait_for_hosts(inventory, reports),
+        );
+        let doubted = self
+            .coverage
+            .doubts
+            .keys()
+            .filter(|it| inventory.pools.contains_key(*it));
+        let mut pools: BTreeSet<&String> = self
+            .pools_with_claims
+            .union(&self.described_pools)
+            .chain(doubted)
+            .collect();
+        pools.retain(|it| !it.is_empty() && self.is_pool_closed_or_unknown(it));
+        let decided = pools.into_iter().map(|pool| {
+            let known = inventory.pools.get(pool);
+            let is_listed = self.coverage.has_holders(pool) || self.is_exported(pool);
+            // A client without evidence may have begun to use other pools after the backup.
+            let elsewhere = with_other_clients.values().next().filter(|_| !self.terraform_pools.contains(pool) && !self.is_exported(pool));
+            let reason = if self.flags.keep_closed {
+                Some("--keep-closed was given".to_owned())
+            } else if self.without_gateway.contains(pool) {
+                Some("its gateway is unknown; give its row a gateway, or 'off' if it has none".to_owned())
+            } else if !is_listed && self.coverage.doubts.contains_key(pool) {
+                Some("its export cannot know what was allocated after the backup".to_owned())
+            } else if !self.pools_with_claims.contains(pool) {
+                Some("no file lists a claim in it".to_owned())
+            } else if let Some(held) = with_other_clients.get(pool.as_str()).or(elsewhere) {
+                let file = if held.marker.is_some() { "Terraform state" } else { "table or export" };
+                Some(format!("no file is from the client that has {}; pass its {file}, too", held.short_description()))
+            } else if let Some(held) = with_unseen.get(pool.as_str()).filter(|_| !is_listed) {
+                Some(format!("sightings and fixed hosts cannot show its other claims, such as {}; pass a table or export that names all holders, too", held.short_description()))
+            } else if pool.contains('/') {
+                Some("it belongs to another tenant".to_owned())
+            } else if self.shared.contains(pool) || known.is_some_and(|it| !it.shared_with.is_empty()) {
+                Some("it is shared, so other tenants have to recover their claims first".to_owned())
+            } else {
+                let has_pods = with_pods.contains(&inventory.parent_if_node_block(pool));
+                hosts.clone().filter(|_| has_pods || known.is_none())
+            };
+            (pool.as_str(), reason)
+        });
+        decided.collect()
+    }
+
+    /// The pools with a claim whose exact block no file shows, each with one of those. Its client may have made more.
+    fn pools_with_unseen_claims(&self) -> BTreeMap<&str, &ClaimSummary> {
+        let seen: BTreeSet<_> = self
+            .evidence
+            .iter()
+            .filter_map(|it| {
+                let named = it.pool.as_ref()?;
+                Some((
+                    self.merged.get(named).map_or(named, |it| &it.name),
+                    it.addresses,
+                ))
+            })
+            .collect();
+        let is_seen = |it: &ClaimSummary| {
+            seen.contains(&(&it.pool, it.block.into()))
+                || (it.is_reservation && self.matched_claims.contains(it.name.as_str()))
+        };
+        self.inventory
+            .claims
+            .values()
+            .rev()
+            .filter(|it| !is_seen(it))
+            .map(|it| (it.pool.as_str(), it))
+            .collect()
+    }
+}

@@ -1,0 +1,332 @@
+//! Compares fixed hosts and sightings with the holders of their addresses.
+//!
+//! 1. They come after all other rows, so their holders are those that the recovery leaves.
+//! 2. They confirm a claim of the cluster, and change nothing about it. A new claim gains the DNS name and MAC address that it lacks.
+//! 3. Another MAC address than the claim's is a conflict, unless a table states that of the claim.
+
+use std::collections::HashSet;
+
+use api::address_range;
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
+use api::requests::ClaimCreate;
+use ipam_types::command::Range;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Family, Prefix};
+
+use super::{RecoveryClaim, RecoveryDiff};
+use crate::facts::details::{ORIGINAL_DNS_NAME_ANNOTATION, ORIGINAL_MAC_ANNOTATION};
+use crate::facts::origin::Authority;
+use crate::inventory::allocations::BlockUse;
+use crate::inventory::claims::{ClaimSummary, labelled_dns_name, labelled_macs, macs_differ};
+use crate::plan::recovery::evidence::Evidence;
+use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
+use crate::plan::step::RowRef;
+
+/// The values for which `ipamctl publish` takes the newest claim.
+#[derive(Debug, Default)]
+pub(super) struct UsedLabels {
+    dns_names: HashSet<(Family, String)>,
+    /// Each with its pool.
+    macs: HashSet<(String, String)>,
+}
+
+impl<'a> RecoveryDiff<'a> {
+    /// Notes that a table states the MAC address of a host.
+    pub(super) fn settle_macs(
+        &mut self,
+        location: &RowRef,
+        claim: &ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        if location.origin.generation.is_none() && !labelled_macs(&claim.labels).is_empty() {
+            self.settled_macs
+                .insert((pool.to_owned(), block), location.at());
+        }
+    }
+
+    /// Adds a claim that its file states in full to the evidence, which has the other facts already.
+    pub(crate) fn record_evidence(
+        &mut self,
+        location: &RowRef,
+        claim: &ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        if location.origin.has_derived_name() || pool.is_empty() {
+            return;
+        }
+        let seen_macs = (!location.origin.names_holder()).then(|| labelled_macs(&claim.labels));
+        self.evidence.push(Evidence {
+            addresses: block.into(),
+            pool: Some(pool.to_owned()),
+            space: Name::new("default").expect("a valid name"),
+            lists_claims: false,
+            seen_macs: seen_macs.unwrap_or_default(),
+            at: location.at(),
+        });
+    }
+
+    pub(crate) fn compare_sighting(
+        &mut self,
+        location: &RowRef,
+        mut claim: ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        if self
+            .claim_with_other_mac(pool, block, &labelled_macs(&claim.labels))
+            .is_some()
+        {
+            // `compare_seen_macs` reports it.
+            return;
+        }
+        // If a holder has only a part of a sighted block, the check of the result reports the rest.
+        let remaining = self.remaining_claims(pool, block);
+        for held in &remaining {
+            let is_unconfirmed = held.is_from_backup && self.is_pool_closed_or_unknown(pool);
+            let Some(host) = held.host.as_ref().filter(|_| is_unconfirmed) else {
+                self.record_claim_in_use(held, claim.ttl_seconds);
+                continue;
+            };
+            // Only its agent can confirm a pod's claim, and frees it if the pod has ended.
+            self.matched_claims.insert(&held.name);
+            let detail = format!(
+                "the pod's claim {} has it, and {host} has not confirmed that; wait for its agent, or release that claim if the pod has ended",
+                held.name
+            );
+            self.record_conflict(&claim, detail);
+        }
+        if !remaining.is_empty() {
+            return;
+        }
+        let origin = &location.origin;
+        let is_leasable =
+            origin.authority == Authority::Sighting && self.is_in_dhcp_range(pool, block);
+        if is_leasable {
+            // It may be of a client that had the address before a fixed host.
+            claim
+                .labels
+                .0
+                .retain(|key, _| key != MAC_LABEL && !origin.is_dynamic);
+        }
+        let seen_macs = labelled_macs(&claim.labels);
+        if origin.authority == Authority::Sighting {
+            self.drop_used_labels(location, &mut claim, pool, block);
+        }
+        self.complete_new_claim(location, &claim, pool, block, is_leasable);
+        let is_held = self.listed_claim(pool, block).is_some()
+            || self.allocations.overlapping(pool, block).any(|it| {
+                it.used_as == BlockUse::Foreign
+                    || (it.used_as == BlockUse::Reserved && !self.stated_ranges.contains_key(pool))
+            });
+        if is_held || is_leasable {
+            self.seen_in_dhcp_ranges += u64::from(!is_held && !origin.is_dynamic);
+            self.unchanged += 1;
+            return;
+        }
+        if let Some(reason) = self.allocations.unreadable_reason(pool) {
+            return self.record_conflict(&claim, reason);
+        }
+        claim.name = Some(self.free_name(location, block));
+        self.check_duplicate_row(location, pool, &claim, block);
+        self.mark_listed_as_new(pool, block);
+        if let Some(listed) = self.blocks.get_mut(&(pool.to_owned(), block.first())) {
+            listed.macs = seen_macs;
+        }
+        self.lines
+            .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
+        self.claims.push(RecoveryClaim {
+            line: self.lines.len() - 1,
+            claim,
+            is_successor: false,
+            is_export: false,
+            is_implied: false,
+            location: location.clone(),
+        });
+    }
+
+    /// A DHCP client chooses its own name, so that name ends no claim.
+    fn free_name(&self, location: &RowRef, block: Prefix) -> String {
+        let mut name = location.name.clone();
+        while self.inventory.claims.contains_key(&name)
+            || self.inventory.ranges.contains_key(&name)
+            || self.names.contains_key(&name)
+        {
+            name = format!("{name}-{}", block.first());
+        }
+        name
+    }
+
+    /// A sighting must not draw the record or the reservation of another claim to its address.
+    fn drop_used_labels(
+        &mut self,
+        location: &RowRef,
+        claim: &mut ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        let used = self.used_labels.get_or_insert_with(|| {
+            let kept = self
+                .inventory
+                .claims
+                .values()
+                .filter(|it| !self.ended_claims.contains(it.name.as_str()));
+            let kept = kept.map(|it| (&it.pool, it.block, &it.dns_name, &it.macs));
+            let listed = self
+                .blocks
+                .iter()
+                .map(|((pool, _), it)| (pool, it.block, &it.dns_name, &it.macs));
+            let mut used = UsedLabels::default();
+            for (pool, block, dns_name, macs) in kept.chain(listed) {
+                used.dns_names
+                    .extend(dns_name.clone().map(|it| (block.family(), it)));
+                used.macs
+                    .extend(macs.iter().map(|it| (pool.clone(), it.clone())));
+            }
+            used
+        });
+        let has_used_name = labelled_dns_name(&claim.labels)
+            .is_some_and(|it| used.dns_names.contains(&(block.family(), it)));
+        let has_used_mac = labelled_macs(&claim.labels)
+            .into_iter()
+            .any(|it| used.macs.contains(&(pool.to_owned(), it)));
+        for (is_used, label, annotation) in [
+            (has_used_name, DNS_NAME_LABEL, ORIGINAL_DNS_NAME_ANNOTATION),
+            (has_used_mac, MAC_LABEL, ORIGINAL_MAC_ANNOTATION),
+        ] {
+            if is_used && let Some(value) = claim.labels.0.remove(label) {
+                if self.listed_claim(pool, block).is_none() {
+                    self.remarks.add(label, location.origin.source.clone(), || format!("{} shows {value}, which another claim keeps; if that host has moved, list it in a table", block.first()));
+                }
+                claim.annotations.0.insert(annotation.to_owned(), value);
+            }
+        }
+    }
+
+    /// Adds what a row knows about a host to the new claim that another row has for it.
+    fn complete_new_claim(
+        &mut self,
+        location: &RowRef,
+        seen: &ClaimCreate,
+        pool: &str,
+        block: Prefix,
+        is_leasable: bool,
+    ) {
+        let name = self.free_name(location, block);
+        let listed = self.blocks.get_mut(&(pool.to_owned(), block.first()));
+        let Some((index, listed)) = listed
+            .filter(|it| it.block == block)
+            .and_then(|it| Some((it.new_claim?, it)))
+        else {
+            return;
+        };
+        let new = &mut self.claims[index];
+        let origin = &new.location.origin;
+        // A copy of a claim is exact. Only a file that was published after an export can know more, and Terraform would undo that.
+        if origin.terraform.is_some()
+            || (origin.generation.is_some() && location.origin.authority == Authority::Sighting)
+        {
+            return;
+        }
+        let mut fill = |key: &str| {
+            new.claim.labels.0.extend(
+                seen.labels
+                    .0
+                    .get(key)
+                    .map(|it| (key.to_owned(), it.clone())),
+            );
+        };
+        if listed.macs.is_empty() {
+            listed.macs = labelled_macs(&seen.labels);
+            fill(MAC_LABEL);
+        }
+        if listed.dns_name.is_none() {
+            listed.dns_name = labelled_dns_name(&seen.labels);
+            fill(DNS_NAME_LABEL);
+        }
+        if !origin.names_holder()
+            && new.location.is_unnamed()
+            && !location.is_unnamed()
+            && !is_leasable
+        {
+            self.names.insert(name.clone(), (block, location.at()));
+            for known in [
+                &mut listed.name,
+                &mut new.location.name,
+                &mut self.lines[new.line].name,
+            ] {
+                known.clone_from(&name);
+            }
+            new.claim.name = Some(name);
+        }
+    }
+
+    /// Reports the sightings with another MAC address than their claim's.
+    pub(crate) fn compare_seen_macs(&mut self) {
+        for one in self.evidence.iter().filter(|it| !it.seen_macs.is_empty()) {
+            let named = one.pool.clone().unwrap_or_default();
+            let pool = self.merged.get(&named).map_or(named, ToString::to_string);
+            let block = Prefix::single(one.addresses.first);
+            let Some((name, macs)) = self.claim_with_other_mac(&pool, block, &one.seen_macs) else {
+                continue;
+            };
+            let (at, seen, recorded) = (&one.at, one.seen_macs.join(", "), macs.join(", "));
+            if let Some(table) = self.settled_macs.get(&(pool.clone(), block)) {
+                self.notes.push(format!("warning: {at} shows the MAC address {seen} at {}; {recorded} from {table} counts", block.first()));
+                continue;
+            }
+            let line = RecoveryReportRow {
+                change: RecoveryChange::Conflict,
+                block: block.to_string(),
+                name: name.to_owned(),
+                pool,
+                owner: None,
+                detail: format!(
+                    "{at} shows the MAC address {seen}, and the claim has {recorded}; list the true holder with its name and MAC address in a table, or remove that line"
+                ),
+            };
+            self.matched_claims.extend(
+                self.inventory
+                    .claims
+                    .get(&line.name)
+                    .map(|it| it.name.as_str()),
+            );
+            self.lines.push(line);
+        }
+    }
+
+    /// Whether a block lies in a DHCP range that its pool has after the recovery.
+    pub(crate) fn is_in_dhcp_range(&self, pool: &str, block: Prefix) -> bool {
+        let ranges = self.stated_ranges.get(pool).cloned().unwrap_or_else(|| {
+            let known = self.inventory.pools.get(pool).into_iter();
+            let texts = known.flat_map(|it| &it.dhcp_ranges);
+            texts.filter_map(|it| address_range(it)).collect()
+        });
+        Range::from(block).without(ranges).is_empty()
+    }
+
+    /// The name and the MAC addresses of the claim for exactly this block, if none of those was seen.
+    fn claim_with_other_mac(
+        &self,
+        pool: &str,
+        block: Prefix,
+        seen: &[String],
+    ) -> Option<(&str, &[String])> {
+        let listed = self.listed_claim(pool, block);
+        let (name, held, macs) = listed
+            .map(|it| (&it.name, it.block, &it.macs))
+            .or_else(|| {
+                let held = *self.remaining_claims(pool, block).first()?;
+                Some((&held.name, held.block, &held.macs))
+            })?;
+        (held == block && macs_differ(macs, seen)).then_some((name, macs))
+    }
+
+    /// The cluster's claims in a block that no row replaces.
+    fn remaining_claims(&self, pool: &str, block: Prefix) -> Vec<&'a ClaimSummary> {
+        let mut claims = self.inventory.overlapping(pool, block);
+        claims.retain(|held| !self.ended_claims.contains(held.name.as_str()));
+        claims
+    }
+}

@@ -1,0 +1,286 @@
+//! Merges the rows that several files have for the holder of one block.
+//!
+//! 1. A copy of a claim has ended if another file has a newer one with its name or its addresses. Generations order them, and then
+//!    the revisions of exports.
+//! 2. Rows that name the same holder add up. If nothing dates two rows that contradict each other, the operator decides.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use api::fields::ClaimTarget;
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
+use api::requests::ClaimCreate;
+use api::views::TenantRecovery;
+use ctl_core::output::shown;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+
+use super::evidence::is_released;
+use super::exports::is_of_other_cluster;
+use super::merge_pools::merge_pools;
+use crate::inventory::claims::{Inventory, labelled_dns_name, labelled_macs, macs_differ};
+use crate::inventory::pools::ImportPoolIndex;
+use crate::plan::step::{ImportStep, RowRef, is_name_of_row};
+use crate::text::sanitize_names::is_same_host;
+
+/// Why a row is not applied by itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Another row has all that still holds of it.
+    Merged,
+    /// Its claim has ended, as this note explains.
+    Ended(String),
+    Conflict(String),
+}
+
+struct HolderRow<'a> {
+    location: &'a RowRef,
+    claim: &'a mut ClaimCreate,
+    verdict: &'a mut Option<Verdict>,
+    /// The space, or else the pool if that is unknown.
+    domain: Result<&'a Name, String>,
+    block: Prefix,
+    /// Set if it can be compared with the others.
+    generation: Option<u64>,
+}
+
+/// One verdict for each step. The claims that know the most come first.
+pub(super) fn merge_rows(
+    steps: &mut [ImportStep],
+    index: &ImportPoolIndex,
+    inventory: &Inventory,
+    recovery: &TenantRecovery,
+) -> Vec<Option<Verdict>> {
+    let merged = merge_pools(steps, inventory, recovery).into_iter();
+    let mut verdicts: Vec<_> = merged.map(|it| it.then_some(Verdict::Merged)).collect();
+    let rows = steps
+        .iter_mut()
+        .zip(&mut verdicts)
+        .filter_map(|(step, verdict)| {
+            let ImportStep::Claim {
+                location, claim, ..
+            } = step
+            else {
+                return None;
+            };
+            let (origin, block) = (&location.origin, location.cidr.parse().ok()?);
+            if !origin.names_holder()
+                || origin.is_implied
+                || origin.is_of_other_tenant
+                || claim.target == Some(ClaimTarget::ScopeRange)
+            {
+                return None;
+            }
+            let named = claim.pool.as_ref();
+            let pool = named
+                .and_then(|it| inventory.resolve_alias(it, block))
+                .unwrap_or_else(|| shown(named));
+            let space = inventory
+                .pools
+                .get(&pool)
+                .map(|it| &it.status.space)
+                .or(index.space_of_pool(&pool));
+            let generation = origin
+                .generation
+                .filter(|_| !is_of_other_cluster(origin, recovery));
+            Some(HolderRow {
+                location,
+                claim,
+                verdict,
+                domain: space.ok_or(pool),
+                block,
+                generation,
+            })
+        });
+    let mut rows: Vec<HolderRow<'_>> = rows.collect();
+    if rows.iter().any(|it| it.file() != rows[0].file()) {
+        end_older_copies(&mut rows);
+        merge_holders(rows, inventory);
+    }
+    verdicts
+}
+
+fn end_older_copies(rows: &mut [HolderRow<'_>]) {
+    let mut dated: Vec<usize> = (0..rows.len())
+        .filter(|at| rows[*at].generation.is_some())
+        .collect();
+    // A block comes before those in it.
+    dated.sort_by_key(|at| (&rows[*at].domain, rows[*at].block));
+    let (mut around, mut by_name, mut ended) = (
+        Vec::new(),
+        BTreeMap::<&str, Vec<usize>>::new(),
+        BTreeMap::new(),
+    );
+    for at in dated {
+        let row = &rows[at];
+        around.retain(|it: &usize| {
+            rows[*it].domain == row.domain && rows[*it].block.contains(row.block)
+        });
+        let mut rivals = around.clone();
+        around.push(at);
+        // A released block does not use its name.
+        if !is_released(row.claim) {
+            let namesakes = by_name.entry(&row.location.name).or_default();
+            rivals.extend(&*namesakes);
+            namesakes.push(at);
+        }
+        for (old, new) in rivals.into_iter().flat_map(|it| [(it, at), (at, it)]) {
+            if rows[new].is_newer_than(&rows[old]) {
+                ended.insert(old, rows[old].verdict_after(&rows[new]));
+            }
+        }
+    }
+    for (at, verdict) in ended {
+        *rows[at].verdict = Some(verdict);
+    }
+}
+
+fn merge_holders(mut rows: Vec<HolderRow<'_>>, inventory: &Inventory) {
+    rows.retain(|it| it.verdict.is_none() && !is_released(it.claim));
+    rows.sort_by(|one, other| (&one.domain, one.block).cmp(&(&other.domain, other.block)));
+    for same in
+        rows.chunk_by_mut(|one, other| (&one.domain, one.block) == (&other.domain, other.block))
+    {
+        // Of two forms of a name, that of the backup counts, and else any before none.
+        same.sort_by_key(|it| {
+            it.is_undated().then(|| {
+                (
+                    inventory
+                        .claims
+                        .get(&it.location.name)
+                        .is_none_or(|held| held.block != it.block),
+                    it.location.is_unnamed(),
+                )
+            })
+        });
+        let [first, others @ ..] = same else { continue };
+        for other in others.iter_mut().filter(|it| it.is_undated()) {
+            if other.file() == first.file() {
+                continue;
+            }
+            let verdict = match first.contradiction(other) {
+                None => {
+                    first.fill_from(other.claim);
+                    Verdict::Merged
+                }
+                Some(what) => {
+                    let (at, earlier) = (other.location.at(), first.location.at());
+                    let conflict = Verdict::Conflict(format!(
+                        "{at} contradicts {earlier}, which has {what} for {}; correct or remove one of them",
+                        first.block
+                    ));
+                    if first.is_undated() {
+                        *first.verdict = Some(conflict.clone());
+                    }
+                    conflict
+                }
+            };
+            *other.verdict = Some(verdict);
+        }
+    }
+}
+
+impl HolderRow<'_> {
+    fn file(&self) -> &str {
+        &self.location.origin.source.file
+    }
+
+    fn is_undated(&self) -> bool {
+        self.location.origin.generation.is_none()
+    }
+
+    /// The rows of one export are of one state, so their collision is a mistake.
+    fn is_newer_than(&self, other: &Self) -> bool {
+        let stamps = self
+            .location
+            .origin
+            .stamp()
+            .zip(other.location.origin.stamp());
+        let by_revision = stamps.map_or(Ordering::Equal, |(own, other)| {
+            own.revision.cmp(&other.revision)
+        });
+        self.file() != other.file()
+            && self
+                .generation
+                .cmp(&other.generation)
+                .then(by_revision)
+                .is_gt()
+    }
+
+    fn verdict_after(&self, newer: &Self) -> Verdict {
+        let (old, new) = (self.location, newer.location);
+        if is_released(self.claim)
+            || ((&old.name, self.block) == (&new.name, newer.block) && !is_released(newer.claim))
+        {
+            return Verdict::Merged;
+        }
+        Verdict::Ended(format!(
+            "{} at {} has ended, since {} is newer",
+            old.name,
+            self.block,
+            new.at()
+        ))
+    }
+
+    /// Its value that another row for the block contradicts.
+    fn contradiction(&self, other: &Self) -> Option<String> {
+        let means = |row: &RowRef, name: &str| {
+            let is_other_form = is_same_host(name, &row.name) || is_same_host(&row.name, name);
+            is_name_of_row(row, name)
+                || (row.origin.generation.is_none() && row.is_unnamed())
+                || (row.origin.has_derived_name() && is_other_form)
+        };
+        let differing = |own: Option<String>, other: Option<String>| {
+            own.filter(|it| other.is_some_and(|other| other != *it))
+        };
+        let (name, macs) = (&self.location.name, labelled_macs(&self.claim.labels));
+        if !means(other.location, name) && !means(self.location, &other.location.name) {
+            Some(format!("the name {name}"))
+        } else if macs_differ(&macs, &labelled_macs(&other.claim.labels)) {
+            Some(format!("the MAC address {}", macs.join(", ")))
+        } else if let Some(owner) = differing(self.claim.owner.clone(), other.claim.owner.clone()) {
+            Some(format!("the owner {owner}"))
+        } else {
+            differing(
+                labelled_dns_name(&self.claim.labels),
+                stated_dns_name(other.claim),
+            )
+            .map(|it| format!("the DNS name {it}"))
+        }
+    }
+
+    /// A copy of a claim is complete, so it gains only what a DNS or DHCP server needs.
+    fn fill_from(&mut self, other: &ClaimCreate) {
+        let (is_undated, claim) = (self.is_undated(), &mut *self.claim);
+        for (key, value) in &other.labels.0 {
+            if is_undated
+                || key == MAC_LABEL
+                || (key == DNS_NAME_LABEL && stated_dns_name(other).is_some())
+            {
+                claim
+                    .labels
+                    .0
+                    .entry(key.clone())
+                    .or_insert_with(|| value.clone());
+            }
+        }
+        if is_undated {
+            claim.owner = claim.owner.take().or(other.owner.clone());
+            claim.router |= other.router;
+            claim.in_dhcp_range |= other.in_dhcp_range;
+            if claim.description.is_empty() {
+                claim.description.clone_from(&other.description);
+            }
+        }
+    }
+}
+
+/// A sheet derives the label from a name with a domain, which says nothing new.
+pub(super) fn stated_dns_name(claim: &ClaimCreate) -> Option<String> {
+    labelled_dns_name(&claim.labels).filter(|it| {
+        claim
+            .name
+            .as_ref()
+            .is_none_or(|name| !name.eq_ignore_ascii_case(it))
+    })
+}

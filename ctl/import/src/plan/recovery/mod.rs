@@ -1,0 +1,174 @@
+//! Plans a recovery: what makes a restored tenant agree with the facts, and which pools may then open.
+//!
+//! 1. The order of the files does not matter. [`merge`] combines the facts about one address, and the higher generation wins.
+//! 2. A holder wins over the backup, and over an earlier run. It never displaces a claim in an open pool, or a pod that its host
+//!    has recovered. A Terraform state displaces nothing that is newer.
+//! 3. A fixed host or a sighting ends no claim, and takes no name or MAC address away.
+//! 4. Only facts that could list every claim of a pool release the unlisted ones, or open a pool that has any.
+
+pub(crate) mod check;
+pub(crate) mod differences;
+pub(crate) mod evidence;
+mod exports;
+mod merge;
+mod merge_pools;
+pub(crate) mod outdated;
+pub(crate) mod policy;
+pub(crate) mod report;
+pub(crate) mod reserved;
+mod servers;
+mod steps;
+pub(crate) mod summary;
+
+use std::collections::BTreeMap;
+
+use api::plural::counted;
+use api::views::{Pool, TenantRecovery};
+use ctl_core::failure::CliError;
+use ipam_types::name::Name;
+
+use self::differences::RecoveryDiff;
+use self::exports::is_of_other_cluster;
+use self::merge::Verdict;
+use super::options::PlanOptions;
+use super::step::ImportStep;
+use crate::args::RecoverFlags;
+use crate::facts::Item;
+use crate::facts::servers::ServerFacts;
+use crate::inventory::allocations::Allocations;
+use crate::inventory::claims::Inventory;
+use crate::inventory::pools::ImportPoolIndex;
+
+/// A restored tenant.
+#[derive(Debug)]
+pub(crate) struct Restored {
+    pub(crate) recovery: TenantRecovery,
+    pub(crate) inventory: Inventory,
+    pub(crate) allocations: Allocations,
+    /// The pools of the spaces that the facts may be in.
+    pub(crate) pools: ImportPoolIndex,
+}
+
+/// `restored` loses the pools that an export replaces.
+pub(crate) fn plan_recovery<'a>(
+    mut items: Vec<Item>,
+    servers: ServerFacts,
+    restored: &'a mut Restored,
+    options: &PlanOptions,
+    flags: RecoverFlags,
+) -> Result<RecoveryDiff<'a>, CliError> {
+    let Restored {
+        recovery,
+        inventory,
+        allocations,
+        pools,
+    } = restored;
+    exports::refuse_foreign_exports(&items, &options.tenant, recovery)?;
+    let doubts = exports::drop_outdated_exports(&mut items, !servers.is_empty(), recovery)?;
+    servers::add_server_facts(&mut items, servers, inventory, options).map_err(CliError::File)?;
+    let (mut steps, evidence) =
+        evidence::place_facts(items, pools, inventory, allocations, options);
+    steps::prepare_steps(&mut steps, &options.tenant, inventory)?;
+    let verdicts = merge::merge_rows(&mut steps, pools, inventory, recovery);
+    let counting = steps
+        .iter()
+        .zip(&verdicts)
+        .filter(|(_, it)| it.is_none())
+        .map(|(step, _)| step);
+    exports::refuse_older_claims(counting.clone(), inventory)?;
+    let replaced = if flags.release_unlisted {
+        pools_to_replace(counting, inventory, recovery)
+    } else {
+        Vec::new()
+    };
+    let replaced: Vec<Pool> = replaced
+        .iter()
+        .map(|it| inventory.pools[it.as_str()].clone())
+        .collect();
+    for pool in &replaced {
+        inventory.remove_pool_subtree(&pool.name);
+        allocations.remove_pool_subtree(pool, inventory);
+    }
+    let mut plan = RecoveryDiff::new(inventory, allocations, recovery, evidence, flags);
+    (plan.replaced_pools, plan.coverage.doubts) = (replaced, doubts);
+    compare_steps(steps.into_iter().zip(verdicts), &mut plan);
+    plan.finish();
+    Ok(plan)
+}
+
+/// The backup's pools that an export contradicts. They are deleted, and created from it.
+fn pools_to_replace<'a>(
+    steps: impl Iterator<Item = &'a ImportStep>,
+    inventory: &Inventory,
+    recovery: &TenantRecovery,
+) -> Vec<Name> {
+    let (mut pools, mut claims) = (Vec::new(), Vec::new());
+    for step in steps {
+        match step {
+            ImportStep::Pool { location, .. } | ImportStep::Claim { location, .. }
+                if location.origin.terraform.is_some()
+                    || is_of_other_cluster(&location.origin, recovery) => {}
+            ImportStep::Pool { pool, .. } => pools.push(&**pool),
+            ImportStep::Claim { claim, .. } => claims.push(&**claim),
+            ImportStep::Refused { .. } => return Vec::new(),
+            _ => {}
+        }
+    }
+    // The claims of a deleted pool come from the files alone.
+    if claims.iter().all(|claim| claim.exported.is_none()) {
+        return Vec::new();
+    }
+    outdated::pools_contradicting_export(inventory, &pools, &claims)
+}
+
+fn compare_steps(
+    steps: impl Iterator<Item = (ImportStep, Option<Verdict>)>,
+    plan: &mut RecoveryDiff<'_>,
+) {
+    let mut skipped = BTreeMap::<String, u64>::new();
+    let mut skip = |reason: &str| *skipped.entry(reason.to_owned()).or_default() += 1;
+    for (step, verdict) in steps {
+        match step {
+            ImportStep::Pool { location, pool } => {
+                plan.shared
+                    .extend((!pool.shared_with.is_empty()).then(|| pool.name.clone()));
+                plan.compare_pool_row(&location, *pool, verdict.is_some());
+            }
+            ImportStep::Claim {
+                location, claim, ..
+            } if location.origin.is_of_other_tenant => {
+                plan.shared.extend(claim.pool.map(|pool| pool.name));
+                skip("another tenant has the block, and recovers it itself");
+            }
+            ImportStep::Claim {
+                location, claim, ..
+            } => plan.compare_claim_row(&location, *claim, verdict),
+            ImportStep::Class { .. } => {
+                skip("a class holds no addresses; create it first with 'ipamctl import'");
+            }
+            ImportStep::Exists(_) | ImportStep::PoolExists(_) => plan.unchanged += 1,
+            ImportStep::Skipped { reason, .. } => skip(&reason),
+            ImportStep::Refused {
+                location,
+                code,
+                mut detail,
+                ..
+            } => {
+                plan.unreadable += 1;
+                if code == "pool_not_found" {
+                    "no pool has this block; add the pool to the files, as a table with the columns name, cidrs and gateway".clone_into(&mut detail);
+                }
+                plan.notes.push(format!("{}: {detail}", location.at()));
+            }
+            ImportStep::SkippedAddress(..) => {}
+            ImportStep::Note(text) => plan.notes.push(text),
+        }
+    }
+    for (reason, rows) in skipped {
+        plan.notes
+            .push(format!("{} skipped: {reason}", counted(rows, "row")));
+    }
+}
+
+#[cfg(test)]
+mod tests;

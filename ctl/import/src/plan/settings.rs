@@ -1,0 +1,115 @@
+//! Compares a DHCP server's subnet with its pool.
+
+use api::address_range;
+use api::views::Pool;
+use ctl_servers::dhcp_option::{OptionCode, OptionValue};
+use ipam_types::command::Range;
+use ipam_types::network_config::SCOPE_LINK;
+use serde_json::{Value, json};
+
+use crate::facts::servers::SubnetFact;
+
+pub(crate) const RANGES_FIELD: &str = "dhcpRanges";
+
+/// A field of a pool that differs from the file.
+pub(crate) struct Setting {
+    /// Its path, such as `dns.search`.
+    pub(crate) field: &'static str,
+    pub(crate) value: Value,
+    /// The pool has another value.
+    pub(crate) is_contradicted: bool,
+}
+
+/// Without a pool, all settings of the subnet.
+pub(crate) fn differing_settings(subnet: &SubnetFact, pool: Option<&Pool>) -> Vec<Setting> {
+    let mut settings = Vec::new();
+    let mut status = json!(pool.map(|it| &it.status));
+    // The file cannot have IPv6 name servers.
+    if let Some(Value::Array(servers)) = status.pointer_mut("/dns/nameservers") {
+        servers.retain(|it| it.as_str().is_some_and(|it| !it.contains(':')));
+    }
+    let cidr = pool.and_then(|it| {
+        it.status
+            .cidrs
+            .iter()
+            .find(|it| [it.cidr.0, it.subnet.0].contains(&subnet.prefix))
+    });
+    let mut add = |field, value: Value, present: &Value| {
+        if !value.is_null() && value != *present {
+            settings.push(Setting {
+                field,
+                value,
+                is_contradicted: !present.is_null(),
+            });
+        }
+    };
+    if let Some(cidr) = cidr {
+        add(
+            "subnet",
+            json!(subnet.prefix.to_string()),
+            &json!(cidr.subnet),
+        );
+    }
+    for (code, value) in &subnet.options {
+        match (code, value) {
+            (_, OptionValue::Number(mtu)) => add("mtu", json!(mtu), &status["mtu"]),
+            (OptionCode::NameServers, _) => add(
+                "dns.nameservers",
+                json!(value.items()),
+                &status["dns"]["nameservers"],
+            ),
+            (OptionCode::Domain, _) => add(
+                "dns.domain",
+                json!(value.to_string()),
+                &status["dns"]["domain"],
+            ),
+            (OptionCode::Search, _) => {
+                add("dns.search", json!(value.items()), &status["dns"]["search"]);
+            }
+            _ => {}
+        }
+    }
+    let gateway = subnet
+        .gateway()
+        .filter(|it| subnet.prefix.contains_address(*it));
+    let present = cidr.and_then(|it| Some(it.gateway?.to_string()));
+    // The setting may be `off`.
+    add(
+        "gateway",
+        json!(gateway),
+        &json!(present.or_else(|| pool?.gateway.clone())),
+    );
+    add("routes", json!(routes(subnet)), &status["routes"]);
+    // Ranges only grow: the server leases these addresses, and another server may lease the others.
+    let mut texts = pool.map(|it| it.dhcp_ranges.clone()).unwrap_or_default();
+    let present: Vec<Range> = texts.iter().filter_map(|it| address_range(it)).collect();
+    let missing = Range::coalesce(
+        subnet
+            .ranges
+            .iter()
+            .flat_map(|it| it.without(present.iter().copied())),
+    );
+    texts.extend(missing.iter().map(|it| format!("{}-{}", it.first, it.last)));
+    add(
+        RANGES_FIELD,
+        json!((!missing.is_empty()).then_some(texts)),
+        &Value::Null,
+    );
+    settings
+}
+
+/// The routes from which `publish` makes the same option. It always adds the default route of the gateway (RFC 3442).
+fn routes(subnet: &SubnetFact) -> Option<Vec<Value>> {
+    let OptionValue::Routes(all) = subnet.options.get(&OptionCode::Routes)? else {
+        return None;
+    };
+    let own = all
+        .iter()
+        .filter(|(to, hop)| to.length() > 0 || subnet.gateway() != Some((*hop).into()));
+    let own = own.map(|(to, hop)| match to.to_string() {
+        dst if hop.is_unspecified() => json!({ "dst": dst, "scope": SCOPE_LINK }),
+        dst => json!({ "dst": dst, "gw": hop }),
+    });
+    let has_default = subnet.gateway().is_none() || all.iter().any(|(to, _)| to.length() == 0);
+    Some(own.collect::<Vec<_>>()).filter(|it| has_default && !it.is_empty())
+}

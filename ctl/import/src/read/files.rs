@@ -1,0 +1,277 @@
+//! Opens the input files of an import. Each is read on a thread: tables completely, streamed formats up to their first claim.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ctl_core::failure::CliError;
+use ctl_core::input::text::total_bytes;
+use ctl_core::progress::Progress;
+use ipam_types::name::Name;
+use serde_json::{Map, Value};
+use tokio::sync::mpsc::{Receiver, channel};
+
+use super::formats::kea;
+use super::open::{self, ScannedTables};
+use super::parsed_row::ParsedRow;
+use super::systems::SourceSystem;
+use super::text_file::{FreeTextMode, ReadOptions};
+use crate::args::{Import, Source, Task};
+use crate::facts::origin::SourceLine;
+
+/// The maximum number of rows that a reader thread buffers.
+const READ_AHEAD_ROWS_MAX: usize = 1_024;
+
+/// The input that is read before anything is changed.
+pub(crate) struct ImportInputs {
+    pub(crate) tables: ScannedTables,
+    /// The rows before the first claim of each streamed file, such as pools.
+    pub(crate) leading_rows: Vec<(SourceLine, ParsedRow)>,
+    pub(crate) streams: StreamedFileQueue,
+    pub(crate) notes: Vec<String>,
+    pub(crate) progress: Progress,
+}
+
+/// The rest of the files that are streamed.
+pub(crate) struct StreamedFileQueue(VecDeque<StreamedFile>);
+
+/// A message from a reader thread.
+enum ReaderMessage {
+    Row(SourceLine, ParsedRow),
+    End(Result<ScannedTables, CliError>),
+}
+
+/// A file that is streamed.
+struct StreamedFile {
+    /// Its first claim, which identified it as a streamed file.
+    first_claim: Option<(SourceLine, ParsedRow)>,
+    receiver: Receiver<ReaderMessage>,
+}
+
+impl ImportInputs {
+    /// Removes the tenant's own resource from the rows of Terraform states, and returns the fields of the newest.
+    pub(crate) fn take_tenant(&mut self) -> Option<Map<String, Value>> {
+        let mut tenants = Vec::new();
+        self.leading_rows.retain_mut(|(_, parsed)| {
+            let ParsedRow::Tenant(record) = parsed else {
+                return true;
+            };
+            let created_at = record.terraform.as_ref().and_then(|it| it.created_at);
+            tenants.push((created_at, std::mem::take(&mut record.fields)));
+            false
+        });
+        let newest = tenants.into_iter().max_by(|one, other| one.0.cmp(&other.0));
+        newest.map(|(_, fields)| fields)
+    }
+
+    /// Reads all tables, and the beginning of every other file.
+    pub(crate) async fn new(import: &Import, tenant: &Name, task: Task) -> Result<Self, CliError> {
+        let from = import
+            .from
+            .map(|source| resolve_source_system(source, import.node.as_deref()))
+            .transpose()?
+            .flatten();
+        check_flags(import)?;
+        let mut files = import.files.clone();
+        if task == Task::Recover {
+            // Of two hosts with one name, the first keeps it. That must not depend on the order of the arguments.
+            files.sort();
+            files.dedup();
+        }
+        let (files, notes) = with_sibling_lease_files(&files);
+        let progress = match (&from, total_bytes(files.iter().map(PathBuf::as_path))) {
+            (Some(SourceSystem::HostLocal { .. }), _) | (_, None) => Progress::spinner(),
+            (_, Some(bytes)) => Progress::for_bytes(bytes),
+        };
+        let options = Arc::new(ReadOptions {
+            from,
+            text: match import.from {
+                Some(Source::Text) => FreeTextMode::Always,
+                None if task == Task::Compare => FreeTextMode::Fallback,
+                _ => FreeTextMode::Never,
+            },
+            tenant: tenant.clone(),
+            columns: import.columns.clone(),
+            encoding: import.encoding,
+            sheets: import.sheets.clone(),
+            origins: import.origins.clone(),
+            bytes: progress.counter(),
+        });
+        let (mut tables, mut leading_rows, mut streams) =
+            (ScannedTables::default(), Vec::new(), VecDeque::new());
+        for (input, path) in files.into_iter().enumerate() {
+            let mut receiver = spawn_file_reader(path.clone(), Arc::clone(&options));
+            loop {
+                match receiver.recv().await.ok_or_else(read_interrupted_error)? {
+                    ReaderMessage::End(found) => {
+                        let mut found = found?;
+                        for grid in &mut found.grids {
+                            grid.input = input;
+                        }
+                        tables.grids.extend(found.grids);
+                        tables.servers.extend(found.servers);
+                        break tables.scanned.extend(found.scanned);
+                    }
+                    ReaderMessage::Row(location, ParsedRow::Claim(record)) => {
+                        if record.fields.contains_key("generation") && path.is_file() {
+                            validate_export_file(path, &options).await?;
+                        }
+                        let first_claim = Some((location, ParsedRow::Claim(record)));
+                        break streams.push_back(StreamedFile {
+                            first_claim,
+                            receiver,
+                        });
+                    }
+                    ReaderMessage::Row(location, parsed) => leading_rows.push((location, parsed)),
+                }
+            }
+        }
+        let streams = StreamedFileQueue(streams);
+        Ok(Self {
+            tables,
+            leading_rows,
+            streams,
+            notes,
+            progress,
+        })
+    }
+}
+
+impl StreamedFileQueue {
+    pub(crate) async fn next(&mut self) -> Result<Option<(SourceLine, ParsedRow)>, CliError> {
+        while let Some(stream) = self.0.front_mut() {
+            if let Some(first) = stream.first_claim.take() {
+                return Ok(Some(first));
+            }
+            match stream
+                .receiver
+                .recv()
+                .await
+                .ok_or_else(read_interrupted_error)?
+            {
+                ReaderMessage::Row(location, parsed) => return Ok(Some((location, parsed))),
+                ReaderMessage::End(outcome) => {
+                    self.0.pop_front();
+                    outcome?;
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn check_flags(import: &Import) -> Result<(), CliError> {
+    let mut named = import.origins.iter().filter_map(|it| it.file.as_ref());
+    let files: BTreeSet<_> = import.origins.iter().map(|it| &it.file).collect();
+    Err(CliError::Usage(
+        if import.from == Some(Source::Text) && !import.columns.is_empty() {
+            "--column does not apply to --from text".to_owned()
+        } else if let Some(file) = named.find(|it| !import.files.contains(it)) {
+            format!(
+                "--origin names {}, which is not among the files",
+                file.display()
+            )
+        } else if files.len() < import.origins.len() {
+            "--origin gives a file two names; write FILE=ZONE for each file".to_owned()
+        } else {
+            return Ok(());
+        },
+    ))
+}
+
+/// Reads an export to its end. The block of a row that cannot be read would stay free, so such a row stops the import.
+async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<(), CliError> {
+    let options = ReadOptions {
+        columns: options.columns.clone(),
+        encoding: options.encoding,
+        ..ReadOptions::new(options.tenant.clone())
+    };
+    let check = move || {
+        let mut stop = None;
+        open::read_import_file(&path, &options, |location, parsed| {
+            if let ParsedRow::Invalid(reason) = parsed {
+                stop = Some(format!("{}: {reason}. Nothing was changed", location.at()));
+            }
+            stop.is_none()
+        })?;
+        stop.map_or(Ok(()), |reason| Err(CliError::File(reason)))
+    };
+    tokio::task::spawn_blocking(check)
+        .await
+        .map_err(|_| read_interrupted_error())?
+}
+
+/// The files with the other files of their logs, and a note for each that was added.
+fn with_sibling_lease_files(named: &[PathBuf]) -> (Vec<PathBuf>, Vec<String>) {
+    let (mut files, mut notes) = (Vec::new(), Vec::new());
+    for path in named {
+        let log = kea::list_lease_log_files(path);
+        if log.is_empty() {
+            files.push(path.clone());
+        }
+        for file in log {
+            if files.contains(&file) {
+                continue;
+            }
+            if !named.contains(&file) {
+                notes.push(format!(
+                    "{} is read too: it is part of the same lease log",
+                    file.display()
+                ));
+            }
+            files.push(file);
+        }
+    }
+    (files, notes)
+}
+
+/// Starts to read a file. The thread ends when the receiver is dropped.
+fn spawn_file_reader(path: PathBuf, options: Arc<ReadOptions>) -> Receiver<ReaderMessage> {
+    let (to, rows) = channel(READ_AHEAD_ROWS_MAX);
+    std::thread::spawn(move || {
+        let each = |location, parsed| {
+            to.blocking_send(ReaderMessage::Row(location, parsed))
+                .is_ok()
+        };
+        let outcome = open::read_import_file(&path, &options, each);
+        to.blocking_send(ReaderMessage::End(outcome)).ok();
+    });
+    rows
+}
+
+fn read_interrupted_error() -> CliError {
+    CliError::File("reading a file was interrupted".to_owned())
+}
+
+fn resolve_source_system(
+    source: Source,
+    node: Option<&str>,
+) -> Result<Option<SourceSystem>, CliError> {
+    Ok(Some(match (source, node) {
+        (Source::HostLocal, Some(node)) => SourceSystem::HostLocal {
+            node: node.to_owned(),
+        },
+        (Source::HostLocal, None) => SourceSystem::HostLocal {
+            node: read_local_host_name()?,
+        },
+        (_, Some(_)) => {
+            let reason = "--node applies only to --from host-local".to_owned();
+            return Err(CliError::Usage(reason));
+        }
+        (Source::Milo, None) => SourceSystem::Milo,
+        (Source::Kubeslice, None) => SourceSystem::Kubeslice,
+        (Source::Calico, None) => SourceSystem::Calico,
+        (Source::Whereabouts, None) => SourceSystem::Whereabouts,
+        (Source::Text, None) => return Ok(None),
+    }))
+}
+
+/// The host name on Linux. On other systems, `--node` is required.
+fn read_local_host_name() -> Result<String, CliError> {
+    match std::fs::read_to_string("/proc/sys/kernel/hostname") {
+        Ok(name) => Ok(name.trim().to_owned()),
+        Err(_) => Err(CliError::Usage(
+            "cannot determine this host's name: specify --node".to_owned(),
+        )),
+    }
+}

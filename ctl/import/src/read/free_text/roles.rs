@@ -1,0 +1,326 @@
+//! Gives each address of a text the role that the word before it names, such as `routers` or `start`, and joins the two ends of a
+//! range, which may be in different statements. An end without its counterpart stops the import.
+
+use ipam_types::prefix::Address;
+
+use super::elements::TextStatement;
+use crate::guess::headings::{self, ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, word_list_contains};
+use crate::scanner::AddressToken;
+use crate::text::address::{self, AddressItem, AddressSpan};
+
+/// Words that give an address a role, besides the headings of gateways and servers.
+const OTHER_ROLE_KEYWORDS: &str =
+    "via src source destination server servers peer local remote neighbor standby dhcp-option";
+/// Words for an end of a range that mean nothing else, unlike `to` or `last`.
+const UNAMBIGUOUS_BOUND_KEYWORDS: &str = "start startip begin end endip stop low lower high upper";
+/// Words in a key that do not tell one range from another.
+const FILLER_KEYWORDS: &str = "ip ipv v address addr range pool dhcp";
+/// How many of the latest unjoined ends are searched for a counterpart.
+const UNPAIRED_ENDS_SEARCHED_MAX: usize = 16;
+/// How many bytes after an address are searched for a shortened one.
+const SHORTENED_END_DISTANCE_MAX: usize = 60;
+
+/// What the word before an address says about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeywordRole {
+    None,
+    Broadcast,
+    /// A gateway, a server or another known role.
+    Other,
+}
+
+/// An item of the text.
+#[derive(Debug)]
+pub(super) struct FreeTextAddress<'a> {
+    pub(super) item: AddressItem,
+    pub(super) role: KeywordRole,
+    pub(super) statement: TextStatement<'a>,
+    /// An index into the facts of the statements, if the address is the subject of its statement.
+    pub(super) facts: Option<usize>,
+    /// Another address that may be the first of a range, or the address itself if it is an end without a counterpart.
+    pub(super) neighbor: Option<Address>,
+}
+
+/// A key that names an end of a range, such as `lan_dhcp_start`.
+#[derive(Debug, Default)]
+struct RangeBoundKey {
+    is_start: bool,
+    is_certain: bool,
+    /// The words that both ends have in common, such as `lan`.
+    stem: String,
+}
+
+/// The items of a text so far.
+#[derive(Debug, Default)]
+pub(super) struct FreeTextAddressCollector<'a> {
+    pub(super) addresses: Vec<FreeTextAddress<'a>>,
+    /// The index of the first item after the word `range`, until another word follows.
+    range_start: Option<usize>,
+    /// The ends that are not joined yet, with the index of their item.
+    open_ends: Vec<(usize, RangeBoundKey)>,
+    /// The previous statement, if it is a key whose value follows on the next line.
+    pending_key: &'a str,
+}
+
+impl<'a> FreeTextAddressCollector<'a> {
+    /// Adds the items of a statement, and returns the new ones that are not in a comment.
+    pub(super) fn add_statement(
+        &mut self,
+        mut statement: TextStatement<'a>,
+        tokens: &[AddressToken],
+    ) -> &mut [FreeTextAddress<'a>] {
+        let (text, start, is_comment) =
+            (statement.text, self.addresses.len(), statement.is_comment);
+        let comment_start = [" # ", "\t# ", " ; ", "\t; ", " // "]
+            .iter()
+            .filter_map(|mark| text.find(mark))
+            .min();
+        let (mut end, mut role, mut is_pair, mut previous) = (0, KeywordRole::None, false, None);
+        for token in tokens {
+            let gap = &text[end..token.start];
+            end = token.end;
+            statement.is_comment |= comment_start.is_some_and(|at| at < token.start);
+            let is_listed = !gap.contains(char::is_alphabetic);
+            if !is_listed {
+                is_pair = has_any_word(gap, "range ranges pool exclude excluded");
+                role = address_role_for_keyword(last_word(gap), previous.is_some());
+                self.track_range_keyword(gap, statement.is_comment);
+            }
+            let item = match (token.item, previous) {
+                // Both addresses of a /31 are hosts (RFC 3021).
+                (AddressItem::Network(block), _) if block.length() + 1 == block.family().bits() => {
+                    AddressItem::Host(block.first(), None)
+                }
+                // RouterOS writes the network address after that of the interface.
+                (AddressItem::Host(address, None), Some(AddressItem::Host(own, Some(block))))
+                    if address == block.first()
+                        && address != own
+                        && block.length() + 1 < block.family().bits() =>
+                {
+                    AddressItem::Network(block)
+                }
+                (item, _) => item,
+            };
+            previous = Some(item);
+            let count = self.addresses.len();
+            let is_dash = ["-", "–"].contains(&gap.trim_matches([' ', '`', '"', '\'', '*']));
+            let is_second = is_listed
+                && (((is_pair || is_dash) && count > start)
+                    || self.range_start.is_some_and(|at| count > at));
+            let key = if is_listed && count == start {
+                self.pending_key
+            } else {
+                gap
+            };
+            let mut range_end =
+                RangeBoundKey::of_key(last_word(key)).or_else(|| RangeBoundKey::of_key(key));
+            if let AddressItem::Host(address, _) = item {
+                if is_second
+                    && self.extend_to_range(count - 1, address, false, statement.is_comment)
+                {
+                    continue;
+                }
+                // The addresses after `range` are in the wrong order.
+                let is_reversed = is_second
+                    && self.range_start.is_some()
+                    && matches!(self.addresses[count - 1].item, AddressItem::Host(other, _) if other > address);
+                let after = &text[end..comment_start.unwrap_or(text.len()).max(end)];
+                if is_reversed
+                    || has_any_word(last_word(gap), "between zwischen entre")
+                    || is_truncated_range(address, after)
+                {
+                    range_end = Some(RangeBoundKey {
+                        is_certain: true,
+                        ..RangeBoundKey::default()
+                    });
+                }
+                if let Some(end) = range_end.filter(|_| !statement.is_comment) {
+                    if self.join_range_bounds(address, &end) {
+                        continue;
+                    }
+                    if !address::is_special_use_address(address) {
+                        self.open_ends.push((count, end));
+                    }
+                }
+            }
+            if !address::is_special_use_address(item.span().first) {
+                self.addresses.push(FreeTextAddress {
+                    item,
+                    role,
+                    statement,
+                    facts: None,
+                    neighbor: None,
+                });
+            }
+        }
+        let rest = &text[end..comment_start.unwrap_or(text.len()).max(end)];
+        if rest.contains(char::is_alphabetic) {
+            self.track_range_keyword(rest, is_comment);
+        }
+        let is_key = tokens.is_empty() && !is_comment && text.ends_with([':', '=']);
+        self.pending_key = if is_key { text } else { "" };
+        let new = &mut self.addresses[start..];
+        let count = new.partition_point(|one| !one.statement.is_comment);
+        &mut new[..count]
+    }
+
+    /// All items, with the ends that lack a counterpart marked.
+    pub(super) fn finish(mut self) -> Vec<FreeTextAddress<'a>> {
+        for (index, end) in self.open_ends {
+            let found = &mut self.addresses[index];
+            if let (AddressItem::Host(address, _), true) = (found.item, end.is_certain)
+                && !end.stem.contains(char::is_alphabetic)
+            {
+                found.neighbor = Some(address);
+            }
+        }
+        self.addresses
+    }
+
+    fn track_range_keyword(&mut self, words: &str, is_comment: bool) {
+        if !is_comment {
+            self.range_start = has_any_word(words, "range ranges").then_some(self.addresses.len());
+        }
+    }
+
+    /// Joins an end to its nearest counterpart. Words such as `from` and `to` must follow each other, in that order, unless the
+    /// keys have more in common.
+    fn join_range_bounds(&mut self, address: Address, end: &RangeBoundKey) -> bool {
+        let latest = (0..self.open_ends.len()).rev();
+        for at in latest.take(UNPAIRED_ENDS_SEARCHED_MAX) {
+            let (index, open) = &self.open_ends[at];
+            let is_next = open.is_start && index + 1 == self.addresses.len();
+            if open.is_start != end.is_start
+                && open.stem == end.stem
+                && (is_next || (open.is_certain && end.is_certain) || !end.stem.is_empty())
+                && self.extend_to_range(*index, address, end.is_start, false)
+            {
+                self.open_ends.remove(at);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Extends a single address to a range, if the ends are in order.
+    fn extend_to_range(
+        &mut self,
+        index: usize,
+        address: Address,
+        is_first: bool,
+        is_comment: bool,
+    ) -> bool {
+        let found = &mut self.addresses[index];
+        let AddressItem::Host(other, _) = found.item else {
+            return false;
+        };
+        let (first, last) = if is_first {
+            (address, other)
+        } else {
+            (other, address)
+        };
+        let is_range = first <= last
+            && first.is_ipv4() == last.is_ipv4()
+            && found.statement.is_comment == is_comment;
+        if is_range {
+            found.item = AddressItem::Range(AddressSpan { first, last }, None);
+        }
+        is_range
+    }
+}
+
+impl RangeBoundKey {
+    fn of_key(key: &str) -> Option<Self> {
+        let key = &split_key_into_words(key);
+        let mut stem: String = key.matches(char::is_numeric).collect();
+        let mut is_first = None;
+        for word in key
+            .split(|one: char| !one.is_alphabetic())
+            .filter(|word| !word.is_empty())
+        {
+            let known = headings::known_heading_meaning(word);
+            match known.unwrap_or_else(|| headings::guess_heading_meaning(word)) {
+                ColumnMeaning::First => is_first = Some(true),
+                ColumnMeaning::Last => is_first = Some(false),
+                _ if has_any_word(word, "low lower high upper") => {
+                    is_first = Some(has_any_word(word, "low lower"));
+                }
+                _ if has_any_word(word, FILLER_KEYWORDS) => {}
+                _ => stem.push_str(word),
+            }
+        }
+        Some(Self {
+            is_start: is_first?,
+            is_certain: headings::heading_has_any_word(key, UNAMBIGUOUS_BOUND_KEYWORDS),
+            stem,
+        })
+    }
+}
+
+/// Separates the words of `LowerIP` and `DHCPSTART`.
+fn split_key_into_words(key: &str) -> String {
+    let (mut words, mut is_after_lowercase) = (String::new(), false);
+    for letter in key.chars() {
+        words.extend((is_after_lowercase && letter.is_uppercase()).then_some(' '));
+        words.extend(letter.to_lowercase());
+        is_after_lowercase = letter.is_lowercase();
+    }
+    words.replace("dhcp", " dhcp ")
+}
+
+/// Whether the text after an address continues it with a shortened one, as in `and .120` or `to 120`, or on the next line.
+fn is_truncated_range(address: Address, rest: &str) -> bool {
+    const MARKUP_CHARS: [char; 7] = [' ', '\t', '`', '*', '"', '\'', '|'];
+    const RANGE_LINKS: &str = "- – — to through thru until till bis à hasta";
+    let Address::V4(first) = address else {
+        return false;
+    };
+    let near =
+        rest[..rest.floor_char_boundary(SHORTENED_END_DISTANCE_MAX)].replace(['-', '–'], " - ");
+    let mut words = near
+        .split(MARKUP_CHARS)
+        .filter(|word| !word.is_empty())
+        .map(|word| word.trim_end_matches(['.', ',', ':', ';', ')']));
+    if words
+        .clone()
+        .any(|word| word.starts_with('.') && address::is_last_octet_shorthand(word))
+    {
+        return true;
+    }
+    // A dash in a cell of its own is an empty value.
+    let is_linked = words
+        .next()
+        .is_some_and(|word| word_list_contains(RANGE_LINKS, word))
+        && !near
+            .split('|')
+            .any(|cell| cell.trim() == "-" && near.contains('|'));
+    is_linked
+        && words.next().map_or(rest.starts_with('`'), |end| {
+            let octets: Option<Vec<u8>> = end.split('.').map(|it| it.parse().ok()).collect();
+            octets.is_some_and(|it| it.len() < 4 && it[..] > first.octets()[4 - it.len()..])
+        })
+}
+
+fn has_any_word(text: &str, words: &str) -> bool {
+    let mut parts = text.split(|one: char| !one.is_alphabetic());
+    parts.any(|part| word_list_contains(words, &part.to_lowercase()))
+}
+
+fn last_word(text: &str) -> &str {
+    let mut words = text.rsplit(|one: char| !one.is_alphanumeric() && !"-_".contains(one));
+    let word = words.find(|word| word.contains(char::is_alphabetic));
+    word.unwrap_or_default()
+}
+
+/// The role that a word gives the address after it.
+fn address_role_for_keyword(word: &str, follows_address: bool) -> KeywordRole {
+    if word_list_contains("brd Bcast", word) || word.to_lowercase().contains("broadcast") {
+        return KeywordRole::Broadcast;
+    }
+    match headings::guess_heading_meaning(word) {
+        ColumnMeaning::Gateway | ColumnMeaning::Reference => KeywordRole::Other,
+        _ if word_list_contains(OTHER_ROLE_KEYWORDS, word) => KeywordRole::Other,
+        _ if follows_address && has_any_word(word, EXTRA_INTERFACE_KEYWORDS) => KeywordRole::Other,
+        _ => KeywordRole::None,
+    }
+}

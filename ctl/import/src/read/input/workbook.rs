@@ -1,0 +1,243 @@
+//! Reads the sheets of Excel and OpenDocument workbooks as rows of text.
+
+use std::collections::HashMap;
+use std::io::{self, Cursor, Read};
+use std::sync::Arc;
+
+use calamine::{Data, DataRef, Dimensions, Reader, Sheets, open_workbook_auto_from_rs};
+
+use super::ods_merges::{self, TOO_LARGE_MESSAGE};
+use crate::grid::InputRow;
+
+/// The largest file: it is held in memory.
+const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
+/// The most text in a sheet, which may be compressed a thousand times.
+const SHEET_TEXT_BYTES_MAX: usize = 1 << 30;
+/// The width of a sheet in spreadsheet programs. Every column up to the last cell is classified.
+const COLUMNS_MAX: usize = 16_384;
+
+/// Whether these first bytes are those of a ZIP archive or a compound file, as in all workbooks.
+pub(crate) fn has_workbook_signature(head: &[u8]) -> bool {
+    head.starts_with(b"PK\x03\x04") || head.starts_with(b"\xd0\xcf\x11\xe0")
+}
+
+/// An open workbook.
+pub(crate) struct Workbook {
+    sheets: Sheets<Cursor<Arc<[u8]>>>,
+    /// The merged cells of an OpenDocument file, by sheet name.
+    ods_merges: HashMap<String, Vec<Dimensions>>,
+    /// It is an `.xlsx` or `.xlsb` file with cell notes, which are not read.
+    pub(crate) has_notes: bool,
+}
+
+/// The rows of a sheet so far.
+#[derive(Debug, Default)]
+struct SheetRowsBuilder {
+    rows: Vec<InputRow>,
+    bytes: usize,
+}
+
+impl Workbook {
+    pub(crate) fn open(source: impl Read) -> io::Result<Self> {
+        let mut bytes = Vec::new();
+        if source
+            .take(WORKBOOK_BYTES_MAX + 1)
+            .read_to_end(&mut bytes)? as u64
+            > WORKBOOK_BYTES_MAX
+        {
+            return Err(invalid_workbook_error(
+                "it is larger than 256 MiB: save its sheets as CSV",
+            ));
+        }
+        let bytes: Arc<[u8]> = bytes.into();
+        let ods_merges = ods_merges::read_merged_cells(&bytes, SHEET_TEXT_BYTES_MAX as u64)?;
+        let sheets = open_workbook_auto_from_rs(Cursor::new(Arc::clone(&bytes))).map_err(|_| {
+            invalid_workbook_error("it is not a readable workbook: it is damaged, has a password, or is another kind of archive")
+        })?;
+
+        // A ZIP archive has its file names uncompressed.
+        let has_notes = memchr::memmem::find(&bytes, b"xl/comments").is_some();
+        Ok(Self {
+            sheets,
+            ods_merges,
+            has_notes,
+        })
+    }
+
+    /// The names of the sheets that have cells, hidden ones included.
+    pub(crate) fn sheet_names(&self) -> Vec<String> {
+        let sheets = self.sheets.sheets_metadata().iter();
+        let sheets = sheets.filter(|sheet| sheet.typ == calamine::SheetType::WorkSheet);
+        sheets.map(|sheet| sheet.name.clone()).collect()
+    }
+
+    /// The rows of a sheet that are not blank. A formula gives the result that was saved with it.
+    pub(crate) fn read_sheet_rows(&mut self, name: &str) -> io::Result<Vec<InputRow>> {
+        let mut collected = SheetRowsBuilder::default();
+        // A `Range` allocates every cell up to the last one, which may be far from all others.
+        if let Sheets::Xlsx(book) = &mut self.sheets {
+            let mut cells = book
+                .worksheet_cells_reader(name)
+                .map_err(invalid_workbook_error)?;
+            let (mut uncomputed, mut has_results) = (Vec::new(), false);
+            while let Some(cell) = cells
+                .next_cell_with_formula()
+                .map_err(invalid_workbook_error)?
+            {
+                let (row, column) = cell.pos;
+                if let Some(formula) = &cell.formula {
+                    // Libraries that cannot compute a formula save no result, or 0 even for text.
+                    let is_zero =
+                        cell.value == DataRef::Float(0.0) || cell.value == DataRef::Int(0);
+                    let is_text = formula.contains('&') || formula.contains("CONCAT");
+                    has_results |= !is_zero && cell.value != DataRef::Empty;
+                    if uncomputed.len() < 5
+                        && (cell.value == DataRef::Empty || (is_zero && is_text))
+                    {
+                        uncomputed.push(a1_cell_reference(row, column));
+                    }
+                }
+                collected.add_cell(row.into(), column as usize, &cell.value.into())?;
+            }
+            if !uncomputed.is_empty() && !has_results {
+                return Err(invalid_workbook_error(format!(
+                    "its formulas were saved without results, as in {}: open it in a spreadsheet program and save it",
+                    uncomputed.join(", ")
+                )));
+            }
+        } else if let Sheets::Xlsb(book) = &mut self.sheets {
+            let mut cells = book
+                .worksheet_cells_reader(name)
+                .map_err(invalid_workbook_error)?;
+            while let Some(cell) = cells.next_cell().map_err(invalid_workbook_error)? {
+                let (row, column) = cell.get_position();
+                collected.add_cell(
+                    row.into(),
+                    column as usize,
+                    &cell.get_value().clone().into(),
+                )?;
+            }
+        } else {
+            let range = self
+                .sheets
+                .worksheet_range(name)
+                .map_err(invalid_workbook_error)?;
+            let (top, left) = range.start().unwrap_or_default();
+            for (row, column, value) in range.used_cells() {
+                collected.add_cell(u64::from(top) + row as u64, left as usize + column, value)?;
+            }
+        }
+        let merged = match &mut self.sheets {
+            Sheets::Xlsx(book) => book
+                .merge_cells_by_sheet_name(name)
+                .map_err(invalid_workbook_error)?,
+            Sheets::Xls(book) => book
+                .merge_cells_by_sheet_name(name)
+                .map_err(invalid_workbook_error)?,
+            Sheets::Xlsb(book) => book
+                .merge_cells_by_sheet_name(name)
+                .map_err(invalid_workbook_error)?,
+            Sheets::Ods(_) => self.ods_merges.remove(name).unwrap_or_default(),
+        };
+        for cells in merged {
+            collected.fill_merged_cell_down(cells)?;
+        }
+        // The rows are padded to the same width later.
+        let width = collected
+            .rows
+            .iter()
+            .map(|row| row.cells.len())
+            .max()
+            .unwrap_or(0);
+        if width * collected.rows.len() * size_of::<String>() > SHEET_TEXT_BYTES_MAX {
+            return Err(invalid_workbook_error(TOO_LARGE_MESSAGE));
+        }
+        Ok(collected.rows)
+    }
+}
+
+impl SheetRowsBuilder {
+    /// Rows and columns count from 0.
+    fn add_cell(&mut self, row: u64, column: usize, value: &Data) -> io::Result<()> {
+        let text = match value {
+            Data::DateTime(time) if !time.is_duration() => {
+                let (year, month, day, ..) = time.to_ymd_hms_milli();
+                format!("{year}-{month:02}-{day:02}")
+            }
+            other => other.to_string().trim().to_owned(),
+        };
+        if text.is_empty() {
+            return Ok(());
+        }
+        let line = row + 1;
+        if column >= COLUMNS_MAX {
+            return Err(invalid_workbook_error(format!(
+                "it is damaged: row {line} has more than {COLUMNS_MAX} columns"
+            )));
+        }
+        if self.rows.last().is_none_or(|last| last.line != line) {
+            let cells = Vec::new();
+            self.rows.push(InputRow { line, cells });
+        }
+        self.set_cell(self.rows.len() - 1, column, text)
+    }
+
+    /// A merged cell counts for each of its rows.
+    fn fill_merged_cell_down(&mut self, merged: Dimensions) -> io::Result<()> {
+        let after = |row: u32| {
+            self.rows
+                .partition_point(|one| one.line <= u64::from(row) + 1)
+        };
+        let (below, column) = (
+            after(merged.start.0)..after(merged.end.0),
+            merged.start.1 as usize,
+        );
+        let top = self.rows[..below.start]
+            .last()
+            .filter(|top| top.line == u64::from(merged.start.0) + 1);
+        let Some(text) = top.and_then(|top| top.cells.get(column)).cloned() else {
+            return Ok(());
+        };
+        for row in below {
+            self.set_cell(row, column, text.clone())?;
+        }
+        Ok(())
+    }
+
+    fn set_cell(&mut self, row: usize, column: usize, text: String) -> io::Result<()> {
+        let cells = &mut self.rows[row].cells;
+        let missing = (column + 1).saturating_sub(cells.len());
+        self.bytes += text.len() + missing * size_of::<String>();
+        if self.bytes > SHEET_TEXT_BYTES_MAX {
+            return Err(invalid_workbook_error(TOO_LARGE_MESSAGE));
+        }
+        cells.resize(cells.len() + missing, String::new());
+        cells[column] = text;
+        Ok(())
+    }
+}
+
+/// `D3` for row 2 and column 3.
+fn a1_cell_reference(row: u32, column: u32) -> String {
+    let columns = std::iter::successors(Some(column), |column| (column / 26).checked_sub(1));
+    let letters: Vec<char> = columns
+        .filter_map(|column| char::from_u32(u32::from('A') + column % 26))
+        .collect();
+    format!("{}{}", letters.iter().rev().collect::<String>(), row + 1)
+}
+
+fn invalid_workbook_error(reason: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cell_past_the_last_column_is_refused() {
+        let mut rows = SheetRowsBuilder::default();
+        assert!(rows.add_cell(0, 16_383, &Data::Int(1)).is_ok());
+        assert!(rows.add_cell(0, 16_384, &Data::Int(1)).is_err());
+    }
+}

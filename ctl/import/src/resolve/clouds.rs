@@ -1,0 +1,56 @@
+//! The addresses that AWS, Azure and Google Cloud keep in every subnet, besides its first and last.
+
+use ipam_types::prefix::{Family, address_number, address_of_number};
+
+use super::cells::{AddressRole, RowAddressSpan};
+use super::table::{ClassifiedTable, RowCells};
+use crate::guess::headings::normalize_heading;
+use crate::guess::status_words::is_aws_id;
+use crate::text::address::AddressSpan;
+
+impl ClassifiedTable {
+    /// The provider's addresses, if the row is a subnet of a cloud.
+    pub(super) fn provider_reserved_addresses(
+        &self,
+        cells: &RowCells<'_>,
+        own: RowAddressSpan,
+    ) -> Option<RowAddressSpan> {
+        let (family, heading) = (
+            Family::of(own.span.first),
+            normalize_heading(&self.columns.columns[own.column].heading),
+        );
+        let [first, last] = [own.span.first, own.span.last].map(address_number);
+        let is_aws = cells
+            .non_empty()
+            .any(|(_, cell)| cell.starts_with("subnet-") && is_aws_id(cell));
+        let is_azure = matches!(heading.as_str(), "addressprefix" | "addressprefixes")
+            && (self.grid.file.ends_with("subnets")
+                || cells
+                    .non_empty()
+                    .any(|(_, cell)| cell.contains("/subnets/")));
+        let is_google = heading == "ipcidrrange"
+            && cells
+                .non_empty()
+                .any(|(at, _)| self.columns.columns[at].heading == "gatewayAddress");
+        if !(is_aws || is_azure || is_google)
+            || last - first < 7
+            || self.blocks_are_claims(own.column)
+        {
+            return None;
+        }
+        let numbers = if is_google {
+            [last - 1; 2]
+        } else {
+            [first + 1, first + 3]
+        };
+        let [first, last] = numbers.map(|number| address_of_number(family, number));
+        Some(RowAddressSpan {
+            role: AddressRole::Reserved,
+            span: AddressSpan {
+                first: first?,
+                last: last?,
+            },
+            ..own
+        })
+    }
+}

@@ -1,0 +1,198 @@
+//! Detects rows that cannot be trusted: a spreadsheet has turned an address into a number, a date or an error, an address is
+//! mistyped, or the broadcast address contradicts the network.
+
+use ipam_types::prefix::Address;
+
+use super::cells::RowAddressSpan;
+use super::table::{ClassifiedTable, RowCells, RowFault};
+use crate::guess::classify::{ClassificationBasis, ClassifiedColumn};
+use crate::guess::headings::{
+    ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, heading_has_any_word, normalize_heading,
+    word_list_contains,
+};
+use crate::text::address::{self, AddressItem, AddressSpan};
+use crate::text::formula_escape::is_month;
+
+impl ClassifiedTable {
+    /// Fails if a cell in or beside a column of addresses was converted.
+    pub(super) fn require_unconverted_cells(&self, row: usize) -> Result<(), RowFault> {
+        let (cells, columns) = (self.grid.cells(row), &self.columns.columns);
+        if self.native.is_some() || !self.is_hand_written() {
+            return Ok(());
+        }
+        for (at, (cell, column)) in cells.iter().zip(columns).enumerate() {
+            let is_beside = || {
+                let mut near = columns[at.saturating_sub(1)..].iter().take(2 + at.min(1));
+                column.meaning == ColumnMeaning::Unknown && near.any(is_address_column)
+            };
+            let what = match detect_cell_conversion(cell) {
+                Some(what) if is_address_column(column) => what,
+                Some(what @ CONVERTED_TO_ERROR) if is_beside() && *cell != "#N/A" => what,
+                Some(what @ CONVERTED_TO_NUMBER)
+                    if column.meaning == ColumnMeaning::Unknown
+                        && resembles_row_address(cell, &cells) =>
+                {
+                    what
+                }
+                _ => continue,
+            };
+            let heading = &column.heading;
+            let text = format!(
+                "column {heading:?} has {cell}, {what} in place of an address; format the cell as text"
+            );
+            return Err(RowFault::new(at, text));
+        }
+        Ok(())
+    }
+
+    /// Fails if any column of addresses has a mistyped one.
+    pub(super) fn require_well_formed_addresses(
+        &self,
+        cells: &RowCells<'_>,
+    ) -> Result<(), RowFault> {
+        let is_checked = self.native.is_none() && self.is_hand_written();
+        for (at, cell) in cells.non_empty().filter(|_| is_checked) {
+            let column = &self.columns.columns[at];
+            // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
+            let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
+                && cell.matches(['.', ':']).count() > 1
+                && !cell.ends_with(['x', 'X', '*'])
+                && !cell.contains(' ')
+                && !cell.contains("/.")
+                && !address::is_mac(cell);
+            if resembles_address
+                && is_address_column(column)
+                && (column.basis != ClassificationBasis::Content
+                    || column.content.is_majority(column.content.mentions))
+            {
+                address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a row is about one network, and its column of networks has an unrelated one. Whose name it has is then unknown.
+    pub(super) fn require_one_network(
+        &self,
+        cells: &RowCells<'_>,
+        own: RowAddressSpan,
+    ) -> Result<(), RowFault> {
+        if let Some((column, cell)) = cells.with_meaning(&ColumnMeaning::Network).next()
+            && self.is_hand_written()
+            && self.columns.columns[own.column].meaning == ColumnMeaning::Address
+            && let [AddressItem::Network(other)] = address::scan_for_addresses(cell).items[..]
+            && other.first().is_ipv4() == own.span.first.is_ipv4()
+            && !other.contains(own.span.smallest_enclosing_block())
+        {
+            let text = format!(
+                "it has two networks, {} and {other}; two tables need an empty column between them",
+                own.span
+            );
+            return Err(RowFault::new(column, text));
+        }
+        Ok(())
+    }
+
+    /// Fails if the row has a broadcast address that is not the last one of its network.
+    pub(super) fn require_matching_broadcast(
+        &self,
+        cells: &RowCells<'_>,
+        network: AddressSpan,
+    ) -> Result<(), RowFault> {
+        for (column, cell) in cells.with_meaning(&ColumnMeaning::Reference) {
+            if let [AddressItem::Host(Address::V4(found), _)] =
+                address::scan_for_addresses(cell).items[..]
+                && network.last.is_ipv4()
+                && network.last != found
+                && heading_has_any_word(
+                    &self.columns.columns[column].heading,
+                    "broadcast diffusion",
+                )
+            {
+                let text = format!(
+                    "the broadcast address of {network} is {}, not {found}",
+                    network.last
+                );
+                return Err(RowFault::new(column, text));
+            }
+        }
+        Ok(())
+    }
+}
+
+const CONVERTED_TO_ERROR: &str = "an error";
+const CONVERTED_TO_NUMBER: &str = "a number";
+
+/// Whether a column is meant for addresses, even if most of its cells were converted.
+fn is_address_column(column: &ClassifiedColumn) -> bool {
+    match column.meaning {
+        ColumnMeaning::Address
+        | ColumnMeaning::Network
+        | ColumnMeaning::First
+        | ColumnMeaning::Last
+        | ColumnMeaning::Reserved
+        | ColumnMeaning::Gateway
+        | ColumnMeaning::Other => true,
+        ColumnMeaning::Unknown | ColumnMeaning::Ignored
+            if column.basis == ClassificationBasis::Content =>
+        {
+            let heading = normalize_heading(&column.heading);
+            column.content.addresses > 0
+                || word_list_contains(EXTRA_INTERFACE_KEYWORDS, &heading)
+                || word_list_contains(
+                    "dhcp dhcprange dhcppool range ip ipaddress ipadresse ipv4",
+                    &heading,
+                )
+        }
+        _ => false,
+    }
+}
+
+/// What a spreadsheet has made of a cell, if it is an error, a long number or a date.
+fn detect_cell_conversion(cell: &str) -> Option<&'static str> {
+    if cell == "#N/A"
+        || (cell.starts_with('#') && cell.ends_with(['!', '?']) && !cell.contains(' '))
+        || cell.starts_with("Err:")
+    {
+        return Some(CONVERTED_TO_ERROR);
+    }
+    let parts: Vec<&str> = cell.split(['-', '/', ' ', ':']).collect();
+    let is_number = |part: &&str| part.parse::<u16>().is_ok();
+    let is_date = match parts[..] {
+        [one, other] => {
+            [one, other].iter().any(is_number)
+                && [one, other]
+                    .iter()
+                    .any(|part| is_month(&part.to_lowercase()))
+        }
+        _ => {
+            parts.len() > 2
+                && parts.iter().all(is_number)
+                && parts.iter().any(|part| part.len() == 4)
+        }
+    };
+    if is_date {
+        return Some("a date");
+    }
+    let is_numeric = cell
+        .chars()
+        .all(|one| one.is_ascii_digit() || ",.' E+".contains(one));
+    let is_long = extract_digits(cell).len() >= 7 || cell.contains("E+");
+    (is_numeric && is_long && !cell.contains(", ") && cell.matches('.').count() < 3)
+        .then_some(CONVERTED_TO_NUMBER)
+}
+
+/// Whether a number starts with the first two octets of an address in its row.
+fn resembles_row_address(number: &str, row: &[&str]) -> bool {
+    let number = extract_digits(number);
+    let mut items = row
+        .iter()
+        .flat_map(|cell| address::scan_for_addresses(cell).items);
+    number.len() <= 12 && items.any(|item| {
+        matches!(item.span().first, Address::V4(near) if number.starts_with(&format!("{}{}", near.octets()[0], near.octets()[1])))
+    })
+}
+
+fn extract_digits(cell: &str) -> String {
+    cell.chars().filter(char::is_ascii_digit).collect()
+}

@@ -1,0 +1,86 @@
+//! Recognizes rows that list an address as unused, by their state, their lease or their name.
+
+use ctl_core::clock;
+
+use super::table::{ClassifiedTable, RowCells};
+use crate::facts::skip_reason::SkipReason;
+use crate::grid::TableSource;
+use crate::guess::headings::{ColumnMeaning, normalize_heading};
+use crate::guess::status_words::{
+    is_aws_id, is_dhcp_conflict_status, is_free_status, is_unanswered_arp_status,
+};
+use crate::text::columns::parse_integer_cell;
+
+/// A smaller number is not a Unix time, but a lease duration or a spreadsheet's date serial.
+const EXPIRY_UNIX_SECONDS_MIN: u64 = 100_000_000;
+
+impl ClassifiedTable {
+    pub(super) fn reason_row_is_unused(
+        &self,
+        cells: &RowCells<'_>,
+        is_network: bool,
+    ) -> Option<String> {
+        let state = cells.first_with_meaning(&ColumnMeaning::State);
+        // The states of `lease.h`.
+        let state = match (self.is_kea, state) {
+            (true, "1") => "declined",
+            (true, "2") => "expired",
+            (true, "3") => "released",
+            _ => state,
+        };
+        if is_dhcp_conflict_status(state) {
+            return None;
+        }
+        if !cells.has(&ColumnMeaning::Name)
+            && !is_network
+            && cells
+                .non_empty()
+                .any(|(_, cell)| is_unanswered_arp_status(cell))
+        {
+            return Some(SkipReason::NoResponse.text().to_owned());
+        }
+        if is_free_status(state) {
+            let is_working = normalize_heading(state) == "available"
+                && ((is_network && self.is_all_available)
+                    || self.grid.origin == TableSource::Objects
+                    || cells.non_empty().any(|(_, cell)| is_aws_id(cell)));
+            // Two lists may be side by side.
+            let is_shared = cells.with_meaning(&ColumnMeaning::Address).count() > 1
+                && cells
+                    .with_meaning(&ColumnMeaning::State)
+                    .any(|(_, state)| !is_free_status(state));
+            if !is_working && !is_shared {
+                return Some(format!("its state is {state}"));
+            }
+        }
+        let end = parse_unix_seconds(cells.first_with_meaning(&ColumnMeaning::Expires))
+            .filter(|end| self.is_kea || *end >= EXPIRY_UNIX_SECONDS_MIN);
+        if end.is_some_and(|end| end.saturating_mul(1_000) <= clock::now_ms()) {
+            return Some("its lease has expired".to_owned());
+        }
+        let words = if cells.has(&ColumnMeaning::Name) {
+            ColumnMeaning::Name
+        } else {
+            ColumnMeaning::Description
+        };
+        let word = cells.first_with_meaning(&words);
+        let says_free = is_free_status(word)
+            && cells
+                .with_meaning(&words)
+                .all(|(_, word)| is_free_status(word));
+        let has_owner = cells.has(&ColumnMeaning::Owner);
+        (says_free && !is_network && !has_owner && self.is_hand_written())
+            .then(|| format!("it is {word}"))
+    }
+}
+
+/// A time since 1970. A spreadsheet may have grouped its digits, or rounded it to `1.8E+09`, which says nothing.
+fn parse_unix_seconds(cell: &str) -> Option<u64> {
+    let groups: Vec<&str> = cell
+        .split([',', '.', ' ', '\'', '\u{a0}', '\u{202f}'])
+        .collect();
+    if groups.len() > 2 && groups[1..].iter().all(|group| group.len() == 3) {
+        return groups.concat().parse().ok();
+    }
+    parse_integer_cell(cell).filter(|_| !cell.contains(['E', 'e']) || cell.len() > 12)
+}

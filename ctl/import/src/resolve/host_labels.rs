@@ -1,0 +1,173 @@
+//! Sets the labels `dns-name` and `mac` of a claim from its row.
+//!
+//! DNS and DHCP servers are fed from these labels, so only valid values get in, and only for the host's own addresses. Any other
+//! value is kept as an annotation. The labels of ipamd's own format do not pass through here, so an export is imported as it is.
+
+use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name, parse_mac};
+use serde_json::{Map, Value};
+
+use super::cells::AddressRole;
+use super::table::{ClassifiedTable, RowCells};
+use super::{AddressEntry, ImportTables};
+use crate::facts::details::{Details, ORIGINAL_DNS_NAME_ANNOTATION, ORIGINAL_MAC_ANNOTATION};
+use crate::grid::TableSource;
+use crate::guess::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
+use crate::text::sanitize_names::add_annotation;
+
+pub(super) const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
+
+impl ImportTables {
+    /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
+    /// and a further interface have neither.
+    pub(super) fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
+        if entry.role != AddressRole::Extra {
+            return entry.role == AddressRole::Host;
+        }
+        let own = &self.row_entries(entry.row)[0];
+        own.span.first.is_ipv4() != entry.span.first.is_ipv4() && !self.is_further_interface(entry)
+    }
+
+    /// The MAC addresses of a host: those beside it if each column of addresses has its own, else those of its row.
+    pub(super) fn entry_macs(&self, entry: &AddressEntry) -> Option<Vec<String>> {
+        let (columns, cells) = (&self.table_of(entry.row).columns, self.cells_of(entry.row));
+        match columns.companion(entry.column as usize, &mac_meaning()) {
+            Some(own) => macs_in_cell(cells.at(own)).filter(|_| entry.role.is_host()),
+            None => row_macs(&cells).filter(|_| {
+                entry.role == AddressRole::Native || self.takes_row_dns_name_and_mac(entry)
+            }),
+        }
+    }
+
+    /// Corrects the labels of an entry.
+    pub(super) fn set_host_labels(&self, entry: &AddressEntry, details: &mut Details) {
+        let (table, row) = self.locate_row(entry.row);
+
+        for (key, annotation, parse, value) in [
+            (
+                DNS_NAME_LABEL,
+                ORIGINAL_DNS_NAME_ANNOTATION,
+                parse_dns_name as fn(&str) -> _,
+                table
+                    .row_dns_name(&table.cells(row))
+                    .filter(|_| self.takes_row_dns_name_and_mac(entry)),
+            ),
+            (
+                MAC_LABEL,
+                ORIGINAL_MAC_ANNOTATION,
+                parse_mac,
+                self.entry_macs(entry).map(|macs| macs.join(", ")),
+            ),
+        ] {
+            if let Some(written) = details.labels.remove(key)
+                && (value.is_none() || parse(&written).ok() != value)
+            {
+                details.annotate(annotation, &written);
+            }
+            details
+                .labels
+                .extend(value.map(|value| (key.to_owned(), value)));
+        }
+    }
+}
+
+impl ClassifiedTable {
+    /// The labels for which it has no column.
+    pub(super) fn find_unknown_labels(&self) -> &'static [&'static str] {
+        let has_column = |key| {
+            self.grid.origin != TableSource::FreeText
+                && self.columns.has_column_meaning(&label_column_meaning(key))
+        };
+        let has_names = self.grid.has_heading_with(DNS_NAME_WORDS) || has_column(DNS_NAME_LABEL);
+        match (has_names, has_column(MAC_LABEL)) {
+            (true, true) => &[],
+            (true, false) => &[MAC_LABEL],
+            (false, true) => &[DNS_NAME_LABEL],
+            (false, false) => &[DNS_NAME_LABEL, MAC_LABEL],
+        }
+    }
+
+    /// The label that a column sets although ipamd's own format, which the table has, does not know its heading.
+    pub(super) fn native_host_label(&self, index: usize) -> Option<&'static str> {
+        let native = self.native.as_ref().filter(|it| !it.is_pool_table)?;
+        let column = &self.columns.columns[index];
+        if !native.unknown_headings.contains(&self.grid.headings[index]) {
+            None
+        } else if column.meaning == label_column_meaning(MAC_LABEL) {
+            Some(MAC_LABEL)
+        } else {
+            let is_name = matches!(
+                normalize_heading(&column.heading).as_str(),
+                "dnsname" | "fqdn"
+            );
+            is_name.then_some(DNS_NAME_LABEL)
+        }
+    }
+
+    /// Adds those labels to the `fields` of a claim.
+    pub(super) fn add_native_host_labels(&self, row: usize, fields: &mut Map<String, Value>) {
+        let cells = self.cells(row);
+        for (index, cell) in cells.non_empty() {
+            let (key, annotation, value) = match self.native_host_label(index) {
+                Some(MAC_LABEL) => (
+                    MAC_LABEL,
+                    ORIGINAL_MAC_ANNOTATION,
+                    row_macs(&cells).map(|macs| macs.join(", ")),
+                ),
+                Some(key) => (key, ORIGINAL_DNS_NAME_ANNOTATION, parse_dns_name(cell).ok()),
+                None => continue,
+            };
+            match (
+                value,
+                fields.entry("labels").or_insert_with(|| Map::new().into()),
+            ) {
+                (Some(value), Value::Object(labels)) if !labels.contains_key(key) => {
+                    labels.insert(key.to_owned(), value.into());
+                }
+                _ => add_annotation(fields, annotation, cell),
+            }
+        }
+    }
+
+    /// The cell that has something else in place of a MAC address.
+    pub(super) fn invalid_mac<'a>(&self, cells: &RowCells<'a>) -> Option<&'a str> {
+        let (column, written) = cells.with_meaning(&mac_meaning()).next()?;
+        let is_read = self.native.is_none() || self.native_host_label(column).is_some();
+        (is_read && row_macs(cells).is_none()).then_some(written)
+    }
+
+    /// The first qualified host name. A column that says that it has DNS names goes before other names.
+    pub(super) fn row_dns_name(&self, cells: &RowCells<'_>) -> Option<String> {
+        let stated = label_column_meaning(DNS_NAME_LABEL);
+        let names = cells.with_meaning(&stated);
+        let names = names.chain(cells.with_meaning(&ColumnMeaning::Name));
+        let valid = names.filter_map(|(column, cell)| Some((column, parse_dns_name(cell).ok()?)));
+        let best = valid.min_by_key(|(column, _)| {
+            let column = &self.columns.columns[*column];
+            column.meaning != stated && !heading_has_any_word(&column.heading, DNS_NAME_WORDS)
+        });
+        best.map(|(_, name)| name)
+    }
+}
+
+/// The MAC addresses in the first cell that has any.
+fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
+    cells
+        .with_meaning(&mac_meaning())
+        .find_map(|(_, cell)| macs_in_cell(cell))
+}
+
+fn macs_in_cell(cell: &str) -> Option<Vec<String>> {
+    /// As many as fit into the value of a label.
+    const MACS_MAX: usize = 13;
+    let mut macs = macs_in_label(cell);
+    macs.truncate(MACS_MAX);
+    (!macs.is_empty()).then_some(macs)
+}
+
+pub(super) fn mac_meaning() -> ColumnMeaning {
+    label_column_meaning(MAC_LABEL)
+}
+
+fn label_column_meaning(key: &str) -> ColumnMeaning {
+    ColumnMeaning::Label(key.to_owned())
+}

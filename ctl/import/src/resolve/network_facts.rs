@@ -1,0 +1,217 @@
+//! Merges what the rows say about a network: its own rows in any file, and the gateway and VLAN cells of its hosts.
+//!
+//! 1. A new pool gets every fact that a row states. If rows disagree, its first own row counts, or else most of its hosts.
+//! 2. An existing pool is not edited.
+//! 3. A cell that differs from what the pool has is reported with its line.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use ipam_types::prefix::Prefix;
+
+use super::cells::AddressRole;
+use super::{AddressEntry, ImportTables};
+use crate::facts::findings::Findings;
+use crate::guess::headings::ColumnMeaning;
+use crate::inventory::pools::{
+    ImportPoolIndex, PoolBlock, PoolFact, enclosing_blocks, is_host_address,
+};
+use crate::text::sanitize_names::{dashed_cidr, sanitize_name};
+
+/// A space and a block.
+type Network = (u32, Prefix);
+
+/// The rows that state one value.
+#[derive(Debug, Default)]
+pub(super) struct Sources {
+    /// The network's entry in the first of its own rows.
+    pub(super) own_entry: Option<usize>,
+    pub(super) rows: Vec<u32>,
+}
+
+/// The facts of a new pool.
+pub(super) type MergedFacts = BTreeMap<PoolFact, (String, Sources)>;
+type StatedFacts = BTreeMap<(Network, PoolFact), BTreeMap<String, Sources>>;
+
+impl ImportTables {
+    /// Returns the facts of the new pools, and adds the cells that are not taken to the notes.
+    pub(super) fn merge_network_facts(
+        &mut self,
+        is_planned: impl Fn(&Network) -> bool,
+        pools: &ImportPoolIndex,
+    ) -> BTreeMap<Network, MergedFacts> {
+        let existing =
+            |(space, block): Network| pools.find_exact(&self.spaces[space as usize], block);
+        let stated = self.stated_facts(|it| is_planned(&it) || existing(it).is_some());
+        let (mut merged, mut notes) = (BTreeMap::<_, MergedFacts>::new(), Findings::new());
+        for ((network, fact), values) in stated {
+            let (block, pool) = (network.1, existing(network));
+            let is_usable = |value: &str| {
+                fact != PoolFact::Gateway
+                    || value.parse().is_ok_and(|it| is_host_address(it, block))
+            };
+            let mut values = Vec::from_iter(values);
+            values.sort_by_key(|(value, it)| {
+                let own = it.own_entry.unwrap_or(usize::MAX);
+                (!is_usable(value), own, Reverse(it.rows.len()), it.rows[0])
+            });
+            let mut values = values.into_iter().peekable();
+            let taken = values.next_if(|(value, _)| pool.is_none() && is_usable(value));
+            let kept = pool.and_then(|it| it.fact(&fact));
+            let kept = kept.or(taken.as_ref().map(|(value, _)| value.clone()));
+            for (value, sources) in values {
+                let reason = match (&kept, &taken, pool) {
+                    (Some(kept), ..) if is_same(&fact, block, kept, &value) => continue,
+                    (_, Some((kept, source)), _) => {
+                        let at = self
+                            .location(source.rows[0])
+                            .at_beside(&self.location(sources.rows[0]));
+                        format!("{block} gets {kept:?}, as in {at}")
+                    }
+                    (Some(kept), _, Some(pool)) => {
+                        let command = if fact == PoolFact::Name {
+                            "rename"
+                        } else {
+                            "edit"
+                        };
+                        format!(
+                            "pool {} has {kept:?}; 'ipamctl pool {command}' changes that",
+                            pool.name
+                        )
+                    }
+                    (None, _, Some(PoolBlock { name, .. })) if is_usable(&value) => match fact {
+                        PoolFact::Gateway => format!(
+                            "pool {name} has no gateway, so the address is only claimed; 'ipamctl pool edit {name} --gateway {value}' sets it"
+                        ),
+                        // The hosts keep their VLAN as a label.
+                        _ if sources.own_entry.is_none() => continue,
+                        _ => {
+                            format!("an import does not edit pool {name}; 'ipamctl pool edit' does")
+                        }
+                    },
+                    _ => format!("it is not a host address of {block}"),
+                };
+                // Each wrong gateway or VLAN is a mistake of its own. Other facts tend to differ in a whole column.
+                let is_apart =
+                    fact == PoolFact::Gateway || (fact == PoolFact::vlan() && kept.is_some());
+                let cause = (fact.clone(), is_apart.then(|| (network, value.clone())));
+                for row in sources.rows {
+                    notes.add(cause.clone(), self.location(row), || {
+                        format!("{fact} {value:?} is not taken: {reason}")
+                    });
+                }
+            }
+            merged
+                .entry(network)
+                .or_default()
+                .extend(taken.map(|it| (fact, it)));
+        }
+        self.notes.extend(notes.into_messages());
+        merged
+    }
+
+    fn stated_facts(&self, is_pool: impl Fn(Network) -> bool) -> StatedFacts {
+        let pool_of = |entry: &AddressEntry| {
+            enclosing_blocks(entry.block()).find(|it| is_pool((entry.space, *it)))
+        };
+        let mut stated = StatedFacts::new();
+        let mut state = |entry: &AddressEntry, block, own_entry, fact, value| {
+            let values = stated.entry(((entry.space, block), fact)).or_default();
+            let sources: &mut Sources = values.entry(value).or_default();
+            sources.own_entry = sources.own_entry.or(own_entry);
+            sources.rows.push(entry.row);
+        };
+        let vlan_column = ColumnMeaning::Label("vlan".to_owned());
+        for (at, entry) in self.entries.iter().enumerate() {
+            let (table, row) = self.locate_row(entry.row);
+            // The second address of a family is of another interface.
+            let is_first_of_family = || {
+                let before = &self.entries[self.entry_indexes_of_row(entry.row).start..at];
+                before
+                    .iter()
+                    .all(|it| it.span.first.is_ipv4() != entry.span.first.is_ipv4())
+            };
+            let (block, own_entry) = match entry.role {
+                AddressRole::Network => (pool_of(entry), Some(at)),
+                AddressRole::Host | AddressRole::Extra | AddressRole::Range
+                    if table.columns.has_column_meaning(&vlan_column) && is_first_of_family() =>
+                {
+                    (pool_of(entry), None)
+                }
+                _ => continue,
+            };
+            let Some(block) = block else { continue };
+            let mut details = table.row_details(row, own_entry.is_some());
+            details.cut_to_limits();
+            let labels = details
+                .labels
+                .into_iter()
+                .map(|(key, text)| (PoolFact::Label(key), text));
+            let texts = [
+                (PoolFact::Name, table.row_name(row).to_owned()),
+                (PoolFact::Description, details.description),
+                (PoolFact::Owner, details.owner),
+            ];
+            for (fact, value) in labels.chain(texts).filter(|(_, text)| !text.is_empty()) {
+                if own_entry.is_some() || fact == PoolFact::vlan() {
+                    state(entry, block, own_entry, fact, value);
+                }
+            }
+        }
+        for gateways in self
+            .gateway_cells
+            .chunk_by(|one, other| one.row == other.row)
+        {
+            let (mut seen, table) = (Vec::new(), self.locate_row(gateways[0].row).0);
+            let is_native = |it: &AddressEntry| table.is_native_column(it.column as usize);
+            for gateway in gateways.iter().filter(|it| !is_native(it)) {
+                let address = gateway.span.first;
+                let subjects = self.entry_indexes_of_row(gateway.row).filter_map(|at| {
+                    let entry = &self.entries[at];
+                    let is_subject = !entry.role.is_implied_reservation()
+                        && entry.span.first.is_ipv4() == address.is_ipv4();
+                    let block = pool_of(entry).filter(|_| is_subject)?;
+                    Some((block, (entry.role == AddressRole::Network).then_some(at)))
+                });
+                let (block, own_entry) =
+                    match subjects.min_by_key(|(block, _)| !block.contains_address(address)) {
+                        Some((block, own_entry)) if !block.contains_address(address) => {
+                            (Some(block), own_entry)
+                        }
+                        subject => (
+                            pool_of(gateway),
+                            subject.and_then(|(_, own_entry)| own_entry),
+                        ),
+                    };
+                let Some(block) = block else { continue };
+                // Further addresses are the routers behind a virtual gateway, and are reserved.
+                let key = (block, block.contains_address(address));
+                if !seen.contains(&key) {
+                    seen.push(key);
+                    state(
+                        gateway,
+                        block,
+                        own_entry,
+                        PoolFact::Gateway,
+                        address.to_string(),
+                    );
+                }
+            }
+        }
+        stated
+    }
+}
+
+/// Whether a `cell` says what a pool has. A pool's name may have a suffix, and `Servers (8)` is VLAN 8.
+fn is_same(fact: &PoolFact, block: Prefix, kept: &str, cell: &str) -> bool {
+    let number = |text: &str| {
+        text.rsplit(|it: char| !it.is_ascii_digit())
+            .find_map(|it| it.parse::<u32>().ok())
+    };
+    kept.eq_ignore_ascii_case(cell)
+        || (*fact == PoolFact::Name
+            && sanitize_name(cell).is_some_and(|it| {
+                kept == it || kept.starts_with(&format!("{it}-{}", dashed_cidr(block)))
+            }))
+        || (*fact == PoolFact::vlan() && number(kept).is_some() && number(kept) == number(cell))
+}

@@ -1,0 +1,6 @@
+//! Parses and writes single values: addresses, names and the cells of CSV.
+
+pub(crate) mod address;
+pub(crate) mod columns;
+pub(crate) mod formula_escape;
+pub(crate) mod sanitize_names;

@@ -21,7 +21,8 @@ use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
 use benchmarks::{
-    backup, claims, compare, compare_builds, distance, leader_kill, plans, pods, publish, reads,
+    backup, claims, compare, compare_builds, distance, import, leader_kill, plans, pods, publish,
+    reads,
 };
 use machine::CpuTicks;
 use peers::BaselineSystem;
@@ -41,8 +42,8 @@ struct Arguments {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',')]
     only: Vec<Benchmark>,
-    /// With `--only claims`: compare this `ipamd` with another `ipamd` binary
-    #[arg(long, value_name = "IPAMD")]
+    /// Compare with another build: its `ipamd` with `--only claims`, its `ipamctl` with `--only import`
+    #[arg(long, value_name = "BINARY")]
     against: Option<PathBuf>,
     /// Also write the results to this file, as JSON
     #[arg(long, value_name = "FILE")]
@@ -53,6 +54,8 @@ struct Arguments {
     /// Number of rounds of each load; the results are the medians
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
+    #[command(flatten)]
+    import: import::ImportConfig,
 }
 
 /// The benchmarks.
@@ -72,6 +75,8 @@ enum Benchmark {
     Pods,
     /// Time and memory of `ipamctl compare`, with a million claims
     Compare,
+    /// Time and memory of `ipamctl import`, with 20,000 networks and 200,000 hosts
+    Import,
     /// Delay and idle CPU time of `ipamctl publish --follow`, with 100,000 hosts
     Publish,
     /// Lag and cost of the continuous backup, and the time to restore a log of a million claims
@@ -82,8 +87,9 @@ enum Benchmark {
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
     ensure!(
-        arguments.against.is_none() || arguments.only == [Benchmark::Claims],
-        "--against requires --only claims"
+        arguments.against.is_none()
+            || matches!(arguments.only[..], [Benchmark::Claims | Benchmark::Import]),
+        "--against requires --only claims or --only import"
     );
     let mut report = BenchmarkReport::new(machine::describe_host()?);
     report.print_machine();
@@ -128,6 +134,13 @@ async fn main() -> Result<()> {
                 vec![pods::benchmark_cni_add(program(BaselineSystem::HostLocal)).await?]
             }
             Benchmark::Compare => vec![compare::benchmark_ipamctl_compare().await?],
+            Benchmark::Import => {
+                let other = arguments.against.as_deref();
+                vec![
+                    import::benchmark_ipamctl_import(&arguments.import, rounds.count, other)
+                        .await?,
+                ]
+            }
             Benchmark::Publish => vec![publish::benchmark_ipamctl_publish().await?],
             Benchmark::Backup => vec![backup::benchmark_continuous_backup().await?],
         };

@@ -95,10 +95,14 @@ pub(super) fn host_mac(host: u32) -> String {
 
 /// `None` once the process has exited.
 pub(super) fn peak_resident_mib(pid: u32) -> Option<u64> {
+    peak_resident_kib(pid).map(|kib| u64::from(kib / 1024))
+}
+
+/// `None` once the process has exited.
+pub(super) fn peak_resident_kib(pid: u32) -> Option<u32> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let peak = status
         .lines()
         .find_map(|line| line.strip_prefix("VmHWM:"))?;
-    let kib: u64 = peak.split_whitespace().next()?.parse().ok()?;
-    Some(kib / 1024)
+    peak.split_whitespace().next()?.parse().ok()
 }

@@ -5,6 +5,7 @@ pub(crate) mod claims;
 pub(crate) mod compare;
 pub(crate) mod compare_builds;
 pub(crate) mod distance;
+pub(crate) mod import;
 pub(crate) mod leader_kill;
 pub(crate) mod plans;
 pub(crate) mod pods;

@@ -3,6 +3,7 @@
 mod cases;
 mod formats;
 mod random;
+mod released;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -67,15 +68,20 @@ impl ImportFixture {
         Ok(std::fs::write(self.home.path().join(name), text)?)
     }
 
-    fn run(&self, line: &str) -> Result<CommandOutput> {
-        let output = Command::new(binary::ipamctl_path()?)
-            .args(line.split(' '))
+    fn command(&self, ipamctl: &Path) -> Command {
+        let mut command = Command::new(ipamctl);
+        command
             .env("IPAMCTL_ENDPOINTS", &self.endpoint)
             .env("IPAMCTL_TENANT", &self.tenant)
             .env("XDG_CONFIG_HOME", self.home.path())
             .current_dir(self.home.path())
-            .stdin(Stdio::null())
-            .output()?;
+            .stdin(Stdio::null());
+        command
+    }
+
+    fn run(&self, line: &str) -> Result<CommandOutput> {
+        let mut command = self.command(&binary::ipamctl_path()?);
+        let output = command.args(line.split(' ')).output()?;
         Ok(CommandOutput {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8(output.stdout)?,

@@ -89,7 +89,10 @@ impl IpamctlTerminal {
         Ok(stdout)
     }
 
-    /// Writes a file in the terminal's directory.
+    /// Reads a file in the terminal's directory.
+pub fn read(&self, file: &str) -> Result<String> { Ok(fs::read_to_string(self.home.path().join(file))?) }
+
+/// Writes a file in the terminal's directory.
     pub fn write(&self, file: &str, text: &str) -> Result<()> {
         Ok(fs::write(self.home.path().join(file), text)?)
     }

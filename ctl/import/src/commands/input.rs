@@ -4,6 +4,7 @@ use api::plural::counted;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::progress::Progress;
+use ipam_types::command::Range;
 use ipam_types::name::Name;
 
 use super::slices::SlicePlacer;
@@ -154,13 +155,22 @@ impl Rows {
     }
 }
 
-/// Gives a subnet whose file states no mask that of its pool.
+/// Completes what one file cannot know: a mask that only the pool has, and the ranges of another server.
 fn complete_subnets(
     servers: &mut ServerFacts,
     pools: &ImportPoolIndex,
     space: &Name,
     task: Task,
 ) -> Result<(), CliError> {
+    // With split scopes, each server excludes what the other leases.
+    let leased = Range::coalesce(servers.subnets.iter().flat_map(|it| &it.ranges).copied());
+    for subnet in &mut servers.subnets {
+        subnet.reserved = subnet
+            .reserved
+            .iter()
+            .flat_map(|it| it.without(leased.iter().copied()))
+            .collect();
+    }
     for subnet in servers.subnets.iter_mut().filter(|it| !it.has_mask) {
         let pool = pools.innermost_pool_containing(space, subnet.prefix);
         // A pool with children is no subnet.

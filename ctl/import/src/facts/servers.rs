@@ -196,7 +196,7 @@ impl SubnetFact {
     pub(crate) fn interface(&self, space: &Name, row: usize) -> Option<Fact> {
         let (names, block) = (
             BlockNames::default(),
-            Some(self.prefix).filter(|it| it.is_single())?,
+            Some(self.prefix).filter(|it| it.is_single() && self.has_mask)?,
         );
         let claim = Details::default().into_claim(&names, names.of_claim(block, true), block);
         Some(Fact::new(
@@ -238,6 +238,16 @@ impl SubnetFact {
 
     fn origin(&self, row: usize, authority: Authority) -> Origin {
         Origin::derived(SourceLine::of(&self.at, row), authority)
+    }
+
+    /// Sets addresses aside, and takes them out of the dynamic ranges.
+    pub(crate) fn reserve(&mut self, addresses: &[Range]) {
+        self.reserved = Range::coalesce(self.reserved.iter().chain(addresses).copied());
+        let rest = self
+            .ranges
+            .iter()
+            .flat_map(|it| it.without(self.reserved.iter().copied()));
+        self.ranges = rest.collect();
     }
 
     /// The first router.

@@ -73,6 +73,7 @@ pub(crate) fn read_import_file(
     let (mut consumed, mut is_text) = (String::new(), options.text == FreeTextMode::Always);
     if let Some(kind) =
         ServerFileKind::detect(&from_bytes(&head)).filter(|_| options.from.is_none())
+        && !(is_text && kind.counts_every_address())
     {
         consumed = read_all(&mut source).map_err(wrong)?;
         let mut grids = Vec::new();
@@ -90,7 +91,10 @@ pub(crate) fn read_import_file(
         ) {
             // `--from text` creates no pools.
             (Ok(facts), FreeTextMode::Always) if !facts.subnets.is_empty() => {}
-            (Ok(mut servers), _) => {
+            (Ok(mut servers), mode) => {
+                if mode == FreeTextMode::Fallback && kind.counts_every_address() {
+                    servers.count_mentions_as_sightings();
+                }
                 if servers.is_empty() {
                     servers
                         .remarks

@@ -1,6 +1,5 @@
 //! Takes the subnets, ranges and hosts from ISC dhcpd's configuration (`dhcpd.conf(5)`), and lists the other statements.
 
-use std::collections::BTreeMap;
 use std::mem::take;
 use std::path::Path;
 
@@ -11,6 +10,7 @@ use ctl_servers::source::{Includes, Location};
 use ipam_types::command::Range;
 use ipam_types::prefix::Prefix;
 
+use super::omissions::{HOST_NAME_RULE, Omissions};
 use crate::facts::servers::{HostFact, HostSource, ServerFacts, SubnetFact};
 use crate::read::formats::dhcpd::{DhcpdToken, looks_like_dhcpd_leases, tokenize_line};
 use crate::text::address::parse_length_or_netmask;
@@ -30,8 +30,7 @@ struct ConfReader {
     facts: ServerFacts,
     /// A pool of a shared network may precede its subnet.
     ranges: Vec<(Range, Location)>,
-    /// The lines of the statements that are not carried over, by file and keyword. Values may be secrets.
-    others: BTreeMap<(String, String), Vec<u64>>,
+    omissions: Omissions,
 }
 
 pub(super) fn looks_like_dhcpd_conf(head: &str) -> bool {
@@ -51,11 +50,14 @@ pub(super) fn looks_like_dhcpd_conf(head: &str) -> bool {
 pub(super) fn read_dhcpd_conf(path: &Path, text: &str) -> Result<ServerFacts, String> {
     let statements = parse_statements(&Location::start_of(path), text, &mut Includes::of(path), 0)?;
     let mut reader = ConfReader::default();
-    reader.read_block(&statements, Some(&DhcpOptions::new()))?;
+    let has_subnet = statements
+        .iter()
+        .any(|it| it.keyword() == "subnet" || it.has_subnet());
+    reader.read_block(&statements, has_subnet.then_some(&DhcpOptions::new()))?;
     let ConfReader {
         mut facts,
         ranges,
-        others,
+        omissions,
     } = reader;
     for (range, at) in ranges {
         let subnets = facts
@@ -68,17 +70,7 @@ pub(super) fn read_dhcpd_conf(path: &Path, text: &str) -> Result<ServerFacts, St
             .ranges
             .push(range);
     }
-    for ((file, keyword), lines) in others {
-        let more = if lines.len() > 1 {
-            format!(" and {} more", lines.len() - 1)
-        } else {
-            String::new()
-        };
-        facts.remarks.push(format!(
-            "{file}, line {}{more}: not carried over: {keyword}",
-            lines[0]
-        ));
-    }
+    omissions.report(&mut facts);
     Ok(facts)
 }
 
@@ -158,7 +150,12 @@ impl ConfReader {
                     let prefix = parse_subnet(&words)
                         .ok_or_else(|| format!("{at}: the subnet is invalid"))?;
                     let mut options = self.read_block(&statement.block, Some(&options))?;
-                    options.retain(|_, _| prefix.first().is_ipv4());
+                    if prefix.first().is_ipv6() {
+                        for code in take(&mut options).into_keys() {
+                            self.omissions
+                                .add(at, &format!("option {} of an IPv6 subnet", code.name()));
+                        }
+                    }
                     self.facts.subnets.push(SubnetFact {
                         options,
                         ..SubnetFact::new(at, prefix)
@@ -168,6 +165,11 @@ impl ConfReader {
                     let range =
                         parse_range(&words).ok_or_else(|| format!("{at}: the range is invalid"))?;
                     self.ranges.push((range, at.clone()));
+                    for flag in ["dynamic-bootp", "temporary"] {
+                        if words.contains(&flag) {
+                            self.omissions.add(at, &format!("{flag} of a range"));
+                        }
+                    }
                 }
                 "host" => self.read_host(statement),
                 "option"
@@ -200,21 +202,38 @@ impl ConfReader {
     }
 
     fn read_host(&mut self, host: &Statement) {
-        let (mut name, mut mac, mut addresses) = (host.arguments().concat(), None, Vec::new());
+        let (mut name, mut mac, mut addresses) = (None, None, Vec::new());
         for statement in &host.block {
             match (
                 statement.keyword().as_str(),
                 statement.arguments().as_slice(),
             ) {
-                ("hardware", [_, text]) if let Ok(valid) = parse_mac(text) => mac = Some(valid),
+                ("hardware", [kind, text]) if let Ok(valid) = parse_mac(text) => {
+                    if mac.replace(valid).is_some() || !kind.eq_ignore_ascii_case("ethernet") {
+                        self.omissions
+                            .add(&statement.at, "further or non-Ethernet hardware");
+                    }
+                }
                 ("fixed-address" | "fixed-address6", all) => addresses.extend_from_slice(all),
-                ("option", ["host-name", text]) => (*text).clone_into(&mut name),
+                ("option", ["host-name", text]) => {
+                    name = Some((*text).to_owned());
+                    self.omissions.add(
+                        &statement.at,
+                        &format!("option host-name ({HOST_NAME_RULE})"),
+                    );
+                }
                 _ => self.skip(statement),
             }
         }
         if addresses.is_empty() {
-            self.skip(host);
+            self.omissions.add(&host.at, "host without a fixed address");
+        } else if name.is_none() && mac.is_some() {
+            self.omissions.add(
+                &host.at,
+                &format!("the absence of option host-name ({HOST_NAME_RULE})"),
+            );
         }
+        let name = name.unwrap_or_else(|| host.arguments().concat());
         let fact = HostFact {
             mac,
             ..HostFact::new(&host.at, HostSource::Reservation, &name)
@@ -240,10 +259,7 @@ impl ConfReader {
         {
             keyword = format!("{keyword} {name}");
         }
-        self.others
-            .entry((at.file.to_string(), keyword))
-            .or_default()
-            .push(at.line);
+        self.omissions.add(at, &keyword);
     }
 }
 

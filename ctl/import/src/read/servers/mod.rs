@@ -1,8 +1,12 @@
-//! Reads zone files, Kea's configuration and `dhcpd.conf` into facts about subnets and hosts.
+//! Reads zone files and the configurations of DHCP servers into facts about subnets and hosts.
 
 mod dhcpd;
 mod dnsmasq;
+mod dnsmasq_conf;
 mod kea;
+mod mentions;
+mod omissions;
+mod windows;
 mod zone;
 
 use std::path::Path;
@@ -14,15 +18,15 @@ use ctl_servers::zone::looks_like_zone;
 use crate::args::ZoneOrigin;
 use crate::facts::servers::ServerFacts;
 use crate::grid::ImportTable;
-use crate::scanner::ScannedAddresses;
-use crate::text::address::AddressItem;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ServerFileKind {
     Zone,
     Kea,
     Dhcpd,
+    Dnsmasq,
     PublishedDnsmasq,
+    Windows,
 }
 
 impl ServerFileKind {
@@ -35,11 +39,20 @@ impl ServerFileKind {
             && !head.contains('[')
         {
             Some(Self::PublishedDnsmasq)
+        } else if windows::looks_like_windows_export(head) {
+            Some(Self::Windows)
         } else if looks_like_zone(head) {
             Some(Self::Zone)
+        } else if dhcpd::looks_like_dhcpd_conf(head) {
+            Some(Self::Dhcpd)
         } else {
-            dhcpd::looks_like_dhcpd_conf(head).then_some(Self::Dhcpd)
+            dnsmasq_conf::looks_like_dnsmasq_conf(head).then_some(Self::Dnsmasq)
         }
+    }
+
+    /// Whether `--from text` and `compare` take every address in such a file, and not only its hosts.
+    pub(crate) fn counts_every_address(self) -> bool {
+        matches!(self, Self::Dnsmasq | Self::Windows)
     }
 
     /// Reads byte text. The parts that only a table can hold are added to `grids`.
@@ -53,11 +66,13 @@ impl ServerFileKind {
         let mut facts = match self {
             Self::Zone => zone::read_zone(path, text, origins)?,
             Self::PublishedDnsmasq => dnsmasq::read_dnsmasq_hosts(path, text)?,
+            Self::Dnsmasq => dnsmasq_conf::read_dnsmasq_conf(path, text)?,
+            Self::Windows => windows::read_windows_export(path, text)?,
             Self::Kea => kea::read_kea(path, text, grids)?,
             Self::Dhcpd => dhcpd::read_dhcpd_conf(path, text)?,
         };
         if matches!(self, Self::Kea | Self::Dhcpd) {
-            add_mentions(&mut facts, path, text);
+            facts.add_mentions(path, text);
         }
         if let Some((before, _)) = text.split_once(GENERATED_MARKER.trim_end()) {
             let mut marker = Location::start_of(path);
@@ -68,17 +83,5 @@ impl ServerFileKind {
     }
 }
 
-fn add_mentions(facts: &mut ServerFacts, path: &Path, text: &str) {
-    let start = Location::start_of(path);
-    for found in ScannedAddresses::scan_text(&start.file, text).found {
-        if let (AddressItem::Host(address, None), false) = (found.item, found.is_comment) {
-            facts.mentions.push((
-                address,
-                Location {
-                    line: found.line,
-                    ..start.clone()
-                },
-            ));
-        }
-    }
-}
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,181 @@
+//! Splits dnsmasq's configuration, with the files that it includes, into directives.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use ctl_servers::source::{Includes, Location, from_bytes, readable};
+
+/// A line `keyword=field,field`.
+#[derive(Debug)]
+pub(super) struct Directive {
+    pub(super) at: Location,
+    pub(super) keyword: String,
+    /// Without quotes and outer spaces. There is at least one.
+    pub(super) fields: Vec<String>,
+}
+
+struct DirectiveReader<'a> {
+    directory: &'a Path,
+    includes: Includes,
+    /// dnsmasq reads a file only once, however often it is included.
+    seen: BTreeSet<PathBuf>,
+    directives: Vec<Directive>,
+    /// From files of hosts or options, which dnsmasq reads after all others.
+    late: Vec<Directive>,
+}
+
+/// In the order in which dnsmasq reads them.
+pub(super) fn read_directives(path: &Path, text: &str) -> Result<Vec<Directive>, String> {
+    let mut reader = DirectiveReader {
+        directory: path.parent().unwrap_or(path),
+        includes: Includes::of(path),
+        seen: path.canonicalize().into_iter().collect(),
+        directives: Vec::new(),
+        late: Vec::new(),
+    };
+    reader.read_text(&Location::start_of(path), text, None, 0)?;
+    reader.directives.append(&mut reader.late);
+    Ok(reader.directives)
+}
+
+/// The keyword of a line, and the text after its equals sign.
+pub(super) fn split_keyword(line: &str) -> Option<(&str, &str)> {
+    let end = line.find(|it: char| !it.is_ascii_alphanumeric() && it != '-');
+    let (keyword, rest) = line.split_at(end.unwrap_or(line.len()));
+    let value = match rest.trim_ascii_start() {
+        rest if is_blank(rest) => "",
+        rest => rest.strip_prefix('=')?,
+    };
+    keyword
+        .starts_with(|it: char| it.is_ascii_lowercase())
+        .then_some((keyword, value))
+}
+
+/// Whether a trimmed line has at most a comment.
+pub(super) fn is_blank(line: &str) -> bool {
+    line.is_empty() || line.starts_with('#')
+}
+
+impl Directive {
+    pub(super) fn words(&self) -> Vec<&str> {
+        self.fields.iter().map(String::as_str).collect()
+    }
+
+    pub(super) fn invalid(&self) -> String {
+        format!("{}: the {} is invalid", self.at, self.keyword)
+    }
+}
+
+impl DirectiveReader<'_> {
+    /// The lines of a file of hosts or options have an `implied` keyword.
+    fn read_text(
+        &mut self,
+        start: &Location,
+        text: &str,
+        implied: Option<&str>,
+        depth: usize,
+    ) -> Result<(), String> {
+        let lines = text.lines().map(str::trim_ascii).zip(1..);
+        for (text, line) in lines.filter(|(text, _)| !is_blank(text)) {
+            let at = Location {
+                line,
+                ..start.clone()
+            };
+            let (keyword, value) = implied
+                .map(|keyword| (keyword, text))
+                .or_else(|| split_keyword(text))
+                .ok_or_else(|| format!("{at}: it is not a setting of dnsmasq"))?;
+            let directive = Directive {
+                fields: split_fields(value)
+                    .ok_or_else(|| format!("{at}: a quote is not closed"))?,
+                keyword: keyword.to_owned(),
+                at,
+            };
+            match keyword {
+                "conf-file" | "conf-dir" => self.include(&directive, None, depth)?,
+                "dhcp-hostsfile" | "dhcp-hostsdir" => {
+                    self.include(&directive, Some("dhcp-host"), depth)?
+                }
+                "dhcp-optsfile" | "dhcp-optsdir" => {
+                    self.include(&directive, Some("dhcp-option"), depth)?
+                }
+                _ if implied.is_some() => self.late.push(directive),
+                _ => self.directives.push(directive),
+            }
+        }
+        Ok(())
+    }
+
+    fn include(
+        &mut self,
+        directive: &Directive,
+        implied: Option<&str>,
+        depth: usize,
+    ) -> Result<(), String> {
+        let (at, name) = (&directive.at, &directive.fields[0]);
+        if name.is_empty() {
+            return Ok(());
+        }
+        let failed = |reason| format!("{at}: {reason}; correct that line, or comment it out");
+        let path = self.directory.join(readable(name));
+        let names = if path.is_dir() {
+            let files = list_files(&path, &directive.fields[1..])
+                .map_err(|error| failed(format!("cannot read {}: {error}", path.display())))?;
+            let directory = name.trim_end_matches('/');
+            files.iter().map(|it| format!("{directory}/{it}")).collect()
+        } else {
+            vec![name.clone()]
+        };
+        for name in names {
+            let canonical = self.directory.join(readable(&name)).canonicalize();
+            if canonical.is_ok_and(|it| !self.seen.insert(it)) {
+                continue;
+            }
+            let (start, text) = self.includes.read(&name, depth).map_err(failed)?;
+            self.read_text(&start, &text, implied, depth + 1)?;
+        }
+        Ok(())
+    }
+}
+
+/// The sorted names of the files that dnsmasq reads. A suffix with a leading `*` selects files, and any other excludes them.
+fn list_files(directory: &Path, suffixes: &[String]) -> io::Result<Vec<String>> {
+    let (wanted, unwanted): (Vec<_>, Vec<_>) = suffixes
+        .iter()
+        .filter(|it| !matches!(it.as_str(), "" | "*"))
+        .partition(|it| it.starts_with('*'));
+    let mut names = Vec::new();
+    for entry in directory.read_dir()? {
+        let entry = entry?;
+        let name = from_bytes(entry.file_name().as_encoded_bytes());
+        let is_excluded = name.starts_with('.')
+            || name.ends_with('~')
+            || (name.starts_with('#') && name.ends_with('#'))
+            || unwanted.iter().any(|it| name.ends_with(*it));
+        let is_selected = wanted.is_empty() || wanted.iter().any(|it| name.ends_with(&it[1..]));
+        if is_selected && !is_excluded && entry.path().metadata()?.is_file() {
+            names.push(name);
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// `None` if a quote is not closed. A `#` starts a comment only after a space, since it also precedes a port.
+fn split_fields(value: &str) -> Option<Vec<String>> {
+    let (mut fields, mut signs) = (vec![String::new()], value.chars());
+    let (mut is_quoted, mut follows_space) = (false, false);
+    while let Some(sign) = signs.next() {
+        match (sign, is_quoted) {
+            ('"', _) => is_quoted = !is_quoted,
+            // No value that is carried over can have an escaped character, so none is decoded.
+            ('\\', true) => fields.last_mut()?.extend([sign, signs.next()?]),
+            ('#', false) if follows_space => break,
+            (',', false) => fields.push(String::new()),
+            _ => fields.last_mut()?.push(sign),
+        }
+        follows_space = sign.is_ascii_whitespace();
+    }
+    (!is_quoted).then(|| fields.iter().map(|it| it.trim_ascii().to_owned()).collect())
+}

@@ -1,0 +1,276 @@
+//! Takes the subnets, ranges and hosts from dnsmasq's configuration (`dnsmasq(8)`), and lists the other directives.
+//!
+//! dnsmasq takes masks, prefixes and its own address from its interfaces. This reader never guesses them.
+
+mod directives;
+mod hosts;
+mod options;
+mod ranges;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use api::address_range;
+use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
+use ctl_servers::dnsmasq::FORMER_RANGE_PREFIX;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
+
+use self::directives::{Directive, is_blank, read_directives, split_keyword};
+use self::options::{NETMASK_OPTION, OptionLine, OptionRules, negated};
+use self::ranges::{DhcpRange, parse_netmask};
+use super::omissions::Omissions;
+use crate::facts::servers::{ServerFacts, SubnetFact};
+
+/// The beginnings of the keywords by which a file is recognized.
+const TYPICAL_KEYWORDS: [&str; 6] = [
+    "dhcp-range",
+    "dhcp-host",
+    "dhcp-opt",
+    "host-record",
+    "conf-file",
+    "conf-dir",
+];
+
+#[derive(Debug, Default)]
+struct ConfReader<'a> {
+    facts: ServerFacts,
+    omissions: Omissions,
+    rules: OptionRules<'a>,
+    /// The indexes of the option lines that count for some range.
+    selected: BTreeSet<usize>,
+    default_domain: Option<OptionValue>,
+    limited_domains: Vec<(Range, OptionValue)>,
+    /// dnsmasq offers itself as the name server only if it listens on port 53.
+    has_other_port: bool,
+}
+
+pub(super) fn looks_like_dnsmasq_conf(head: &str) -> bool {
+    let lines = head.lines().map(str::trim_ascii).filter(|it| !is_blank(it));
+    let mut directives = lines.clone().filter_map(split_keyword);
+    match lines.count() {
+        // The stock file has only comments.
+        0 => head.contains("\n#dhcp-range="),
+        // A document that only quotes some directives is not a configuration.
+        count => {
+            directives.clone().count() * 2 > count
+                && directives.any(|(keyword, value)| {
+                    !value.is_empty() && TYPICAL_KEYWORDS.iter().any(|it| keyword.starts_with(it))
+                })
+        }
+    }
+}
+
+pub(super) fn read_dnsmasq_conf(path: &Path, text: &str) -> Result<ServerFacts, String> {
+    let directives = read_directives(path, text)?;
+    let (mut reader, mut ranges, mut hosts) = (ConfReader::default(), Vec::new(), Vec::new());
+    reader.rules.only_interface = only_interface(&directives);
+    for directive in &directives {
+        match directive.keyword.as_str() {
+            "dhcp-range" => ranges.extend(DhcpRange::parse(directive, &mut reader.omissions)?),
+            // Such a placeholder of `publish` stands for no host.
+            "dhcp-host" if directive.fields[0].starts_with(FORMER_RANGE_PREFIX) => {}
+            "dhcp-host" => hosts.push(directive),
+            "host-record" => reader.read_host_record(directive)?,
+            "domain" => reader.read_domain(directive),
+            _ => reader.read_setting(directive)?,
+        }
+    }
+    reader.add_subnets(&mut ranges);
+    reader.list_options(&ranges);
+    for host in hosts {
+        reader.read_host(host)?;
+    }
+    reader.omissions.report(&mut reader.facts);
+    Ok(reader.facts)
+}
+
+fn only_interface(directives: &[Directive]) -> Option<&str> {
+    let words = |keyword: &'static str| {
+        directives
+            .iter()
+            .filter(move |it| it.keyword == keyword)
+            .flat_map(Directive::words)
+    };
+    let mut names: BTreeSet<&str> = words("interface").filter(|it| *it != "lo").collect();
+    // An address may belong to another interface.
+    let has_no_other =
+        words("listen-address").all(|it| it.parse().is_ok_and(|it: Address| it.is_loopback()));
+    names
+        .pop_first()
+        .filter(|it| has_no_other && names.is_empty() && !it.contains('*'))
+}
+
+impl<'a> ConfReader<'a> {
+    fn read_setting(&mut self, directive: &'a Directive) -> Result<(), String> {
+        let (at, keyword) = (&directive.at, directive.keyword.as_str());
+        for field in &directive.fields {
+            // In `server` and `address`, domains between slashes precede the address.
+            let address = field.rsplit('/').next().filter(|_| field.starts_with('/'));
+            self.facts.add_mentions_at(at, address.unwrap_or(field));
+        }
+        match keyword {
+            "dhcp-option" | "dhcp-option-force" => {
+                let line = OptionLine::parse(directive).ok_or_else(|| directive.invalid())?;
+                self.rules.lines.push(line);
+                return Ok(());
+            }
+            "addn-hosts" | "hostsdir" | "read-ethers" | "conf-script" => {
+                self.omissions.add_unknown_addresses(at, keyword);
+                return Ok(());
+            }
+            "tag-if" => self.rules.derived_tags.push(directive.words()),
+            "port" => self.has_other_port = directive.fields != ["53"],
+            _ => {}
+        }
+        self.omissions.add(at, keyword);
+        Ok(())
+    }
+
+    fn read_domain(&mut self, directive: &Directive) {
+        let words = directive.words();
+        let addresses = match words[1..] {
+            [only] | [only, "local"] => match only.split_once('/') {
+                // dnsmasq ignores host bits.
+                Some((address, length)) => Option::zip(address.parse().ok(), length.parse().ok())
+                    .and_then(|(address, length)| Prefix::around(address, length))
+                    .map(Range::from),
+                None => address_range(only),
+            },
+            [first, last] => address_range(&format!("{first}-{last}")),
+            _ => None,
+        };
+        match (OptionCode::Domain.parse_list(words[0]), addresses) {
+            (Some(name), Some(addresses)) => self.limited_domains.push((addresses, name)),
+            (Some(name), None) if words.len() == 1 => self.default_domain = Some(name),
+            _ => self.omissions.add(&directive.at, "domain"),
+        }
+    }
+
+    fn domain_of(&self, address: Address) -> Option<&OptionValue> {
+        let limited = self
+            .limited_domains
+            .iter()
+            .rfind(|(it, _)| it.overlaps(Range::single(address)));
+        limited
+            .map(|(_, name)| name)
+            .or(self.default_domain.as_ref())
+    }
+
+    /// A subnet gets the options of its first range that is open to all clients.
+    fn add_subnets(&mut self, ranges: &mut [DhcpRange<'a>]) {
+        ranges.sort_by_key(|it| (!it.is_dynamic, !it.conditions.is_empty()));
+        let stated: Vec<Prefix> = ranges.iter().filter_map(|it| it.subnet).collect();
+        for range in &*ranges {
+            let block = range.smallest_block();
+            let around = stated.iter().copied().filter(|it| it.contains(block));
+            let mut subnet = range.subnet.or_else(|| around.max_by_key(|it| it.length()));
+            let mut options = DhcpOptions::new();
+            if block.first().is_ipv4() {
+                let selected = self.rules.select(range);
+                self.selected.extend(selected.values());
+                options = self.options_of(range, &selected);
+                if let Some(line) = selected
+                    .get(&NETMASK_OPTION)
+                    .map(|it| &self.rules.lines[*it])
+                {
+                    let sent = parse_netmask(&line.values.concat())
+                        .and_then(|it| Prefix::around(block.first(), it));
+                    subnet = subnet.or(sent.filter(|it| it.contains(block)));
+                    if sent.is_none() || sent != subnet {
+                        self.omissions.add(line.at, &line.title);
+                    }
+                }
+            }
+            let (prefix, leased) = (
+                subnet.unwrap_or(block),
+                range.is_dynamic.then_some(range.addresses),
+            );
+            if let Some(known) = self.facts.subnets.iter_mut().find(|it| it.prefix == prefix) {
+                known.ranges.extend(leased);
+                if known.options != options {
+                    self.omissions
+                        .add(range.at, "the options of a subnet's further dhcp-range");
+                }
+            } else {
+                self.facts.subnets.push(SubnetFact {
+                    ranges: Vec::from_iter(leased),
+                    options,
+                    has_mask: subnet.is_some(),
+                    ..SubnetFact::new(range.at, prefix)
+                });
+            }
+        }
+    }
+
+    fn options_of(&mut self, range: &DhcpRange<'_>, selected: &BTreeMap<u8, usize>) -> DhcpOptions {
+        let lines = selected.values().map(|it| &self.rules.lines[*it]);
+        let mut options: DhcpOptions = lines
+            .filter(|it| !it.has_own_address())
+            .filter_map(OptionLine::setting)
+            .collect();
+        let has_default = |code: OptionCode| !selected.contains_key(&(code as u8));
+        if has_default(OptionCode::Routers) {
+            self.omissions.add_unknown_addresses(
+                range.at,
+                "dnsmasq's own address as the router (set the pool's gateway)",
+            );
+        }
+        if has_default(OptionCode::NameServers) && !self.has_other_port {
+            self.omissions
+                .add_unknown_addresses(range.at, "dnsmasq's own address as the name server");
+        }
+        if has_default(OptionCode::Domain) {
+            options.extend(
+                self.domain_of(range.addresses.first)
+                    .map(|it| (OptionCode::Domain, it.clone())),
+            );
+            let mut parts = self
+                .limited_domains
+                .iter()
+                .filter_map(|(it, _)| it.intersection(range.addresses));
+            if parts.any(|it| it != range.addresses) {
+                self.omissions
+                    .add(range.at, "different domains within one dhcp-range");
+            }
+        }
+        options
+    }
+
+    /// Lists the option lines that the pools do not express in full. Every router keeps its address.
+    fn list_options(&mut self, ranges: &[DhcpRange<'_>]) {
+        let range_tags: BTreeSet<&str> = ranges.iter().filter_map(|it| it.tag).collect();
+        for (index, line) in self.rules.lines.iter().enumerate() {
+            let (at, title, mut setting) = (line.at, &line.title, line.setting());
+            if let Some((code, value)) = &mut setting {
+                if let OptionValue::Addresses(all) = value {
+                    all.retain(|it| !it.is_unspecified());
+                }
+                self.facts.add_routers(at, *code, value);
+            }
+            let is_understood = setting.is_some()
+                || line.number == Some(NETMASK_OPTION)
+                || (line.code().is_some() && line.values.is_empty());
+            let mut exceptions = line.conditions.iter().copied().filter_map(negated);
+            if line.has_own_address() {
+                self.omissions
+                    .add_unknown_addresses(at, &format!("{title} with dnsmasq's own address"));
+            } else if !is_understood {
+                self.omissions.add(at, title);
+            } else if !self.selected.contains(&index) {
+                self.omissions.add(
+                    at,
+                    &format!("{title}, which is overridden or not tied to a dhcp-range"),
+                );
+            } else if exceptions.any(|it| !range_tags.contains(it)) {
+                self.omissions.add(
+                    at,
+                    &format!("the negated tags of {title} (all clients get it)"),
+                );
+            } else if line.is_forced {
+                self.omissions
+                    .add(at, &format!("{title} for clients that do not ask for it"));
+            }
+        }
+    }
+}

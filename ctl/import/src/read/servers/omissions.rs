@@ -1,0 +1,90 @@
+//! Lists the parts of a DHCP server's configuration that the import does not carry over.
+//!
+//! An entry names a kind of statement and its lines. It never quotes a value, which may be a secret.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ctl_servers::dhcp_option::{OptionCode, OptionValue};
+use ctl_servers::source::Location;
+
+use crate::facts::servers::{ServerFacts, SubnetFact};
+
+/// How `ipamctl publish` names a host, whatever the former server did.
+pub(super) const HOST_NAME_RULE: &str = "a host gets its claim's DNS name, if that has one";
+const LINES_SHOWN_MAX: usize = 10;
+
+/// The lines of each subject, by file.
+#[derive(Debug, Default)]
+pub(super) struct Omissions(BTreeMap<(Severity, Arc<str>, String), BTreeSet<u64>>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Setting,
+    AddressesStayFree,
+}
+
+impl Omissions {
+    pub(super) fn add(&mut self, at: &Location, subject: &str) {
+        self.insert(Severity::Setting, at, subject);
+    }
+
+    /// Adds a statement that stands for addresses in use, but does not spell them out.
+    pub(super) fn add_unknown_addresses(&mut self, at: &Location, subject: &str) {
+        self.insert(Severity::AddressesStayFree, at, subject);
+    }
+
+    /// Adds the list to the remarks, with the options of the subnets that no pool can express.
+    pub(super) fn report(mut self, facts: &mut ServerFacts) {
+        for subnet in &facts.subnets {
+            self.add_limits_of_pools(subnet);
+        }
+        for ((severity, file, subject), lines) in self.0 {
+            let text = format!(
+                "{file}, {}: not carried over: {subject}",
+                list_lines(&lines)
+            );
+            facts.remarks.push(match severity {
+                Severity::Setting => text,
+                Severity::AddressesStayFree => {
+                    format!("warning: {text}; addresses in use may stay free")
+                }
+            });
+        }
+    }
+
+    fn add_limits_of_pools(&mut self, subnet: &SubnetFact) {
+        if let Some(OptionValue::Addresses(routers)) = subnet.options.get(&OptionCode::Routers)
+            && routers.len() > 1
+        {
+            self.add(
+                &subnet.at,
+                "the subnet's further routers (clients get only the first)",
+            );
+        }
+        if let Some(OptionValue::Routes(routes)) = subnet.options.get(&OptionCode::Routes)
+            && subnet.gateway().is_some()
+            && routes.iter().all(|(to, _)| to.length() > 0)
+        {
+            self.add(
+                &subnet.at,
+                "the subnet's classless routes, which lack a default route",
+            );
+        }
+    }
+
+    fn insert(&mut self, severity: Severity, at: &Location, subject: &str) {
+        let key = (severity, Arc::clone(&at.file), subject.to_owned());
+        self.0.entry(key).or_default().insert(at.line);
+    }
+}
+
+fn list_lines(lines: &BTreeSet<u64>) -> String {
+    let shown = lines.iter().take(LINES_SHOWN_MAX).map(u64::to_string);
+    let shown = shown.collect::<Vec<_>>().join(", ");
+    match lines.len() {
+        1 => format!("line {shown}"),
+        2..=LINES_SHOWN_MAX => format!("lines {shown}"),
+        count => format!("lines {shown} and {} more", count - LINES_SHOWN_MAX),
+    }
+}

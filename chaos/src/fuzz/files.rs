@@ -8,6 +8,8 @@ use memchr::memmem;
 use tempfile::TempDir;
 
 const SEPARATOR: &[u8] = b"\n--- ";
+/// Each statement that includes a file has one of these.
+const INCLUDE_KEYWORDS: [&str; 4] = ["include", "conf-", "dhcp-hosts", "dhcp-opts"];
 
 /// A temporary directory with the file `main`, and the file `part` for it to include.
 pub(super) struct InputFiles(TempDir);
@@ -59,7 +61,7 @@ fn may_include_outside(bytes: &[u8]) -> bool {
     let text = from_bytes(bytes).to_ascii_lowercase();
     let joined = text.replace('"', "");
     let starts_path = |pair: &[u8]| pair[1] == b'/' && !pair[0].is_ascii_alphanumeric();
-    joined.contains("include")
+    INCLUDE_KEYWORDS.iter().any(|it| joined.contains(it))
         && (joined.contains("..") || text.as_bytes().windows(2).any(starts_path))
 }
 
@@ -71,6 +73,9 @@ mod tests {
     fn input_cannot_include_a_file_outside_its_directory() {
         for text in [
             "$INCLUDE /a",
+            "conf-dir=..",
+            "dhcp-hostsfile=/a",
+            "dhcp-optsdir=\"/a\"",
             "$include (\n../a )",
             "<?\"/a\" include?>",
             "inc\"lude\" .\".\";",

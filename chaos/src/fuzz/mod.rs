@@ -8,6 +8,7 @@ mod bodies;
 mod cni;
 pub mod commands;
 mod dhcpd;
+mod dnsmasq;
 mod files;
 mod frames;
 mod kea;
@@ -18,6 +19,7 @@ mod seal;
 mod sheets;
 mod snapshots;
 mod store;
+mod windows;
 mod zones;
 
 /// A fuzz target.
@@ -30,7 +32,7 @@ pub struct FuzzTarget {
 }
 
 /// All targets.
-pub const FUZZ_TARGETS: [FuzzTarget; 12] = [
+pub const FUZZ_TARGETS: [FuzzTarget; 14] = [
     FuzzTarget {
         name: "log",
         read: log::fuzz_log_recovery,
@@ -74,6 +76,14 @@ pub const FUZZ_TARGETS: [FuzzTarget; 12] = [
     FuzzTarget {
         name: "dhcpd",
         read: dhcpd::fuzz_dhcpd_conf,
+    },
+    FuzzTarget {
+        name: "dnsmasq",
+        read: dnsmasq::fuzz_dnsmasq_conf,
+    },
+    FuzzTarget {
+        name: "windows",
+        read: windows::fuzz_windows_export,
     },
     FuzzTarget {
         name: "cni",

@@ -4,6 +4,7 @@ mod cases;
 mod formats;
 mod random;
 mod released;
+mod servers;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

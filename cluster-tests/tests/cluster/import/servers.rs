@@ -1,0 +1,140 @@
+//! The configurations of DHCP servers.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::ImportTestNode;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dnsmasq_gives_a_pool_its_range_host_router_and_name_server() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    for fixture in [
+        node.fixture_with_lan_pool("10.30.0.0/24")?,
+        node.new_fixture()?,
+    ] {
+        fixture
+            .import_and_check_idempotent("dnsmasq-lan.conf")?
+            .expect_stderr("dnsmasq-lan.conf, line 3: not carried over: the lease time");
+        assert_eq!(
+            fixture.pool_cidrs_with_gateways()?,
+            ["10.30.0.0/24 via 10.30.0.1"]
+        );
+        let pool = &fixture.export("pools")?[0];
+        assert_eq!(pool["dhcpRanges"], json!(["10.30.0.20-10.30.0.200"]));
+        assert_eq!(pool["dns"]["nameservers"], json!(["10.30.0.1"]));
+        let found = fixture.run_ok("claim list -l mac=02:00:00:00:00:01 -o name")?;
+        assert_eq!(found.stdout, "switch\n");
+        assert!(
+            fixture
+                .single_address_claims()?
+                .contains(&"switch 10.30.0.20/24".to_owned())
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn compare_and_text_imports_find_the_addresses_that_dnsmasq_only_mentions() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.fixture_with_lan_pool("10.30.0.0/24")?;
+    fixture.write(
+        "lan.conf",
+        "dhcp-host=nas,10.30.0.6\ndhcp-option=42,10.30.0.8\naddress=/wiki.example.org/10.30.0.10\n",
+    )?;
+    let compared = fixture.run("compare lan.conf")?;
+    for address in ["10.30.0.6", "10.30.0.8", "10.30.0.10"] {
+        assert!(compared.stdout.contains(address), "{compared:?}");
+    }
+    fixture.run_ok("import lan.conf --from text")?;
+    assert_eq!(fixture.taken_last_octets([10, 30, 0])?, "6 8 10");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_host_names_and_further_routers_of_dhcpd_are_listed() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    let output = fixture.import_and_check_idempotent(
+        "hostname-dhcpd.conf hostname.zone --origin hostname.zone=example.org",
+    )?;
+    output.expect_stderr("hostname-dhcpd.conf, lines 4, 5: not carried over: option host-name");
+    output.expect_stderr(
+        "hostname-dhcpd.conf, line 1: not carried over: the subnet's further routers",
+    );
+    assert_eq!(
+        fixture.taken_last_octets([10, 30, 0])?,
+        "0-2 9-10 100-150 255"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_windows_export_gives_a_pool_with_its_gateway_range_and_host() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let text = include_str!("files/export-dhcpserver.xml");
+    let utf16 = format!("\u{feff}{text}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    for bytes in [text.as_bytes().to_vec(), utf16] {
+        let fixture = node.new_fixture()?;
+        std::fs::write(fixture.home.path().join("dhcp.xml"), bytes)?;
+        fixture.import_and_check_idempotent("dhcp.xml")?;
+        assert_eq!(
+            fixture.pool_cidrs_with_gateways()?,
+            ["10.73.0.0/24 via 10.73.0.1"]
+        );
+        assert_eq!(
+            fixture.export("pools")?[0]["dhcpRanges"],
+            json!(["10.73.0.100-10.73.0.199"])
+        );
+        assert_eq!(fixture.single_address_claims()?, ["copier 10.73.0.20/24"]);
+        assert_eq!(
+            fixture.export("claims")?[0]["labels"]["mac"],
+            "02:00:5e:73:00:20"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fixed_host_at_a_gateway_in_a_range_becomes_the_routers_claim() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    fixture.import_and_check_idempotent("router-in-range-kea.json")?;
+    let claims = fixture.export("claims")?;
+    assert_eq!(claims.len(), 1);
+    assert_eq!(claims[0]["cidr"], "10.30.0.1/32");
+    assert_eq!(claims[0]["router"], true);
+    assert_eq!(claims[0]["labels"]["mac"], "02:00:00:00:00:01");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_sets_the_grace_period_of_all_its_pools() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    let subnets: Vec<Value> = (0..30)
+        .map(|it| json!({ "subnet": format!("10.30.{it}.0/24") }))
+        .collect();
+    fixture.write(
+        "kea.json",
+        &json!({ "Dhcp4": { "subnet4": subnets } }).to_string(),
+    )?;
+    let count_with_grace = |seconds: u32| -> Result<usize> {
+        let pools = fixture.export("pools")?;
+        Ok(pools
+            .iter()
+            .filter(|it| it["graceSeconds"] == seconds)
+            .count())
+    };
+    fixture.import_and_check_idempotent("kea.json --grace 2h")?;
+    assert_eq!(count_with_grace(7_200)?, 30);
+    fixture
+        .run("import kea.json --grace 1h")?
+        .expect_stderr("--update");
+    assert_eq!(count_with_grace(7_200)?, 30);
+    fixture.run_ok("import kea.json --grace 1h --update")?;
+    assert_eq!(count_with_grace(3_600)?, 30);
+    Ok(())
+}

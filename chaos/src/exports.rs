@@ -80,7 +80,13 @@ pub async fn check_recovery_from_exports(
         let (exported, later) = before.split_at(early.midpoint(before.len()));
         replay_requests(&mut cluster.connection(1), *seed, exported).await?;
         let tenant = format!("{OWNER_TENANT}{seed}");
-        terminal.run_ok(&tenant, &format!("export claims > {tenant}-outdated.csv"))?;
+        // Without its stamp, only the generations can date it.
+        let export = terminal.run_ok(&tenant, "export claims")?;
+        let stamp = export.trim_end().rsplit(',').next().unwrap_or_default();
+        terminal.write(
+            &format!("{tenant}-outdated.csv"),
+            &export.replace(stamp, ""),
+        )?;
         replay_requests(&mut cluster.connection(1), *seed, later).await?;
     }
     terminal.run_ok(OWNER_TENANT, "cluster backup backup")?;
@@ -107,7 +113,13 @@ pub async fn check_recovery_from_exports(
                 .run_ok(&tenant, "export claims")?
                 .contains(Manager::NodeCidrs.as_str());
             let command = format!("cluster recover --release-unlisted {files}");
-            if let Err(error) = terminal.run_ok(&tenant, &command) {
+            let dry = terminal.run(&tenant, &format!("{command} --dry-run"))?;
+            let real = terminal.run_ok(&tenant, &command);
+            ensure!(
+                (dry.code == 0) == real.is_ok(),
+                "the dry run decided otherwise: {dry:?}, {real:?}"
+            );
+            if let Err(error) = real {
                 // An export without claims looks like one that failed, so no pool is replaced on its word.
                 let text = format!("{error:#}");
                 let is_empty = text.contains("it is empty") || text.contains("it has no rows");

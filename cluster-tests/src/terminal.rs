@@ -90,9 +90,11 @@ impl IpamctlTerminal {
     }
 
     /// Reads a file in the terminal's directory.
-pub fn read(&self, file: &str) -> Result<String> { Ok(fs::read_to_string(self.home.path().join(file))?) }
+    pub fn read(&self, file: &str) -> Result<String> {
+        Ok(fs::read_to_string(self.home.path().join(file))?)
+    }
 
-/// Writes a file in the terminal's directory.
+    /// Writes a file in the terminal's directory.
     pub fn write(&self, file: &str, text: &str) -> Result<()> {
         Ok(fs::write(self.home.path().join(file), text)?)
     }

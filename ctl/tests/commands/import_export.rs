@@ -52,9 +52,15 @@ async fn an_export_writes_page_after_page_to_stdout() {
         "GET /v1/tenants/acme/claims?owner=n&pool=p&phase=Released&limit=1000&{LINEARIZABLE_QUERY}"
     );
     let first_page = json!({ "items": [claim_json("a", 1)], "nextPageToken": "x", "revision": 9 });
-    let last_page = json!({ "items": [claim_json("b", 2)], "revision": 9 });
+    let last_page = json!({ "items": [claim_json("b", 2)], "revision": 10 });
     let first = first.replace("pool=p&owner=n", "owner=n&pool=p");
+    let cluster = "5f3a9c0e7b1d4e2f8a6c0b9d3e7f1a24";
     let node = MockNode::start([
+        (
+            "GET /v1/tenants/acme/recovery?*",
+            200,
+            json!({ "active": false, "clusterId": cluster, "hosts": [] }),
+        ),
         (first.as_str(), 200, first_page),
         (second.as_str(), 200, last_page),
         (
@@ -66,11 +72,13 @@ async fn an_export_writes_page_after_page_to_stdout() {
     .await;
     let outcome = run_as_acme(&node, "export claims --owner n --pool p").await;
     assert_eq!((outcome.code, outcome.stderr.as_str()), (0, "2 rows\n"));
+    let (_, time) = outcome.stdout.trim_end().rsplit_once("time=").unwrap();
+    assert!(time.parse::<api::scalar::Time>().is_ok(), "{time}");
     expect![[r#"
-        name,pool,cidr,purpose,owner,ttlSeconds,graceSeconds,reclaimPolicy,labels,annotations,description,phase,generation,allocatedAt,expiresAt,className,classScope,classTarget,grownFrom,reclaimAt,poolSelector,isRouter,inDhcpRange,manager,moved,takenIn,exportedFrom
-        a,p,10.0.0.7/32,,,,,,app=web,,,Allocated,1,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme
-        b,p,10.0.0.7/32,,,,,,app=web,,,Allocated,2,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme
-    "#]].assert_eq(&outcome.stdout);
+        name,pool,cidr,purpose,owner,ttlSeconds,graceSeconds,reclaimPolicy,labels,annotations,description,phase,generation,allocatedAt,expiresAt,className,classScope,classTarget,grownFrom,reclaimAt,poolSelector,isRouter,inDhcpRange,manager,moved,takenIn,exportedFrom,exportStamp
+        a,p,10.0.0.7/32,,,,,,app=web,,,Allocated,1,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme,cluster=5f3a9c0e7b1d4e2f8a6c0b9d3e7f1a24;filtered=true;revision=9;time=NOW
+        b,p,10.0.0.7/32,,,,,,app=web,,,Allocated,2,2026-03-01T12:00:00.000Z,,,,,,,,,,,,,acme,cluster=5f3a9c0e7b1d4e2f8a6c0b9d3e7f1a24;filtered=true;revision=9;time=NOW
+    "#]].assert_eq(&outcome.stdout.replace(time, "NOW"));
     let json = run_as_acme(&node, "export claims --owner n --pool p -o json").await;
     let rows: Vec<Value> = json
         .stdout
@@ -80,6 +88,9 @@ async fn an_export_writes_page_after_page_to_stdout() {
     let mut expected = claim_json("b", 2);
     expected["kind"] = "Claim".into();
     expected["status"]["exportedFrom"] = "acme".into();
+    let time = &rows[0]["status"]["exportStamp"]["time"];
+    expected["status"]["exportStamp"] =
+        json!({ "cluster": cluster, "revision": 9, "time": time, "filtered": true });
     assert_eq!((rows.len(), &rows[1]), (2, &expected));
 }
 

@@ -109,7 +109,9 @@ class Operator:
                 return
             if attempt == 0:
                 yield
+            dry = self.attempt("-t", tenant, "cluster", "recover", "--dry-run", *flags, *files)
             done = self.attempt("-t", tenant, "cluster", "recover", *flags, *files)
+            assert dry.returncode == done.returncode, "the dry run decided otherwise"
             if done.returncode == 0:
                 return
             # The operator finds out who has the addresses of the conflicts, and replaces exports that are out of date.

@@ -1,4 +1,4 @@
-// The column of names in a table that has no known heading for them, by the rules of ctl/import/src/sheet/name_column.rs.
+// The column of names in a table that has no known heading for them, by the rules of ctl/import/src/guess/name_column.rs.
 
 import { readSpans } from "./paste-addresses.js";
 import { FREE_WORDS, isAmong, meaningOf, plain, USED_WORDS } from "./paste-words.js";

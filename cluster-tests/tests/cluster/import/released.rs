@@ -14,7 +14,11 @@ use serde_json::Value;
 use super::{ImportTestNode, sample_files_directory};
 
 /// The names of the sample files whose results differ on purpose. Each must differ in at least one tenant.
-const CHANGED_FILES: &[&str] = &[];
+const CHANGED_FILES: &[&str] = &[
+    "dnsmasq-lan.conf",
+    "export-dhcpserver.xml",
+    "router-in-range-kea.json",
+];
 
 /// The pools of each tenant before the import. A list of hosts has no effect without a pool.
 const TENANTS: [(&str, &[&str]); 2] = [

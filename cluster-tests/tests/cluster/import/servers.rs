@@ -4,6 +4,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::ImportTestNode;
+use crate::marks::{check_transcript, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dnsmasq_gives_a_pool_its_range_host_router_and_name_server() -> Result<()> {
@@ -137,4 +138,41 @@ async fn an_import_sets_the_grace_period_of_all_its_pools() -> Result<()> {
     fixture.run_ok("import kea.json --grace 1h --update")?;
     assert_eq!(count_with_grace(3_600)?, 30);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_range_without_a_mask_needs_its_pool() -> Result<()> {
+    let (_node, terminal) = start(&["tenant create t"]).await?;
+    terminal.write(
+        "conf",
+        "dhcp-range=10.30.0.20,10.30.0.29\ndhcp-range=10.30.0.200,10.30.0.209\n",
+    )?;
+    check_transcript(
+        &terminal,
+        "
+        import conf | 1 | conf, line 1: the range has no netmask
+        pool create lan --cidr 10.30.0.0/23 | 0 |
+        import conf | 0 |
+        pool show lan -o json | 0 | 10.30.0.20-10.30.0.29
+        pool show lan -o json | 0 | 10.30.0.200-10.30.0.209",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_exclusion_range_is_reserved_around_its_hosts() -> Result<()> {
+    let (_node, terminal) = start(&["tenant create t"]).await?;
+    let exclusion = "<ExclusionRanges><IPRange><StartRange>10.73.0.1</StartRange><EndRange>10.73.0.109</EndRange></IPRange></ExclusionRanges><Reservations>";
+    terminal.write(
+        "dhcp.xml",
+        &include_str!("files/export-dhcpserver.xml").replace("<Reservations>", exclusion),
+    )?;
+    check_transcript(
+        &terminal,
+        "
+        import dhcp.xml | 0 | reservations created
+        import dhcp.xml | 0 |
+        lookup 10.73.0.20 | 0 | copier
+        pool show Office -o json | 0 | 10.73.0.110-10.73.0.199
+        claim create next --pool Office | 0 | 10.73.0.200",
+    )
 }

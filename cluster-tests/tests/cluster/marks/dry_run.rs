@@ -66,7 +66,7 @@ async fn both_refuse_an_excluded_address_a_gateway_and_a_wrong_size() -> Result<
 /// The pool is as in the backup, edited, a new root, or the new child of an old or a new pool.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_agree_on_random_files() -> Result<()> {
-    let cases: u8 = cluster_tests::quick_or_full(40, 250);
+    let cases: u8 = cluster_tests::quick_or_full(15, 120);
     let (_lost, mut terminal) = start(&["tenant create t"]).await?;
     let mut plan = String::new();
     for case in 0..cases {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cluster_tests::TestCluster;
-use cluster_tests::terminal::IpamctlTerminal;
+use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
 use serde_json::json;
 
 use super::evidence::{BACKUP, kea_leases, restore};
@@ -111,4 +111,20 @@ async fn the_higher_generation_wins() -> Result<()> {
         claim show x | 4 |"
         ),
     )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn earlier_exports_and_allocations_take_nothing_from_the_latest() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, BACKUP, "claim create x --pool lan --dns-name x.example.org; export pools > p1; export claims > c1",
+"pool rename lan office; claim create y --pool office --mac 02:00:00:00:00:01; export pools > p2; export claims > c2; export allocations > a2"]).await?;
+    let original = terminal.tenant_contents("t").await?;
+    for commands in [
+        "cluster recover --release-unlisted",
+        "pool rename lan office; cluster recover",
+    ] {
+        let _restored = restore(&mut terminal).await?;
+        terminal.run_ok("t", &format!("{commands} a2 c1 c2 p1 p2"))?;
+        check_same_contents(&original, &terminal.tenant_contents("t").await?)?;
+    }
+    Ok(())
 }

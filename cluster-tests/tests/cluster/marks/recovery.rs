@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use cluster_tests::terminal::check_same_contents;
 
+use super::stamps::without_stamps;
 use super::{LAN, MARKS, NEW_FIELDS, check_transcript, shown, start};
 
 const BACKUP: &str = "cluster backup backup";
@@ -116,17 +117,16 @@ async fn export_from_before_the_backup_replaces_nothing() -> Result<()> {
             "claim create r --pool p --cidr 10.1.20.0/24 --grace 3600; claim release r --yes; claim create r --pool p --cidr 10.1.21.0/24",
             history,
             BACKUP,
-            "claim rename kept renamed; export claims > current",
-        ])
-        .await?;
+            "claim rename kept renamed; export claims > current", ]) .await?;
+        terminal.write("unstamped", &without_stamps(&terminal.read("old")?))?;
         let restored = terminal.start_restored_cluster("backup").await?;
         terminal.switch_to(&restored);
         check_transcript(
             &terminal,
             "
             cluster recover old | 1 | the export is older than the backup
-            cluster recover current old | 1 | the export is older than the backup
-            cluster recover current | 0 | pool p opened",
+            cluster recover unstamped | 1 | has a higher generation
+            cluster recover current old | 0 | pool p opened",
         )
         .context(history)?;
     }

@@ -8,6 +8,15 @@ use super::{LAN, check_transcript, start};
 const A: &str = "claim create a --pool lan";
 const B: &str = "claim create b --pool lan";
 
+/// An export as 0.5.0 wrote it.
+pub(super) fn without_stamps(export: &str) -> String {
+    if export.starts_with('{') {
+        return export.replace("exportStamp", "unknown");
+    }
+    let rows = export.lines().filter_map(|it| Some(it.rsplit_once(',')?.0));
+    rows.collect::<Vec<_>>().join("\n")
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_of_the_restored_cluster_is_refused() -> Result<()> {
     let (_lost, mut terminal) = start(&[LAN, A, BACKUP, B]).await?;
@@ -41,8 +50,7 @@ async fn only_an_export_from_after_the_backup_opens_a_pool() -> Result<()> {
         "t",
         &format!("{BACKUP}; claim create c --pool lan; export claims"),
     )?;
-    let unstamped = newer.lines().filter_map(|it| Some(it.rsplit_once(',')?.0));
-    terminal.write("unstamped", &unstamped.collect::<Vec<_>>().join("\n"))?;
+    terminal.write("unstamped", &without_stamps(&newer))?;
     terminal.write("damaged", &newer.replace("revision=", "revision=x"))?;
     terminal.write("newer", &newer)?;
     terminal.write("leases", &kea_leases(&[(50, 5, "laptop")]))?;

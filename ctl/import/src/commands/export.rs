@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use api::plural::counted;
-use api::scalar::{Hex128, Time};
+use api::scalar::Time;
 use api::views::{Claim, List};
 use client::{Answer, Error, Filter, Pager};
 use ctl_core::args::Format;
@@ -27,7 +27,7 @@ use crate::text::columns::{
 
 /// The rows of one page, which the writer's thread serializes.
 type ExportPage = (
-    Option<ExportStamp>,
+    ExportStamp,
     Box<dyn Iterator<Item = serde_json::Result<Value>> + Send>,
 );
 
@@ -80,9 +80,12 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
         to,
         progress: &progress,
         rows: 0,
-        cluster,
-        time,
-        revision: None,
+        stamp: ExportStamp {
+            cluster,
+            revision: u64::MAX,
+            time,
+            filtered: export.pool.is_some() || export.narrow.filter([]) != Filter::new(),
+        },
     };
     let read = sink.export_all(context, export).await;
     let rows = sink.rows;
@@ -107,10 +110,8 @@ struct ExportPageSender<'a> {
     to: Sender<ExportPage>,
     progress: &'a Progress,
     rows: usize,
-    cluster: Option<Hex128>,
-    time: Time,
-    /// That of the first page. The others may be newer.
-    revision: Option<u64>,
+    /// It has the lowest revision of the pages so far.
+    stamp: ExportStamp,
 }
 
 impl ExportPageSender<'_> {
@@ -174,7 +175,7 @@ impl ExportPageSender<'_> {
         while !self.to.is_closed()
             && let Some(list) = pager.next(|it| page(it)).await?
         {
-            self.revision.get_or_insert(list.revision);
+            self.stamp.revision = self.stamp.revision.min(list.revision);
             if !list.items.is_empty() {
                 self.send(list.items).await;
             }
@@ -184,14 +185,13 @@ impl ExportPageSender<'_> {
 
     async fn send<T: Serialize + Send + 'static>(&mut self, items: Vec<T>) {
         self.rows += items.len();
-        let stamp = self.revision.map(|revision| ExportStamp {
-            cluster: self.cluster,
-            revision,
-            time: self.time,
-        });
+
         // The writer reports why it has ended.
         self.to
-            .send((stamp, Box::new(items.into_iter().map(serde_json::to_value))))
+            .send((
+                self.stamp,
+                Box::new(items.into_iter().map(serde_json::to_value)),
+            ))
             .await
             .ok();
         self.progress.set_status(counted(self.rows, "row"));

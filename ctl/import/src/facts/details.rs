@@ -12,11 +12,6 @@ use crate::text::sanitize_names::{
     default_pool_name, sanitize_name, sanitize_owner,
 };
 
-/// The annotation that keeps a value which is not the claim's DNS name.
-pub(crate) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
-/// The annotation that keeps a value which is not exactly the claim's MAC address.
-pub(crate) const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
-
 /// An empty text is absent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Details {

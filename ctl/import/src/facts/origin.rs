@@ -70,6 +70,8 @@ pub(crate) enum Naming {
 pub(crate) struct ExportOrigin {
     pub(crate) tenant: Option<String>,
     pub(crate) stamp: Option<ExportStamp>,
+    /// It lists allocations, which have no labels, annotations or descriptions.
+    pub(crate) lacks_details: bool,
 }
 
 /// The state that an export shows.
@@ -82,6 +84,9 @@ pub(crate) struct ExportStamp {
     pub(crate) revision: u64,
     /// When it began, by the client's clock.
     pub(crate) time: Time,
+    /// It has only the rows that matched a filter.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) filtered: bool,
 }
 
 /// What a resource of a Terraform state has besides the fields of its request.
@@ -138,6 +143,10 @@ impl Origin {
     /// The holder of such a range is the DHCP server.
     pub(crate) fn is_dynamic_range(&self) -> bool {
         self.is_dynamic && self.names_holder()
+    }
+
+    pub(crate) fn lacks_details(&self) -> bool {
+        self.export.as_ref().is_some_and(|it| it.lacks_details)
     }
 
     pub(crate) fn stamp(&self) -> Option<ExportStamp> {

@@ -51,7 +51,7 @@ pub(crate) struct HeldBlock {
 }
 
 /// By pool, which is `TENANT/NAME` if it is another tenant's, and by first address.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Allocations(BTreeMap<String, BTreeMap<Address, TakenBlock>>);
 
 impl Allocations {

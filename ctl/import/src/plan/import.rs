@@ -179,28 +179,33 @@ impl<'a> Planner<'a> {
         }
         let (mut steps, mut refused, subnets) = (Vec::new(), Vec::new(), take(&mut self.subnets));
         let subnets = subnets.iter().map(|(origin, it)| (origin, &**it)).collect();
-        place_subnets(subnets, pools, |origin, block, placed| match placed {
-            Placed::Existing(name) => steps.push(ImportStep::PoolExists(RowRef {
-                name,
-                ..RowRef::new(origin.clone())
-            })),
-            Placed::Repeated(first) => steps.push(ImportStep::Skipped {
-                location: RowRef::new(origin.clone()),
-                reason: Skip::repeated(None).reason.to_owned(),
-                detail: Some(format!(
-                    "{block} is also in {}; the rows are merged",
-                    first.at()
-                )),
-            }),
-            Placed::New(pool) => {
-                let new = NewPool::new(origin.clone(), pool);
-                let body = serde_json::to_vec(&new.pool).map_err(Problem::invalid_json);
-                match body.and_then(|it| PoolCreate::parse(&it, &self.options.tenant)) {
-                    Ok(_) => self.pools.push(new),
-                    Err(problem) => refused.push((new.location, problem)),
+        place_subnets(
+            subnets,
+            &self.options.space,
+            pools,
+            |origin, block, placed| match placed {
+                Placed::Existing(name) => steps.push(ImportStep::PoolExists(RowRef {
+                    name,
+                    ..RowRef::new(origin.clone())
+                })),
+                Placed::Repeated(first) => steps.push(ImportStep::Skipped {
+                    location: RowRef::new(origin.clone()),
+                    reason: Skip::repeated(None).reason.to_owned(),
+                    detail: Some(format!(
+                        "{block} is also in {}; the rows are merged",
+                        first.at()
+                    )),
+                }),
+                Placed::New(pool) => {
+                    let new = NewPool::new(origin.clone(), pool);
+                    let body = serde_json::to_vec(&new.pool).map_err(Problem::invalid_json);
+                    match body.and_then(|it| PoolCreate::parse(&it, &self.options.tenant)) {
+                        Ok(_) => self.pools.push(new),
+                        Err(problem) => refused.push((new.location, problem)),
+                    }
                 }
-            }
-        });
+            },
+        );
         for (location, problem) in refused {
             pools.remove_pending_pool(&location.name);
             steps.push(ImportStep::refused(location, &problem));

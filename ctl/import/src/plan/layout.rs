@@ -36,7 +36,7 @@ pub(crate) fn with_networks<'a>(
             _ => {}
         }
     }
-    place_subnets(subnets, &mut pools, |_, _, _| {});
+    place_subnets(subnets, space, &mut pools, |_, _, _| {});
     pools
 }
 
@@ -61,10 +61,12 @@ pub(super) fn add_pool(pool: &PoolCreate, default_space: &Name, pools: &mut Impo
 /// Places parents before their children. Of several facts about one subnet, the first with a value counts.
 pub(super) fn place_subnets(
     mut subnets: Vec<(&Origin, &Subnet)>,
+    default_space: &Name,
     pools: &mut ImportPoolIndex,
     mut each: impl FnMut(&Origin, Prefix, Placed),
 ) {
-    let (mut spaces, mut divided) = (BTreeMap::new(), HashSet::new());
+    // The first space keeps the plain names.
+    let (mut spaces, mut divided) = (BTreeMap::from([(default_space, 0)]), HashSet::new());
     for (origin, Subnet { space, block, .. }) in &subnets {
         let rank = spaces.len();
         spaces.entry(space).or_insert(rank);

@@ -6,6 +6,7 @@ use std::path::Path;
 use ctl_core::output::Row;
 use ctl_servers::source::Location;
 use expect_test::expect;
+use ipam_types::name::Name;
 use serde_json::json;
 
 use super::compare::{Comparison, Discrepancies};
@@ -18,7 +19,7 @@ use super::testing::{block, claim, host, index, inventory, lan, options, origin,
 use crate::facts::origin::Authority::{FixedHost, Holder, Sighting};
 use crate::facts::server_hosts::merge_hosts;
 use crate::facts::servers::{HostFact, HostSource, ServerFacts};
-use crate::facts::{Fact, Item};
+use crate::facts::{Fact, Item, Network, Subject};
 use crate::inventory::allocations::HeldBlock;
 
 fn describe(step: ImportStep) -> String {
@@ -60,6 +61,16 @@ fn networks_of_all_files_make_one_tree() {
         pool {"annotations":{"writtenName":"lan"},"cidrs":["10.1.0.0/16"],"graceSeconds":60,"name":"lan-10.1.0.0-16"}
         pool {"cidr":"10.1.2.0/24","gateway":"10.1.2.1","graceSeconds":60,"name":"office","parent":"lan-10.1.0.0-16","usableOnly":true}
     "#]].assert_eq(&planned(facts, &[], &options));
+}
+
+#[test]
+fn the_default_space_keeps_the_plain_name_of_a_network() {
+    let own = subnet(&origin("server", FixedHost), "", "10.1.0.0/24", "");
+    let mut other = own.clone();
+    if let Subject::Network(Network::Subnet(it)) = &mut other.subject {
+        it.space = Name::new("lab").unwrap();
+    }
+    assert!(planned(vec![other, own], &[], &options()).contains("net-10.1.0.0-24-lab"));
 }
 
 #[test]

@@ -164,8 +164,13 @@ fn take_origin(source: SourceLine, record: &mut Record) -> Origin {
         || fields.contains_key("generation")
         || fields.contains_key("resolvedCidrs");
     Origin {
-        export: (is_export && record.terraform.is_none())
-            .then(|| Box::new(ExportOrigin { tenant, stamp })),
+        export: (is_export && record.terraform.is_none()).then(|| {
+            Box::new(ExportOrigin {
+                tenant,
+                stamp,
+                lacks_details: record.is_allocation,
+            })
+        }),
         terraform: record.terraform.take(),
         is_of_other_tenant: record.is_of_other_tenant,
         ..Origin::new(source)
@@ -182,6 +187,7 @@ fn parse_stamp(written: &Value) -> Option<ExportStamp> {
         cluster: part("cluster=").map(str::parse).transpose().ok()?,
         revision: part("revision=")?.parse().ok()?,
         time: part("time=")?.parse().ok()?,
+        filtered: part("filtered=").is_some(),
     })
 }
 

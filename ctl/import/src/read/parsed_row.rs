@@ -47,6 +47,7 @@ pub(crate) struct Record {
     /// Why the other fields cannot be read.
     pub(crate) unreadable: Option<String>,
     pub(crate) is_of_other_tenant: bool,
+    pub(crate) is_allocation: bool,
     pub(crate) terraform: Option<Box<TerraformResource>>,
 }
 
@@ -129,6 +130,7 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
         fields.insert("ttlSeconds".to_owned(), left_ms.div_ceil(1_000).into());
     }
     let is_of_other_tenant = is_of_other_tenant(&fields);
+    let is_allocation = fields.contains_key("claim");
     // The generation dates the fact.
     for ignored in SERVER_ASSIGNED_COLUMNS
         .iter()
@@ -164,6 +166,7 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     ParsedRow::Claim(Box::new(Record {
         fields,
         is_of_other_tenant,
+        is_allocation,
         ..Record::default()
     }))
 }

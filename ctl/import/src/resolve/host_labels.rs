@@ -9,11 +9,15 @@ use serde_json::{Map, Value};
 use super::cells::AddressRole;
 use super::table::{ClassifiedTable, RowCells};
 use super::{AddressEntry, ImportTables};
-use crate::facts::details::{Details, ORIGINAL_DNS_NAME_ANNOTATION, ORIGINAL_MAC_ANNOTATION};
+use crate::facts::details::Details;
 use crate::grid::TableSource;
 use crate::guess::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
 use crate::text::sanitize_names::add_annotation;
 
+/// The annotation that keeps a cell which is not the claim's DNS name.
+pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
+/// The annotation that keeps a cell which is not exactly the claim's MAC address.
+const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
 pub(super) const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
 
 impl ImportTables {

@@ -365,7 +365,10 @@ impl ImportTables {
             )
         });
         for entry in &self.entries {
-            if entry.role == AddressRole::Free {
+            // In a recovery, an expired lease must not outweigh what another file mentions.
+            let is_sighting =
+                || self.task == Task::Recover && self.table_of(entry.row).may_have_leases();
+            if entry.role == AddressRole::Free && !is_sighting() {
                 self.listed_free.assign_gaps(entry.space, entry.span, 0);
             }
         }

@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 
+use super::host_labels::ORIGINAL_DNS_NAME_ANNOTATION;
 use super::{AddressEntry, EntryDisposition, ImportTables};
-use crate::facts::details::{Details, ORIGINAL_DNS_NAME_ANNOTATION};
+use crate::facts::details::Details;
 use crate::guess::headings::ColumnMeaning;
 use crate::text::address::AddressSpan;
 

@@ -354,7 +354,15 @@ impl Target for Rehearsal<'_> {
     }
 
     async fn reclaim_unlisted(&mut self, plan: &mut RecoveryDiff<'_>) -> Result<(), CliError> {
-        plan.report_reclaimed(self.allocations);
+        // A new claim or pool ends the grace period of the blocks in its place.
+        let mut current = self.allocations.clone();
+        for (pool, ranges) in &self.added {
+            let is_replaced = |block: Prefix| ranges.iter().any(|it| it.overlaps(block.into()));
+            current
+                .add_pool(pool.clone())
+                .retain(|_, it| !it.is_released() || !is_replaced(it.block));
+        }
+        plan.report_reclaimed(&current);
         Ok(())
     }
 

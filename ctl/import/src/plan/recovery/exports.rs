@@ -16,7 +16,7 @@ use ipam_types::prefix::Prefix;
 use ipam_types::view::Phase;
 
 use crate::facts::origin::Origin;
-use crate::facts::{Fact, Item, Network, Subject};
+use crate::facts::{Fact, Item, Subject};
 use crate::inventory::claims::{ClaimSummary, Inventory};
 use crate::plan::step::{ImportStep, RowRef};
 
@@ -93,7 +93,7 @@ pub(super) fn refuse_foreign_exports(
     Ok(())
 }
 
-/// Skips the rows that the restored state supersedes. Returns the pools of all exports that cannot know what the backup lacks.
+/// Skips the rows that the restored state supersedes. Returns the pools whose exported claims may lack newer ones.
 pub(super) fn drop_outdated_exports(
     items: &mut [Item],
     mut has_others: bool,
@@ -107,12 +107,10 @@ pub(super) fn drop_outdated_exports(
         let Some(age) = age.filter(|it| *it < ExportAge::Unknown) else {
             continue;
         };
-        let pool = match &fact.subject {
-            Subject::Network(Network::Pool(pool)) => pool.name.clone(),
-            _ => shown(fact.named_pool()),
-        };
-        let known = doubts.entry(pool).or_insert(age);
-        *known = age.min(*known);
+        if matches!(fact.subject, Subject::Host(_)) {
+            let known = doubts.entry(shown(fact.named_pool())).or_insert(age);
+            *known = age.min(*known);
+        }
         if age != ExportAge::OfOtherCluster {
             *item = Item::Skipped(
                 fact.origin.source.clone(),
@@ -172,4 +170,36 @@ fn newer_claim<'a>(
         let stays = is_held && (&held.name, held.block, &held.owner) == (name, block, &row.owner);
         held.is_from_backup && held.generation > generation && !stays
     })
+}
+
+/// Skips the rows of each export of which there is a later, unfiltered one. An export that was cut short looks the same, so this
+/// needs the operator's word that the files are complete.
+pub(super) fn drop_superseded_exports(items: &mut [Item], recovery: &TenantRecovery) {
+    let dated = |item: &Item| {
+        let fact = item
+            .fact()
+            .filter(|it| ExportAge::of(&it.origin, recovery) == Some(ExportAge::Newer))?;
+        let stamp = fact.origin.stamp()?;
+        Some((
+            item.needs_pool(),
+            stamp.revision,
+            !stamp.filtered && !fact.origin.lacks_details(),
+        ))
+    };
+    let mut latest = BTreeMap::new();
+    for (is_claim, revision, _) in items
+        .iter()
+        .filter_map(dated)
+        .filter(|(.., is_whole)| *is_whole)
+    {
+        let known = latest.entry(is_claim).or_default();
+        *known = revision.max(*known);
+    }
+    for item in items {
+        if let Some(((is_claim, revision, _), source)) = dated(item).zip(item.source())
+            && latest.get(&is_claim) > Some(&revision)
+        {
+            *item = Item::Skipped(source.clone(), "another file is a later export".to_owned());
+        }
+    }
 }

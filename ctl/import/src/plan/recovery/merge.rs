@@ -30,6 +30,8 @@ pub(crate) enum Verdict {
     Merged,
     /// Its claim has ended, as this note explains.
     Ended(String),
+    /// It was merged, and has replaced values of the other row, as this warning says.
+    Overrides(String),
     Conflict(String),
 }
 
@@ -111,6 +113,7 @@ fn end_older_copies(rows: &mut [HolderRow<'_>]) {
         BTreeMap::<&str, Vec<usize>>::new(),
         BTreeMap::new(),
     );
+    let mut heirs = Vec::new();
     for at in dated {
         let row = &rows[at];
         around.retain(|it: &usize| {
@@ -126,9 +129,32 @@ fn end_older_copies(rows: &mut [HolderRow<'_>]) {
         }
         for (old, new) in rivals.into_iter().flat_map(|it| [(it, at), (at, it)]) {
             if rows[new].is_newer_than(&rows[old]) {
+                if rows[new].location.origin.lacks_details()
+                    && rows[new].location.name == rows[old].location.name
+                {
+                    heirs.push((new, old));
+                }
                 ended.insert(old, rows[old].verdict_after(&rows[new]));
             }
         }
+    }
+    // The newest copy with details comes last.
+    heirs.retain(|(_, old)| !rows[*old].location.origin.lacks_details());
+    heirs.sort_by_key(|(_, old)| {
+        (
+            rows[*old].generation,
+            rows[*old].location.origin.stamp().map(|it| it.revision),
+        )
+    });
+    for (new, old) in heirs {
+        let ClaimCreate {
+            labels,
+            annotations,
+            description,
+            ..
+        } = rows[old].claim.clone();
+        let claim = &mut *rows[new].claim;
+        (claim.labels, claim.annotations, claim.description) = (labels, annotations, description);
     }
     for (at, verdict) in ended {
         *rows[at].verdict = Some(verdict);
@@ -154,8 +180,12 @@ fn merge_holders(mut rows: Vec<HolderRow<'_>>, inventory: &Inventory) {
             })
         });
         let [first, others @ ..] = same else { continue };
-        for other in others.iter_mut().filter(|it| it.is_undated()) {
+        for other in others {
             if other.file() == first.file() {
+                continue;
+            }
+            if other.location.origin.terraform.is_some() {
+                *other.verdict = first.take_settings_of(other);
                 continue;
             }
             let verdict = match first.contradiction(other) {
@@ -196,6 +226,8 @@ impl HolderRow<'_> {
             .origin
             .stamp()
             .zip(other.location.origin.stamp());
+        // Within a generation, only the details change.
+        let stamps = stamps.filter(|_| !self.location.origin.lacks_details());
         let by_revision = stamps.map_or(Ordering::Equal, |(own, other)| {
             own.revision.cmp(&other.revision)
         });
@@ -249,11 +281,29 @@ impl HolderRow<'_> {
         }
     }
 
+    /// Nothing dates the settings of a state. They count, because Terraform would restore them.
+    fn take_settings_of(&mut self, resource: &Self) -> Option<Verdict> {
+        let (own, stated) = (&mut *self.claim, &*resource.claim);
+        if own.name != stated.name || self.location.origin.terraform.is_some() {
+            return None;
+        }
+        let before = own.clone();
+        own.labels.0.extend(stated.labels.0.clone());
+        if !stated.description.is_empty() {
+            own.description.clone_from(&stated.description);
+        }
+        let (at, export) = (resource.location.at(), self.location.at());
+        (*own != before).then(|| Verdict::Overrides(format!("warning: {at}: its labels or description differ from {export}; those of the state count")))
+    }
+
     /// A copy of a claim is complete, so it gains only what a DNS or DHCP server needs.
     fn fill_from(&mut self, other: &ClaimCreate) {
-        let (is_undated, claim) = (self.is_undated(), &mut *self.claim);
+        let (is_partial, claim) = (
+            self.is_undated() || self.location.origin.lacks_details(),
+            &mut *self.claim,
+        );
         for (key, value) in &other.labels.0 {
-            if is_undated
+            if is_partial
                 || key == MAC_LABEL
                 || (key == DNS_NAME_LABEL && stated_dns_name(other).is_some())
             {
@@ -264,7 +314,7 @@ impl HolderRow<'_> {
                     .or_insert_with(|| value.clone());
             }
         }
-        if is_undated {
+        if is_partial {
             claim.owner = claim.owner.take().or(other.owner.clone());
             claim.router |= other.router;
             claim.in_dhcp_range |= other.in_dhcp_range;

@@ -65,6 +65,9 @@ pub(crate) fn plan_recovery<'a>(
     } = restored;
     exports::refuse_foreign_exports(&items, &options.tenant, recovery)?;
     let doubts = exports::drop_outdated_exports(&mut items, !servers.is_empty(), recovery)?;
+    if flags.release_unlisted {
+        exports::drop_superseded_exports(&mut items, recovery);
+    }
     servers::add_server_facts(&mut items, servers, inventory, options).map_err(CliError::File)?;
     let (mut steps, evidence) =
         evidence::place_facts(items, pools, inventory, allocations, options);

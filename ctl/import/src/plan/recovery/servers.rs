@@ -80,7 +80,7 @@ pub(super) fn add_server_facts(
     for authority in [Authority::FixedHost, Authority::Sighting] {
         for mut host in merge_hosts_if(&servers, |it| servers.authority(it) == authority) {
             items.extend(host.contradictions.drain(..).map(Item::Note));
-            // Its first name may have no domain, or belong to another claim.
+            // Its first name may have no domain.
             let others = take(&mut host.other_names)
                 .into_iter()
                 .map(|name| MergedHost {

@@ -4,8 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api::fields::PoolRef;
+use api::host_labels::DNS_NAME_LABEL;
 use ctl_core::failure::CliError;
 use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
 use crate::facts::origin::TerraformResource;
 use crate::inventory::claims::{Inventory, drop_own_tenant, is_node_block_pool, terraform_marker};
@@ -22,22 +24,32 @@ pub(crate) fn prepare_steps(
         drop_own_tenant(named_pool(step), tenant);
     }
     rename_host_blocks(steps, inventory);
+    follow_aliases(steps);
     // Of two rows for one claim the first one counts, so those that know more go first.
     steps.sort_by_cached_key(|step| {
-        let ImportStep::Claim { location, .. } = step else {
+        let ImportStep::Claim {
+            location, claim, ..
+        } = step
+        else {
             return None;
         };
         let origin = &location.origin;
+        // The console writes no annotations.
+        let lacks_tenant = origin.export.as_ref().is_some_and(|it| it.tenant.is_none());
         let of_resource = origin
             .terraform
             .as_ref()
             .map(|_| Reverse(origin.generation));
-        let is_unnamed = !origin.names_holder() && location.is_unnamed();
+        let lacks_domain = !claim.labels.0.contains_key(DNS_NAME_LABEL);
+        let of_sighting = (!origin.names_holder())
+            .then(|| (location.is_unnamed(), lacks_domain, origin.is_dynamic));
         Some((
             origin.authority,
             origin.generation.is_none(),
+            origin.lacks_details(),
+            lacks_tenant,
             of_resource,
-            is_unnamed,
+            of_sighting,
             origin.naming,
         ))
     });
@@ -90,6 +102,54 @@ fn refuse_unordered_states(steps: &[ImportStep]) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// An older file may name a pool that was split, merged or renamed before a later export of the pools.
+fn follow_aliases(steps: &mut [ImportStep]) {
+    let mut aliases = BTreeMap::<String, Vec<_>>::new();
+    for step in steps.iter() {
+        if let ImportStep::Pool { location, pool } = step {
+            for alias in &pool.aliases {
+                let blocks = alias
+                    .cidrs
+                    .iter()
+                    .filter_map(|it| it.parse::<Prefix>().ok());
+                aliases
+                    .entry(alias.name.clone())
+                    .or_default()
+                    .extend(blocks.map(|it| (it, pool.name.clone(), location.origin.stamp())));
+            }
+        }
+    }
+    for step in steps {
+        let (ImportStep::Claim { location, .. } | ImportStep::Pool { location, .. }) = step else {
+            continue;
+        };
+        let Some(own) = location.origin.stamp() else {
+            continue;
+        };
+        let block = location.cidr.parse::<Prefix>().ok();
+        let later = |name: &str| {
+            aliases
+                .get(name)
+                .into_iter()
+                .flatten()
+                .filter(move |(.., stamp)| stamp.is_some_and(|it| it.revision > own.revision))
+        };
+        if let ImportStep::Pool { location, pool } = step
+            && later(&pool.name).next().is_some()
+        {
+            *step = ImportStep::skipped(
+                location.clone(),
+                "a later export has its pool under another name",
+            );
+        } else if let Some(named) = named_pool(step).filter(|it| it.tenant.is_none())
+            && let Some((_, name, _)) =
+                later(&named.name).find(|(it, ..)| block.is_some_and(|block| it.contains(block)))
+        {
+            named.name.clone_from(name);
+        }
+    }
 }
 
 /// An agent recovers its host's block under a new name. An export still has the old one.

@@ -111,9 +111,10 @@ impl FileSummary {
             (ExportAge::OfOtherCluster, _) => format!("an export of another cluster than the backup's: {counts}. It opens no pool, and releases nothing"),
             (ExportAge::Older, Some((stamp, restore))) => format!("nothing: it is an export of revision {}, older than the restored state ({})", stamp.revision, restore.backup_revision),
             (ExportAge::Same, _) => "nothing: it is an export of the backup's own revision. If the lost cluster allocated nothing later, run 'ipamctl cluster recover --end'".to_owned(),
-            (ExportAge::Newer, Some((ExportStamp { time, revision, .. }, restore))) => {
-                let gap = age::since(time.0, restore.restored_at.0);
-                return format!("{name} counts as an export of {time} (revision {revision}): {counts}. It leaves {gap} until the restore uncovered");
+            (ExportAge::Newer, Some((ExportStamp { time, revision, filtered, .. }, restore))) => {
+                let part = if filtered { "a filtered" } else { "an" };
+let gap = age::since(time.0, restore.restored_at.0);
+                return format!("{name} counts as {part} export of {time} (revision {revision}): {counts}. It leaves {gap} until the restore uncovered");
             }
         };
         format!("warning: {name} counts as {what}")

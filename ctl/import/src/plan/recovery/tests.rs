@@ -33,6 +33,8 @@ const HOSTS: [u8; 9] = [2, 3, 4, 5, 6, 7, 8, 100, 101];
 enum Kind {
     /// With its cluster and revision.
     Export(u128, u64),
+    /// An export without labels, with its revision.
+    Allocations(u64),
     State,
     Table,
     /// Each row has four addresses.
@@ -94,17 +96,23 @@ fn add_facts(File(path, kind, lines): &File, items: &mut Vec<Item>, servers: &mu
                     hardware,
                 )));
             }
-            Kind::Export(..) | Kind::State => {
+            Kind::Export(..) | Kind::Allocations(_) | Kind::State => {
+                let (kind, lacks_details) = match *kind {
+                    Kind::Allocations(revision) => (Kind::Export(LOST, revision), true),
+                    other => (other, false),
+                };
                 (origin.naming, origin.generation) = (Naming::Stated, Some(generation));
-                if let Kind::Export(cluster, revision) = *kind {
+                if let Kind::Export(cluster, revision) = kind {
                     let stamp = Some(ExportStamp {
                         cluster: Some(Hex128(cluster)),
                         revision,
                         time: Time(0),
+                        filtered: false,
                     });
                     origin.export = Some(Box::new(ExportOrigin {
-                        tenant: None,
+                        tenant: Some("acme".to_owned()),
                         stamp,
+                        lacks_details,
                     }));
                 } else {
                     origin.terraform = Some(Box::new(TerraformResource {
@@ -124,6 +132,10 @@ fn add_facts(File(path, kind, lines): &File, items: &mut Vec<Item>, servers: &mu
                         phase: Phase::Allocated,
                         ends_at: None,
                     });
+                    if lacks_details {
+                        host.claim.exported = None;
+                        host.claim.labels.0.clear();
+                    }
                 }
                 items.push(Item::Fact(fact));
             }
@@ -385,13 +397,35 @@ fn a_table_settles_a_mac_address_but_not_another_table() {
 }
 
 #[test]
-fn a_lease_takes_no_dns_name_or_mac_address_from_a_claim() {
-    let lease = file(Kind::Leases, &[("d.org", 3, Some(1), 0)]);
-    check(
-        &[("d.org", 2, Some(1), 1)],
-        vec![lease],
-        "closed: .2 d.org dns:d.org mac:01, .3 d.org-10.0.0.3",
-    );
+fn a_list_of_allocations_keeps_the_details_of_an_export() {
+    let export = file(CURRENT, &[("x", 5, Some(1), 5)]);
+    for (revision, line, expected) in [
+        (60, ("x", 5, None, 5), ".5"),
+        (70, ("x", 5, None, 5), ".5"),
+        (70, ("x", 6, None, 6), ".6"),
+    ] {
+        check(
+            &[],
+            vec![export.clone(), file(Kind::Allocations(revision), &[line])],
+            &format!("open: {expected} x mac:01"),
+        );
+    }
+}
+
+#[test]
+fn a_state_decides_the_labels_of_its_generation() {
+    let files = vec![
+        file(CURRENT, &[("x", 5, Some(1), 5)]),
+        file(Kind::State, &[("x", 5, Some(2), 5)]),
+    ];
+    check(&[], files, "open: .5 x mac:02");
+}
+
+#[test]
+fn a_later_export_ends_what_it_lacks_only_if_it_is_said_to_be_complete() {
+    let files = vec![file(CURRENT, &[A, B]), file(Kind::Export(LOST, 70), &[B])];
+    assert_eq!(recover(&[], &files, false).unwrap().claims.len(), 2);
+    check(&[], files, "open: .3 b");
 }
 
 /// Lines with different names and addresses.
@@ -422,7 +456,7 @@ fn files(
     })
 }
 
-const KINDS: [Kind; 11] = [
+const KINDS: [Kind; 12] = [
     Kind::Zone,
     Kind::Leases,
     Kind::Scan,
@@ -434,6 +468,7 @@ const KINDS: [Kind; 11] = [
     Kind::Export(LOST, 70),
     Kind::Export(LOST, 40),
     Kind::Export(7, 60),
+    Kind::Allocations(70),
 ];
 
 proptest! {
@@ -446,6 +481,20 @@ proptest! {
         releases: bool,
     ) {
         prop_assert_eq!(recover(&backup, &files, releases), recover(&backup, &shuffled, releases));
+    }
+
+    #[test]
+    fn a_poorer_list_of_the_same_holders_changes_no_claim(
+        lines in lines(),
+        richer in prop::sample::select(&[CURRENT, Kind::State, Kind::Table][..]),
+        poorer in files(&[Kind::Allocations(60), Kind::Allocations(70), Kind::Table], 1..3),
+        releases: bool,
+    ) {
+        let bare: Vec<Line> = lines.iter().map(|it| (it.0, it.1, None, it.3)).collect();
+        let mut files = vec![file(richer, &lines)];
+        let before = recover(&[], &files, releases);
+        files.extend(poorer.into_iter().map(|it| File(it.0, it.1, bare.clone())));
+        prop_assert_eq!(before, recover(&[], &files, releases));
     }
 
     #[test]
@@ -480,6 +529,7 @@ fn check_nothing_removed(before: &Outcome, after: &Outcome, files: &[File], adde
             .filter_map(|it| Some((it, rival?)))
             .collect();
         let has_other_name = disputed.iter().any(|(one, other)| one.0 != other.0);
+        let is_conflict = !disputed.is_empty() && after.conflicts > 0;
         // Of two hosts that call themselves the same, one gets its address appended.
         let plain = |it: &Holder| it.name.replace(&format!("-{}", at.first()), "");
         let is_sighted_name_kept =
@@ -491,13 +541,12 @@ fn check_nothing_removed(before: &Outcome, after: &Outcome, files: &[File], adde
         assert!(
             old.dns_name.is_none()
                 || old.dns_name == new.dns_name
-                || (has_other_name && new.dns_name.is_some()),
+                || (has_other_name && new.dns_name.is_some())
+                || is_conflict,
             "{old:?} {new:?}"
         );
         assert!(
-            old.macs.is_empty()
-                || old.macs == new.macs
-                || (!disputed.is_empty() && after.conflicts > 0),
+            old.macs.is_empty() || old.macs == new.macs || is_conflict,
             "{old:?} {new:?}"
         );
     }

@@ -8,7 +8,7 @@ use ipam_types::prefix::Prefix;
 
 use super::{RecoveryClaim, RecoveryDiff};
 use crate::inventory::allocations::BlockUse;
-use crate::inventory::claims::{ClaimSummary, labelled_macs, terraform_marker};
+use crate::inventory::claims::{ClaimSummary, labelled_dns_name, labelled_macs, terraform_marker};
 use crate::plan::recovery::evidence::is_released;
 use crate::plan::recovery::merge::{Verdict, stated_dns_name};
 use crate::plan::recovery::report::{RecoveryChange, claim_report_row, describe_replaced_claims};
@@ -48,6 +48,7 @@ impl<'a> RecoveryDiff<'a> {
         match verdict {
             None => {}
             Some(Verdict::Merged) => return self.settle_macs(location, &claim, &pool, block),
+            Some(Verdict::Overrides(note)) => return self.notes.push(note),
             Some(Verdict::Ended(note)) => {
                 return self
                     .remarks
@@ -136,6 +137,11 @@ impl<'a> RecoveryDiff<'a> {
                     && held.is_from_backup
                     && self.is_pool_closed_or_unknown(&held.pool)
                 {
+                    if labelled_macs(&claim.labels) != held.macs
+                        || labelled_dns_name(&claim.labels) != held.dns_name
+                    {
+                        self.remarks.add("edited", location.origin.source.clone(), || format!("{name} keeps its block, and gets the DNS name and MAC address of this row"));
+                    }
                     self.matched_claims.insert(&held.name);
                     self.confirmations.push(ClaimCreate {
                         recovery: true,

@@ -75,8 +75,7 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) unreadable: usize,
     /// The backup's pools that are deleted first. The inventory lacks them.
     pub(crate) replaced_pools: Vec<Pool>,
-    /// The DNS names and MAC addresses of the claims, once the first sighting needs them.
-    used_labels: Option<sightings::UsedLabels>,
+
     pub(crate) lines: Vec<RecoveryReportRow>,
     /// Number of rows that agree with the state.
     pub(crate) unchanged: u64,
@@ -157,7 +156,7 @@ impl<'a> RecoveryDiff<'a> {
             remarks: Findings::new(),
             unreadable: 0,
             replaced_pools: Vec::new(),
-            used_labels: None,
+
             lines: Vec::new(),
             unchanged: 0,
             pools: Vec::new(),

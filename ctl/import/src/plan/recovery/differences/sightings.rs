@@ -4,31 +4,20 @@
 //! 2. They confirm a claim of the cluster, and change nothing about it. A new claim gains the DNS name and MAC address that it lacks.
 //! 3. Another MAC address than the claim's is a conflict, unless a table states that of the claim.
 
-use std::collections::HashSet;
-
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::requests::ClaimCreate;
 use ipam_types::command::Range;
 use ipam_types::name::Name;
-use ipam_types::prefix::{Family, Prefix};
+use ipam_types::prefix::Prefix;
 
 use super::{RecoveryClaim, RecoveryDiff};
-use crate::facts::details::{ORIGINAL_DNS_NAME_ANNOTATION, ORIGINAL_MAC_ANNOTATION};
 use crate::facts::origin::Authority;
 use crate::inventory::allocations::BlockUse;
 use crate::inventory::claims::{ClaimSummary, labelled_dns_name, labelled_macs, macs_differ};
 use crate::plan::recovery::evidence::Evidence;
 use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
 use crate::plan::step::RowRef;
-
-/// The values for which `ipamctl publish` takes the newest claim.
-#[derive(Debug, Default)]
-pub(super) struct UsedLabels {
-    dns_names: HashSet<(Family, String)>,
-    /// Each with its pool.
-    macs: HashSet<(String, String)>,
-}
 
 impl<'a> RecoveryDiff<'a> {
     /// Notes that a table states the MAC address of a host.
@@ -98,7 +87,7 @@ impl<'a> RecoveryDiff<'a> {
             self.record_conflict(&claim, detail);
         }
         if !remaining.is_empty() {
-            return;
+            return self.warn_of_other_name(location, &claim, pool, block);
         }
         let origin = &location.origin;
         let is_leasable =
@@ -110,12 +99,14 @@ impl<'a> RecoveryDiff<'a> {
                 .0
                 .retain(|key, _| key != MAC_LABEL && !origin.is_dynamic);
         }
-        let seen_macs = labelled_macs(&claim.labels);
-        if origin.authority == Authority::Sighting {
-            self.drop_used_labels(location, &mut claim, pool, block);
-        }
+
         self.complete_new_claim(location, &claim, pool, block, is_leasable);
-        let is_held = self.listed_claim(pool, block).is_some()
+        self.warn_of_other_name(location, &claim, pool, block);
+        let listed = self.listed_claim(pool, block);
+        if listed.is_some_and(|it| it.new_claim.is_some()) {
+            return;
+        }
+        let is_held = listed.is_some()
             || self.allocations.overlapping(pool, block).any(|it| {
                 it.used_as == BlockUse::Foreign
                     || (it.used_as == BlockUse::Reserved && !self.stated_ranges.contains_key(pool))
@@ -131,9 +122,7 @@ impl<'a> RecoveryDiff<'a> {
         claim.name = Some(self.free_name(location, block));
         self.check_duplicate_row(location, pool, &claim, block);
         self.mark_listed_as_new(pool, block);
-        if let Some(listed) = self.blocks.get_mut(&(pool.to_owned(), block.first())) {
-            listed.macs = seen_macs;
-        }
+
         self.lines
             .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
         self.claims.push(RecoveryClaim {
@@ -146,6 +135,24 @@ impl<'a> RecoveryDiff<'a> {
         });
     }
 
+    /// Nothing dates a published file, so it may be newer than the row that names the holder.
+    fn warn_of_other_name(
+        &mut self,
+        location: &RowRef,
+        seen: &ClaimCreate,
+        pool: &str,
+        block: Prefix,
+    ) {
+        if let Some(listed) = self.listed_claim(pool, block)
+            && let Some(name) = labelled_dns_name(&seen.labels)
+            && location.origin.authority == Authority::FixedHost
+            && listed.dns_name.as_ref() != Some(&name)
+            && listed.at != location.at()
+        {
+            self.notes.push(format!("warning: {}: {} has the DNS name {name}, which its claim {} from {} does not get; check which file is outdated before you publish", location.at(), block.first(), listed.name, listed.at));
+        }
+    }
+
     /// A DHCP client chooses its own name, so that name ends no claim.
     fn free_name(&self, location: &RowRef, block: Prefix) -> String {
         let mut name = location.name.clone();
@@ -156,52 +163,6 @@ impl<'a> RecoveryDiff<'a> {
             name = format!("{name}-{}", block.first());
         }
         name
-    }
-
-    /// A sighting must not draw the record or the reservation of another claim to its address.
-    fn drop_used_labels(
-        &mut self,
-        location: &RowRef,
-        claim: &mut ClaimCreate,
-        pool: &str,
-        block: Prefix,
-    ) {
-        let used = self.used_labels.get_or_insert_with(|| {
-            let kept = self
-                .inventory
-                .claims
-                .values()
-                .filter(|it| !self.ended_claims.contains(it.name.as_str()));
-            let kept = kept.map(|it| (&it.pool, it.block, &it.dns_name, &it.macs));
-            let listed = self
-                .blocks
-                .iter()
-                .map(|((pool, _), it)| (pool, it.block, &it.dns_name, &it.macs));
-            let mut used = UsedLabels::default();
-            for (pool, block, dns_name, macs) in kept.chain(listed) {
-                used.dns_names
-                    .extend(dns_name.clone().map(|it| (block.family(), it)));
-                used.macs
-                    .extend(macs.iter().map(|it| (pool.clone(), it.clone())));
-            }
-            used
-        });
-        let has_used_name = labelled_dns_name(&claim.labels)
-            .is_some_and(|it| used.dns_names.contains(&(block.family(), it)));
-        let has_used_mac = labelled_macs(&claim.labels)
-            .into_iter()
-            .any(|it| used.macs.contains(&(pool.to_owned(), it)));
-        for (is_used, label, annotation) in [
-            (has_used_name, DNS_NAME_LABEL, ORIGINAL_DNS_NAME_ANNOTATION),
-            (has_used_mac, MAC_LABEL, ORIGINAL_MAC_ANNOTATION),
-        ] {
-            if is_used && let Some(value) = claim.labels.0.remove(label) {
-                if self.listed_claim(pool, block).is_none() {
-                    self.remarks.add(label, location.origin.source.clone(), || format!("{} shows {value}, which another claim keeps; if that host has moved, list it in a table", block.first()));
-                }
-                claim.annotations.0.insert(annotation.to_owned(), value);
-            }
-        }
     }
 
     /// Adds what a row knows about a host to the new claim that another row has for it.

@@ -95,10 +95,10 @@ impl DirectiveReader<'_> {
             match keyword {
                 "conf-file" | "conf-dir" => self.include(&directive, None, depth)?,
                 "dhcp-hostsfile" | "dhcp-hostsdir" => {
-                    self.include(&directive, Some("dhcp-host"), depth)?
+                    self.include(&directive, Some("dhcp-host"), depth)?;
                 }
                 "dhcp-optsfile" | "dhcp-optsdir" => {
-                    self.include(&directive, Some("dhcp-option"), depth)?
+                    self.include(&directive, Some("dhcp-option"), depth)?;
                 }
                 _ if implied.is_some() => self.late.push(directive),
                 _ => self.directives.push(directive),
@@ -178,4 +178,9 @@ fn split_fields(value: &str) -> Option<Vec<String>> {
         follows_space = sign.is_ascii_whitespace();
     }
     (!is_quoted).then(|| fields.iter().map(|it| it.trim_ascii().to_owned()).collect())
+}
+
+/// The tag that a field tests. `net:` is the older spelling.
+pub(super) fn strip_condition(word: &str) -> Option<&str> {
+    word.strip_prefix("tag:").or(word.strip_prefix("net:"))
 }

@@ -26,7 +26,7 @@ impl ConfReader<'_> {
                     if mac.is_none()
                         && let Some(valid) = parse_ethernet(word) =>
                 {
-                    mac = Some(valid)
+                    mac = Some(valid);
                 }
                 Some(_)
                     if word

@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use ctl_servers::dhcp_option::{OptionCode, OptionValue};
 use ctl_servers::source::Location;
 
-use super::directives::Directive;
+use super::directives::{Directive, strip_condition};
 use super::ranges::DhcpRange;
 
 pub(super) const NETMASK_OPTION: u8 = 1;
@@ -147,11 +147,6 @@ impl<'a> OptionRules<'a> {
         }
         tags
     }
-}
-
-/// The tag that a field tests. `net:` is the older spelling.
-pub(super) fn strip_condition(word: &str) -> Option<&str> {
-    word.strip_prefix("tag:").or(word.strip_prefix("net:"))
 }
 
 /// The tag that a condition rules out. `#` is the older spelling.

@@ -7,8 +7,7 @@ use ctl_servers::source::Location;
 use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Prefix};
 
-use super::directives::Directive;
-use super::options::strip_condition;
+use super::directives::{Directive, strip_condition};
 use crate::read::servers::omissions::Omissions;
 
 const IPV6_LENGTH_DEFAULT: u8 = 64;
@@ -60,14 +59,14 @@ impl<'a> DhcpRange<'a> {
                 (_, Address::V6(_))
                     if let (None, Ok(bits @ ..=128_u8)) = (length, word.parse()) =>
                 {
-                    length = Some(bits)
+                    length = Some(bits);
                 }
                 (_, Address::V4(_)) if word.parse::<Ipv4Addr>().is_ok() => match length {
                     None => length = Some(parse_netmask(word).ok_or_else(invalid)?),
                     Some(_) => omissions.add(at, "the broadcast address of dhcp-range"),
                 },
                 _ if word == "deprecated" || is_lease_time(word) => {
-                    omissions.add(at, "the lease time of dhcp-range")
+                    omissions.add(at, "the lease time of dhcp-range");
                 }
                 _ => return Err(invalid()),
             }

@@ -1,4 +1,4 @@
-//! Decodes an `OptionValue` of DHCPv4.
+//! Decodes an `OptionValue` of `DHCPv4`.
 
 use ctl_servers::dhcp_option::{OptionCode, OptionValue};
 

@@ -128,3 +128,69 @@ async fn earlier_exports_and_allocations_take_nothing_from_the_latest() -> Resul
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_servers_subnet_ends_no_claim() -> Result<()> {
+    let (_lost, mut terminal) = start(&[
+        "tenant create t; pool create site --cidr 10.3.0.0/16; claim create db --cidr 10.3.0.5",
+        BACKUP,
+    ])
+    .await?;
+    terminal.write("kea", KEA)?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        "
+        cluster recover kea | 0 | creates no pool for 10.3.0.0/24
+        lookup 10.3.0.9 | 0 | till
+        lookup 10.3.0.120 | 0 | import-
+        claim show db | 0 | Allocated",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_files_follow_a_pool_that_an_export_replaces() -> Result<()> {
+    let (_lost, mut terminal) = migrate().await?;
+    terminal.run_ok(
+        "t",
+        &format!("{BACKUP}; pool rename net-10.3.0.0-24 lan; claim create new --cidr 10.3.0.5"),
+    )?;
+    let (files, original) = (
+        terminal.export("t", "csv")?,
+        terminal.tenant_contents("t").await?,
+    );
+    terminal.write("leases", &kea_leases(&[(9, 1, "till"), (5, 5, "pc")]))?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        &format!(
+            "
+            cluster recover {files} kea leases | 5 | nothing was applied
+            cluster recover {files} kea leases --release-unlisted | 0 | pool lan opened"
+        ),
+    )?;
+    check_same_contents(&original, &terminal.tenant_contents("t").await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_takes_no_address_from_a_claim_whose_move_is_refused() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, "claim create db --cidr 10.3.0.5", BACKUP]).await?;
+    terminal.write("table", "name,cidr\ndb,10.3.0.1\n")?;
+    terminal.write("leases", &kea_leases(&[(5, 5, "pc")]))?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        "cluster recover table leases | 5 | conflict\nclaim show db | 0 | 10.3.0.5",
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_files_from_before_a_migration_open_no_pool() -> Result<()> {
+    let (_lost, mut terminal) = migrate().await?;
+    terminal.run_ok("t", BACKUP)?;
+    let _restored = restore(&mut terminal).await?;
+    check_transcript(
+        &terminal,
+        "cluster recover old.zone old.json | 0 | stays closed\ncluster recover zone kea | 0 | opened",
+    )
+}

@@ -15,6 +15,7 @@ use crate::facts::servers::ServerFacts;
 use crate::facts::{Fact, Item};
 use crate::inventory::loader::Loader;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::plan::layout::with_networks;
 use crate::read::files::{ImportInputs, StreamedFileQueue};
 use crate::read::parsed_row::ParsedRow;
 use crate::resolve::ImportTables;
@@ -79,12 +80,9 @@ impl Input {
                 .map(|(source, parsed)| rows.number(source, parsed)),
         );
         if !servers.is_empty() {
-            complete_subnets(
-                &mut servers,
-                loader.load(&import.space).await?,
-                &import.space,
-                task,
-            )?;
+            let pools = loader.load(&import.space).await?.clone();
+            let pools = with_networks(pools, head.iter().filter_map(Item::fact), &import.space);
+            complete_subnets(&mut servers, &pools, &import.space, task)?;
             loader.load_forced_pool().await?;
         }
         let (mut planned, mut held_mentions) = (ImportPoolIndex::default(), Vec::new());

@@ -19,7 +19,7 @@ use ipam_types::legacy::{CLAIM_KEYS, declared_claim_manager};
 use ipam_types::name::Name;
 
 use self::target::Target;
-use crate::plan::recovery::differences::RecoveryDiff;
+use crate::plan::recovery::differences::{RecoveryClaim, RecoveryDiff};
 use crate::plan::recovery::outdated::networks;
 use crate::plan::recovery::policy::Refusal;
 use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
@@ -106,8 +106,36 @@ async fn recover_claims(
             plan.record_conflict(claim, refusal.detail);
         }
     }
-    let (planned, mut claims) = (take(&mut plan.claims), Vec::new());
-    for wanted in &planned {
+    // A sighting gets the address of a restored claim only once that claim has moved.
+    let (waiting, mut planned): (Vec<_>, Vec<_>) = take(&mut plan.claims)
+        .into_iter()
+        .partition(|it| plan.displaces_without_authority(it));
+    create_claims(target, client, tenant, plan, &planned).await?;
+    if plan.conflict_count() == 0 {
+        create_claims(target, client, tenant, plan, &waiting).await?;
+    } else {
+        for wanted in &waiting {
+            let detail = "another row moves or ends the claim at this address; resolve the other conflicts first";
+            refuse(
+                &mut plan.lines[wanted.line],
+                Some(Refusal::new(detail.to_owned())),
+            );
+        }
+    }
+    planned.extend(waiting);
+    plan.claims = planned;
+    Ok(())
+}
+
+async fn create_claims(
+    target: &mut impl Target,
+    client: &Client,
+    tenant: &Name,
+    plan: &mut RecoveryDiff<'_>,
+    planned: &[RecoveryClaim],
+) -> Result<(), CliError> {
+    let mut claims = Vec::new();
+    for wanted in planned {
         let mut claim = ClaimCreate {
             recovery: true,
             ..wanted.claim.clone()
@@ -120,7 +148,7 @@ async fn recover_claims(
         }
         claims.push(claim);
     }
-    target.release_claims(&plan.blockers).await?;
+    target.release_claims(&take(&mut plan.blockers)).await?;
     let mut outcomes = target.create_claims(&claims).await?;
     // A host that the files list at a reserved address must not stay leasable, nor be freed with a former range.
     let placed = outcomes.iter().enumerate().filter_map(|(at, outcome)| {
@@ -159,7 +187,6 @@ async fn recover_claims(
             }
         }
     }
-    plan.claims = planned;
     Ok(())
 }
 

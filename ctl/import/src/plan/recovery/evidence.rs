@@ -33,6 +33,7 @@ pub(crate) struct Evidence {
     pub(crate) space: Name,
     /// They are a range or a mention, which leaves the claims in it as they are.
     pub(crate) lists_claims: bool,
+    pub(crate) is_unpublished: bool,
     /// The normalized MAC addresses of a sighting.
     pub(crate) seen_macs: Vec<String>,
     /// The file and the line.
@@ -75,6 +76,7 @@ pub(super) fn place_facts(
                         .or(pool.map(|(_, it)| it.name.clone())),
                     space: space.clone(),
                     lists_claims: fact.claimed_around_others().is_some(),
+                    is_unpublished: origin.is_unpublished,
                     seen_macs: match &fact.subject {
                         Subject::Host(host) if !origin.names_holder() => {
                             labelled_macs(&host.claim.labels)

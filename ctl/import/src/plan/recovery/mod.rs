@@ -20,7 +20,7 @@ mod servers;
 mod steps;
 pub(crate) mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::plural::counted;
 use api::views::{Pool, TenantRecovery};
@@ -28,13 +28,14 @@ use ctl_core::failure::CliError;
 use ipam_types::name::Name;
 
 use self::differences::RecoveryDiff;
+use self::evidence::Evidence;
 use self::exports::is_of_other_cluster;
 use self::merge::Verdict;
 use super::options::PlanOptions;
 use super::step::ImportStep;
 use crate::args::RecoverFlags;
-use crate::facts::Item;
 use crate::facts::servers::ServerFacts;
+use crate::facts::{Fact, Item};
 use crate::inventory::allocations::Allocations;
 use crate::inventory::claims::Inventory;
 use crate::inventory::pools::ImportPoolIndex;
@@ -49,6 +50,13 @@ pub(crate) struct Restored {
     pub(crate) pools: ImportPoolIndex,
 }
 
+struct MergedRows {
+    steps: Vec<ImportStep>,
+    /// One for each step.
+    verdicts: Vec<Option<Verdict>>,
+    evidence: Vec<Evidence>,
+}
+
 /// `restored` loses the pools that an export replaces.
 pub(crate) fn plan_recovery<'a>(
     mut items: Vec<Item>,
@@ -57,46 +65,93 @@ pub(crate) fn plan_recovery<'a>(
     options: &PlanOptions,
     flags: RecoverFlags,
 ) -> Result<RecoveryDiff<'a>, CliError> {
-    let Restored {
-        recovery,
-        inventory,
-        allocations,
-        pools,
-    } = restored;
+    let recovery = &restored.recovery;
     exports::refuse_foreign_exports(&items, &options.tenant, recovery)?;
     let doubts = exports::drop_outdated_exports(&mut items, !servers.is_empty(), recovery)?;
     if flags.release_unlisted {
         exports::drop_superseded_exports(&mut items, recovery);
     }
-    servers::add_server_facts(&mut items, servers, inventory, options).map_err(CliError::File)?;
-    let (mut steps, evidence) =
-        evidence::place_facts(items, pools, inventory, allocations, options);
-    steps::prepare_steps(&mut steps, &options.tenant, inventory)?;
-    let verdicts = merge::merge_rows(&mut steps, pools, inventory, recovery);
-    let counting = steps
+    // Facts that do not name their pools are placed again if an export replaces any.
+    let is_exported = |it: &Fact| it.origin.export.is_some();
+    let mut facts = items.iter().filter_map(Item::fact);
+    let is_mixed =
+        facts.clone().any(is_exported) && !(facts.all(is_exported) && servers.is_empty());
+    let again = (flags.release_unlisted && is_mixed).then(|| (items.clone(), servers.clone()));
+    let mut rows = place_and_merge(items, servers, restored, options)?;
+    let counting = rows
+        .steps
         .iter()
-        .zip(&verdicts)
+        .zip(&rows.verdicts)
         .filter(|(_, it)| it.is_none())
         .map(|(step, _)| step);
-    exports::refuse_older_claims(counting.clone(), inventory)?;
+    exports::refuse_older_claims(counting.clone(), &restored.inventory)?;
     let replaced = if flags.release_unlisted {
-        pools_to_replace(counting, inventory, recovery)
+        pools_to_replace(counting, &restored.inventory, recovery)
     } else {
         Vec::new()
     };
-    let replaced: Vec<Pool> = replaced
-        .iter()
-        .map(|it| inventory.pools[it.as_str()].clone())
-        .collect();
-    for pool in &replaced {
-        inventory.remove_pool_subtree(&pool.name);
-        allocations.remove_pool_subtree(pool, inventory);
+    let replaced = restored.remove_pools(&replaced);
+    if let Some((items, servers)) = again.filter(|_| !replaced.is_empty()) {
+        rows = place_and_merge(items, servers, restored, options)?;
     }
-    let mut plan = RecoveryDiff::new(inventory, allocations, recovery, evidence, flags);
+    let mut plan = RecoveryDiff::new(
+        &restored.inventory,
+        &restored.allocations,
+        &restored.recovery,
+        rows.evidence,
+        flags,
+    );
     (plan.replaced_pools, plan.coverage.doubts) = (replaced, doubts);
-    compare_steps(steps.into_iter().zip(verdicts), &mut plan);
+    compare_steps(rows.steps.into_iter().zip(rows.verdicts), &mut plan);
     plan.finish();
     Ok(plan)
+}
+
+fn place_and_merge(
+    mut items: Vec<Item>,
+    servers: ServerFacts,
+    restored: &Restored,
+    options: &PlanOptions,
+) -> Result<MergedRows, CliError> {
+    let (inventory, mut pools) = (&restored.inventory, restored.pools.clone());
+    servers::add_server_facts(&mut items, servers, inventory, options).map_err(CliError::File)?;
+    let (mut steps, evidence) =
+        evidence::place_facts(items, &mut pools, inventory, &restored.allocations, options);
+    steps::prepare_steps(&mut steps, &options.tenant, inventory)?;
+    let verdicts = merge::merge_rows(&mut steps, &pools, inventory, &restored.recovery);
+    Ok(MergedRows {
+        steps,
+        verdicts,
+        evidence,
+    })
+}
+
+impl Restored {
+    /// Forgets these pools with everything in them, and returns them.
+    fn remove_pools(&mut self, names: &[Name]) -> Vec<Pool> {
+        let removed: Vec<Pool> = names
+            .iter()
+            .map(|it| self.inventory.pools[it.as_str()].clone())
+            .collect();
+        for pool in &removed {
+            self.inventory.remove_pool_subtree(&pool.name);
+            self.allocations.remove_pool_subtree(pool, &self.inventory);
+        }
+        for space in removed
+            .iter()
+            .map(|it| &it.status.space)
+            .collect::<BTreeSet<_>>()
+        {
+            let rest = self
+                .inventory
+                .pools
+                .values()
+                .filter(|it| it.status.space == *space);
+            self.pools
+                .replace_space_pools(space, &rest.cloned().collect::<Vec<_>>());
+        }
+        removed
+    }
 }
 
 /// The backup's pools that an export contradicts. They are deleted, and created from it.
@@ -110,9 +165,12 @@ fn pools_to_replace<'a>(
         match step {
             ImportStep::Pool { location, .. } | ImportStep::Claim { location, .. }
                 if location.origin.terraform.is_some()
+                    || location.origin.has_derived_name()
                     || is_of_other_cluster(&location.origin, recovery) => {}
             ImportStep::Pool { pool, .. } => pools.push(&**pool),
-            ImportStep::Claim { claim, .. } => claims.push(&**claim),
+            ImportStep::Claim {
+                location, claim, ..
+            } if location.origin.export.is_some() => claims.push(&**claim),
             ImportStep::Refused { .. } => return Vec::new(),
             _ => {}
         }

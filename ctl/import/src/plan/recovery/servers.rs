@@ -61,7 +61,20 @@ pub(super) fn add_server_facts(
     let space = &options.space;
     for subnet in &servers.subnets {
         // Several pools may share a subnet.
-        let is_new = !pools.iter().any(|pool| has_subnet(pool, subnet.prefix));
+        let (at, prefix) = (&subnet.at, subnet.prefix);
+        let mut is_new = !pools.iter().any(|pool| has_subnet(pool, prefix));
+        // A new pool would end those claims.
+        if is_new
+            && let Some(held) = pools
+                .iter()
+                .find_map(|it| inventory.overlapping(it.name.as_str(), prefix).pop())
+        {
+            items.push(Item::Note(format!(
+                "{at}: it creates no pool for {prefix}, since pool {} has claims there",
+                held.pool
+            )));
+            is_new = false;
+        }
         let gateway = subnet
             .gateway()
             .filter(|it| is_host_address(*it, subnet.prefix));
@@ -89,7 +102,11 @@ pub(super) fn add_server_facts(
                     ..host.clone()
                 });
             let all = [host.clone()].into_iter().chain(others);
-            items.extend(all.map(|it| Item::Fact(it.into_fact(space))));
+            for mut fact in all.map(|it| it.into_fact(space)) {
+                fact.origin.is_unpublished =
+                    !fact.origin.is_dynamic && !servers.is_published(&host.at);
+                items.push(Item::Fact(fact));
+            }
         }
     }
     Ok(())

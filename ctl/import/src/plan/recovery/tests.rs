@@ -316,8 +316,13 @@ fn only_a_newer_export_of_the_lost_cluster_opens_and_releases() {
 fn sightings_and_fixed_hosts_open_only_a_pool_without_other_claims() {
     for kind in [Kind::Leases, Kind::Zone, Kind::Reservations] {
         check(&[A], vec![file(kind, &[B])], "closed: .2 a, .3 b");
-        check(&[A], vec![file(kind, &[A, B])], "open: .2 a, .3 b");
     }
+    check(&[A], vec![file(Kind::Leases, &[A, B])], "open: .2 a, .3 b");
+    check(
+        &[A],
+        vec![file(Kind::Reservations, &[A, B])],
+        "closed: .2 a, .3 b",
+    );
 }
 
 #[test]

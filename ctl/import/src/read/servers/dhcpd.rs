@@ -230,7 +230,7 @@ impl ConfReader {
         } else if name.is_none() && mac.is_some() {
             self.omissions.add(
                 &host.at,
-                &format!("the absence of option host-name ({HOST_NAME_RULE})"),
+                &format!("sending no host name ({HOST_NAME_RULE})"),
             );
         }
         let name = name.unwrap_or_else(|| host.arguments().concat());

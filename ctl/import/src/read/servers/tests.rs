@@ -296,7 +296,7 @@ fn a_windows_export_is_read_with_inheritance_exclusions_and_leases() {
         f, line 25: option 249
         f, line 8: option 3 of a class
         f, line 30: option 42 of a reservation
-        f, lines 28, 44: the absence of a host name option (a host gets its claim's DNS name, if that has one)
+        f, lines 28, 44: sending no host name (a host gets its claim's DNS name, if that has one)
         f, line 40: the range and MAC addresses of an inactive scope (its addresses are reserved)"#]],
     );
 }
@@ -362,7 +362,7 @@ fn dhcpd_lists_each_difference_that_clients_would_see() {
             f, line 2: option dhcp6.name-servers
             f, line 2: option domain-name of an IPv6 subnet
             f, line 8: option host-name (a host gets its claim's DNS name, if that has one)
-            f, line 9: the absence of option host-name (a host gets its claim's DNS name, if that has one)
+            f, line 9: sending no host name (a host gets its claim's DNS name, if that has one)
             f, line 3: the subnet's classless routes, which lack a default route
             f, line 3: the subnet's further routers (clients get only the first)"#]],
     );

@@ -31,6 +31,10 @@ impl RecoveryDiff<'_> {
             .chain(doubted)
             .collect();
         pools.retain(|it| !it.is_empty() && self.is_pool_closed_or_unknown(it));
+        // A row may name a new pool by its former name.
+        for alias in self.pools.iter().flat_map(|(_, it)| &it.aliases) {
+            pools.remove(&alias.name);
+        }
         let decided = pools.into_iter().map(|pool| {
             let known = inventory.pools.get(pool);
             let is_listed = self.coverage.has_holders(pool) || self.is_exported(pool);
@@ -68,7 +72,7 @@ impl RecoveryDiff<'_> {
             .evidence
             .iter()
             .filter_map(|it| {
-                let named = it.pool.as_ref()?;
+                let named = it.pool.as_ref().filter(|_| !it.is_unpublished)?;
                 Some((
                     self.merged.get(named).map_or(named, |it| &it.name),
                     it.addresses,

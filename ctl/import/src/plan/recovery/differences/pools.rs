@@ -84,10 +84,16 @@ impl RecoveryDiff<'_> {
         if is_export && !is_of_other_cluster(&location.origin, self.recovery) {
             self.exported_pools.insert(pool.name.clone());
         }
-        if let Some(field) = known
-            .filter(|it| is_export && it.is_closed())
-            .and_then(|it| layout_difference(it, &pool))
-        {
+        let has_former_name = pool
+            .aliases
+            .iter()
+            .filter_map(|it| self.inventory.pools.get(&it.name))
+            .any(Pool::is_closed);
+        let difference = match known {
+            Some(known) => layout_difference(known, &pool).filter(|_| known.is_closed()),
+            None => has_former_name.then_some("name, which a rename, split or merge has changed"),
+        };
+        if let Some(field) = difference.filter(|_| is_export) {
             self.has_replaceable_pool = !self.flags.release_unlisted;
             let detail = layout_conflict_advice(field, self.flags.release_unlisted);
             return self.lines.push(pool_report_row(
@@ -129,21 +135,6 @@ impl RecoveryDiff<'_> {
             .filter_map(|block| block.parse::<Prefix>().ok())
             .flat_map(|block| self.inventory.overlapping(&parent, block))
             .collect();
-        if let Some(held) = blocking.first().filter(|_| !location.origin.names_holder()) {
-            let detail = format!(
-                "{} has this subnet, and pool {parent} has {} in it; create its pool with 'ipamctl pool insert'",
-                location.at(),
-                held.short_description()
-            );
-            self.merged
-                .extend(pool.parent.clone().map(|it| (pool.name.clone(), it)));
-            return self.lines.push(pool_report_row(
-                RecoveryChange::Conflict,
-                &pool,
-                &blocks,
-                detail,
-            ));
-        }
         // A complete export has every reservation that still exists.
         if is_export && self.is_complete(location) && self.is_pool_closed_or_unknown(&parent) {
             let is_ended = |held: &&&ClaimSummary| held.is_reservation && held.is_from_backup;

@@ -7,6 +7,7 @@
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::requests::ClaimCreate;
+use ctl_core::output::shown;
 use ipam_types::command::Range;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
@@ -51,6 +52,7 @@ impl<'a> RecoveryDiff<'a> {
             pool: Some(pool.to_owned()),
             space: Name::new("default").expect("a valid name"),
             lists_claims: false,
+            is_unpublished: false,
             seen_macs: seen_macs.unwrap_or_default(),
             at: location.at(),
         });
@@ -151,6 +153,17 @@ impl<'a> RecoveryDiff<'a> {
         {
             self.notes.push(format!("warning: {}: {} has the DNS name {name}, which its claim {} from {} does not get; check which file is outdated before you publish", location.at(), block.first(), listed.name, listed.at));
         }
+    }
+
+    /// Whether a row that may replace nothing is for the block of a claim that another row ends.
+    pub(crate) fn displaces_without_authority(&self, wanted: &RecoveryClaim) -> bool {
+        let is_claimed = |block: Prefix| {
+            !self
+                .inventory
+                .overlapping(&shown(wanted.claim.pool.as_ref()), block)
+                .is_empty()
+        };
+        !wanted.location.origin.names_holder() && wanted.location.cidr.parse().is_ok_and(is_claimed)
     }
 
     /// A DHCP client chooses its own name, so that name ends no claim.

@@ -138,7 +138,7 @@ impl ExportReader {
             if fact.mac.is_some() {
                 self.omissions.add(
                     &entry.at,
-                    &format!("the absence of a host name option ({HOST_NAME_RULE})"),
+                    &format!("sending no host name ({HOST_NAME_RULE})"),
                 );
             }
             fixed.insert(address);

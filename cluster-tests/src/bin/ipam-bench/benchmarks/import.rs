@@ -23,7 +23,7 @@ use crate::rounds::median_f64;
 const HOSTS_PER_NETWORK: u32 = 10;
 /// The maximum ratio of this binary's time or memory to the other's.
 const COST_RATIO_MAX: f64 = 1.2;
-const IMPORT_TIMEOUT: Duration = Duration::from_secs(3_000);
+const IMPORT_TIMEOUT: Duration = Duration::from_mins(50);
 /// The unit of the times in `/proc/PID/stat`.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 const COST_NAMES: [&str; 3] = ["wall time, s", "CPU time, s", "peak memory, MiB"];
@@ -215,17 +215,17 @@ async fn measure(command: &mut Command) -> Result<Costs> {
     let log = NamedTempFile::new()?;
     let (started, cpu_before) = (Instant::now(), cpu_time_of_ended_children()?);
     let mut process = Process::start(command, log.path())?;
-    let mut peak_kib = 0;
+    let mut highest_kib = 0;
     while process.is_running() {
         ensure!(started.elapsed() < IMPORT_TIMEOUT, "{command:?} timed out");
-        peak_kib = peak_resident_kib(process.id()).unwrap_or(peak_kib);
+        highest_kib = peak_resident_kib(process.id()).unwrap_or(highest_kib);
         sleep(Duration::from_millis(10)).await;
     }
     let elapsed = started.elapsed();
     let cpu_time = cpu_time_of_ended_children()?.saturating_sub(cpu_before);
     let status = process.wait_for_exit(IMPORT_TIMEOUT).await?;
     ensure!(status.success(), "{command:?}: {}", process.output());
-    let peak_mib = f64::from(peak_kib) / 1024.0;
+    let peak_mib = f64::from(highest_kib) / 1024.0;
     Ok([elapsed.as_secs_f64(), cpu_time.as_secs_f64(), peak_mib])
 }
 

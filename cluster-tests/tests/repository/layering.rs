@@ -82,7 +82,8 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ),
             ("apply", &["scanner"]),
             ("grid", IMPORT_CLUSTER_LAYERS),
-            ("guess", IMPORT_CLUSTER_LAYERS),
+            ("mapping", IMPORT_CLUSTER_LAYERS),
+("guess", IMPORT_CLUSTER_LAYERS),
             ("read", IMPORT_CLUSTER_LAYERS),
             (
                 "resolve",

@@ -9,6 +9,7 @@ use ipam_types::prefix::Address;
 use crate::facts::origin::SourceLine;
 use crate::facts::skip_reason::SkipReason;
 use crate::text::address::AddressSpan;
+use crate::text::words::{heading_has_any_word, is_same_heading};
 
 /// The maximum number of rows in a sheet. Longer lists need ipamd's own headings.
 const ROWS_MAX: usize = 1_000_000;
@@ -149,6 +150,25 @@ impl ImportTable {
 
     pub(crate) fn position(&self, column: usize) -> String {
         format!("column {}", self.first_column + column + 1)
+    }
+
+    /// Whether any heading has one of these words.
+    pub(crate) fn has_heading_with(&self, words: &str) -> bool {
+        let mut all = self.headings.iter();
+        all.any(|heading| heading_has_any_word(heading, words))
+    }
+
+    /// The name by which `--column` refers to this column and to no other one of the table.
+    pub(crate) fn flag_name(&self, column: usize) -> String {
+        let heading = self.heading(column);
+        let same = self
+            .headings
+            .iter()
+            .filter(|it| !it.is_empty() && is_same_heading(it, &heading));
+        if self.origin == TableSource::Sheet && same.count() > 1 {
+            return format!("{heading} ({})", self.position(column));
+        }
+        heading
     }
 
     /// The positions of the columns that have cells but no heading.

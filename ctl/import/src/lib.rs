@@ -26,6 +26,7 @@ mod facts;
 mod grid;
 mod guess;
 mod inventory;
+mod mapping;
 mod plan;
 mod read;
 mod resolve;

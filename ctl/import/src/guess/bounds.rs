@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_number};
+use ipam_types::prefix::Prefix;
 
 use super::classify::{ClassificationBasis, ClassifiedColumns};
-use super::headings::{ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::RESERVED_RANGE_KEYWORDS;
 use crate::text::address::{self, AddressItem, AddressSpan};
+use crate::text::bounds::{covers_whole_network, is_first_or_last_host};
+use crate::text::words::heading_has_any_word;
 
 impl ClassifiedColumns {
     /// Finds the columns of network addresses, and of first and last usable addresses, by their values.
@@ -138,12 +141,6 @@ impl ClassifiedColumns {
     }
 }
 
-/// Whether an address is the second or the last but one of a network.
-pub(crate) fn is_first_or_last_host(address: Address, network: Prefix) -> bool {
-    let is_near = |end| address_number(address).abs_diff(address_number(end)) == 1;
-    network.contains_address(address) && (is_near(network.first()) || is_near(network.last()))
-}
-
 /// Whether the cells of a column have just the two ends of each network, in one row or in two. Each comes with its row's network.
 fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -> bool {
     let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
@@ -160,27 +157,4 @@ fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -
                     && block.contains_address(last)
                     && covers_whole_network(AddressSpan { first, last }, block, |_| false))
         })
-}
-
-/// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.
-/// Its end may be abbreviated: it lacks at most a 256th of the network, or has `::` in place of the last groups of `ffff`.
-pub(crate) fn covers_whole_network(
-    span: AddressSpan,
-    network: Prefix,
-    is_taken: impl Fn(Address) -> bool,
-) -> bool {
-    let [first, last, low, high] =
-        [span.first, span.last, network.first(), network.last()].map(address_number);
-    let reaches = |gap: u128, edge: u128| {
-        gap <= 1
-            || (gap == 2 && address_of_number(Family::of(span.first), edge).is_some_and(&is_taken))
-    };
-    let missing = high.saturating_sub(last);
-    first < last
-        && low < high
-        && span.overlaps(network.into())
-        && reaches(first.saturating_sub(low), low + 1)
-        && (reaches(missing, high - 1)
-            || missing <= (high - low) >> 8
-            || missing >> (last.trailing_zeros() / 16 * 16) == 0)
 }

@@ -6,13 +6,15 @@
 
 use ipam_types::name::LABEL_KEY_BYTES_MAX;
 
-use super::column_statistics::ColumnStatistics;
-use super::headings::{
-    self, ColumnMeaning, LAST_OCTET_HEADINGS, RESERVED_RANGE_KEYWORDS, heading_has_any_word,
-    normalize_heading, word_list_contains,
-};
+use super::headings::column_flag_override;
 use crate::grid::{ImportTable, TableSource};
+use crate::mapping::column_statistics::ColumnStatistics;
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{
+    LAST_OCTET_HEADINGS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning, known_heading_meaning,
+};
 use crate::text::sanitize_names::sanitize_name;
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 /// The evidence for a column's meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -294,7 +296,7 @@ impl ClassifiedColumns {
     /// Finds the column `Count` that goes with a column `Start IP`.
     fn choose_count_column(&mut self) {
         let address = self.indexes_with(&[ColumnMeaning::Address]).next();
-        let hint = address.map(|at| headings::guess_heading_meaning(&self.columns[at].heading));
+        let hint = address.map(|at| guess_heading_meaning(&self.columns[at].heading));
         if hint != Some(ColumnMeaning::First) {
             return;
         }
@@ -320,10 +322,10 @@ impl ClassifiedColumn {
         let flag = if stated.is_empty() {
             None
         } else {
-            headings::column_flag_override(&grid.flag_name(index), stated)
-                .or(headings::column_flag_override(&heading, stated))
+            column_flag_override(&grid.flag_name(index), stated)
+                .or(column_flag_override(&heading, stated))
         };
-        let known = match (&grid.origin, headings::known_heading_meaning(&heading)) {
+        let known = match (&grid.origin, known_heading_meaning(&heading)) {
             (TableSource::Infoblox(_), _) if normalize_heading(&heading).starts_with("header") => {
                 Some(ColumnMeaning::Ignored)
             }
@@ -407,11 +409,11 @@ impl ClassifiedColumn {
                 if has_octets
                     && heading_has_any_word(heading, RESERVED_RANGE_KEYWORDS)
                     && matches!(
-                        headings::guess_heading_meaning(heading),
+                        guess_heading_meaning(heading),
                         ColumnMeaning::First | ColumnMeaning::Last
                     ) =>
             {
-                headings::guess_heading_meaning(heading)
+                guess_heading_meaning(heading)
             }
             ColumnMeaning::Address if content.mentions == 0 => {
                 ColumnMeaning::Label(self.key.clone())
@@ -432,14 +434,12 @@ impl ClassifiedColumn {
             {
                 ColumnMeaning::Unknown
             }
-            ColumnMeaning::Unknown if has_addresses => {
-                match headings::guess_heading_meaning(heading) {
-                    ColumnMeaning::Reference => ColumnMeaning::Reference,
-                    _ if content.has_only_networks() => ColumnMeaning::Other,
-                    _ if content.is_majority(content.ranges) => ColumnMeaning::Reserved,
-                    hinted => hinted,
-                }
-            }
+            ColumnMeaning::Unknown if has_addresses => match guess_heading_meaning(heading) {
+                ColumnMeaning::Reference => ColumnMeaning::Reference,
+                _ if content.has_only_networks() => ColumnMeaning::Other,
+                _ if content.is_majority(content.ranges) => ColumnMeaning::Reserved,
+                hinted => hinted,
+            },
             ColumnMeaning::Unknown
                 if content.is_majority(content.octet_ranges + content.addresses)
                     && heading_has_any_word(heading, RESERVED_RANGE_KEYWORDS) =>
@@ -448,7 +448,7 @@ impl ClassifiedColumn {
             }
             ColumnMeaning::Unknown
                 if content.is_majority(content.octet_ranges)
-                    && headings::guess_heading_meaning(heading) == ColumnMeaning::Reference =>
+                    && guess_heading_meaning(heading) == ColumnMeaning::Reference =>
             {
                 ColumnMeaning::Reference
             }
@@ -466,9 +466,7 @@ impl ClassifiedColumn {
             {
                 ColumnMeaning::State
             }
-            ColumnMeaning::Unknown
-                if headings::guess_heading_meaning(heading) == ColumnMeaning::Gateway =>
-            {
+            ColumnMeaning::Unknown if guess_heading_meaning(heading) == ColumnMeaning::Gateway => {
                 if content.octet_ranges + content.addresses == 0 {
                     return;
                 }

@@ -2,11 +2,8 @@
 
 pub(crate) mod bounds;
 pub(crate) mod classify;
-pub(crate) mod column_statistics;
 pub(crate) mod headings;
 mod name_column;
-pub(crate) mod native_headings;
 pub(crate) mod octets;
 pub(crate) mod side_by_side;
-pub(crate) mod status_words;
 pub(crate) mod tables;

@@ -1,11 +1,10 @@
 //! Chooses the column of names in a table that has no known heading for them. `node/ui/forms/paste-names.js` has the same rules.
 
 use super::classify::{ClassificationBasis, ClassifiedColumn, ClassifiedColumns};
-use super::headings::{
-    ColumnMeaning, heading_has_any_word, known_heading_meaning, normalize_heading,
-    word_list_contains,
-};
 use crate::grid::{ImportTable, TableSource};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::known_heading_meaning;
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 const NAME_WORDS: &str = "name nom nombre nome naam navn namn nimi nazwa nazev nev nume nama isim имя название наименование назва 名称 名稱 名字 名前";
 const HOST_WORDS: &str = "host device client computer machine server node router equipment asset pc vm gerat rechner equipo dispositivo servidor maquina equipement appareil hote poste serveur ordinateur equipamento aparelho apparaat urzadzenie хост узел компьютер сервер устроиство оборудование 主机 主機 设备 設備 服务器 ホスト 機器";

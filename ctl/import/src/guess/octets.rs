@@ -9,12 +9,15 @@ use std::net::Ipv4Addr;
 
 use ipam_types::prefix::{Address, Prefix};
 
-use super::headings::{
-    self, ColumnMeaning, LAST_OCTET_HEADINGS, normalize_heading, word_list_contains,
-};
+use super::headings::{column_flag_override, find_table_start};
 use crate::grid::InputRow;
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{
+    LAST_OCTET_HEADINGS, guess_heading_meaning, known_heading_meaning,
+};
 use crate::text::address;
 use crate::text::columns::parse_integer_cell;
+use crate::text::words::{normalize_heading, word_list_contains};
 
 /// Replaces such a heading.
 const REPLACEMENT_ADDRESS_HEADING: &str = "IP address";
@@ -47,7 +50,7 @@ impl LastOctetColumns {
                 .any(|cell| is_partial_address(cell));
             if has_octets
                 && find_network_in_name(name).is_some()
-                && headings::find_table_start(head, stated).is_none()
+                && find_table_start(head, stated).is_none()
             {
                 let reason = "it is named after a network, but has no column of addresses. Give its last octets the heading 'Host #', or choose other sheets with --sheet";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
@@ -156,17 +159,17 @@ fn find_octet_columns(rows: &[InputRow], stated: &[(String, String)]) -> Vec<usi
             .filter_map(move |row| row.cells.get(column));
         cells.filter(|cell| !cell.is_empty())
     };
-    let meaning = |column: usize| match headings::column_flag_override(&headings[column], stated) {
+    let meaning = |column: usize| match column_flag_override(&headings[column], stated) {
         Some("cidr") => Some(ColumnMeaning::Address),
         Some("network") => Some(ColumnMeaning::Network),
         Some(_) => None,
-        None => headings::known_heading_meaning(&headings[column]),
+        None => known_heading_meaning(&headings[column]),
     };
     let (octets, others): (Vec<usize>, Vec<usize>) = (0..headings.len()).partition(|column| {
         let heading = &headings[*column];
         let is_candidate = meaning(*column) == Some(ColumnMeaning::Address)
             || (word_list_contains(LAST_OCTET_HEADINGS, &normalize_heading(heading))
-                && headings::column_flag_override(heading, stated).is_none());
+                && column_flag_override(heading, stated).is_none());
         is_candidate
             && below(*column)
                 .filter(|cell| is_partial_address(cell))
@@ -185,7 +188,7 @@ fn find_octet_columns(rows: &[InputRow], stated: &[(String, String)]) -> Vec<usi
             Some(ColumnMeaning::Address | ColumnMeaning::First | ColumnMeaning::Network) => {
                 distinct > 0
             }
-            None if headings::guess_heading_meaning(&headings[column]) == ColumnMeaning::Other => {
+            None if guess_heading_meaning(&headings[column]) == ColumnMeaning::Other => {
                 distinct * 2 > count
             }
             _ => distinct > 1 && distinct * 2 > count,

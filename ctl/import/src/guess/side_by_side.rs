@@ -7,10 +7,15 @@ use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 
-use super::headings::{self, ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, TableStart};
+use super::headings::{TableStart, count_known_headings, count_non_empty_cells, find_table_start};
 use super::tables::split_into_tables;
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{
+    EXTRA_INTERFACE_KEYWORDS, guess_heading_meaning, known_heading_meaning,
+};
 use crate::text::address::{self, AddressItem};
+use crate::text::words::{heading_has_any_word, normalize_heading};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ColumnKind {
@@ -181,13 +186,13 @@ fn cut_out(
             .then_some(InputRow { line, cells })
     });
     let head: Vec<InputRow> = rows.clone().take(HEADING_SEARCH_ROWS).collect();
-    let start = match headings::find_table_start(&head, stated) {
+    let start = match find_table_start(&head, stated) {
         Some(TableStart::Data(_)) if head[0].line == 0 => Some(TableStart::Headings(0)),
         // Only known headings replace those of the sheet: any other row may be data that lacks an address.
         Some(TableStart::Headings(at))
             if head[0].line == 0
-                && headings::count_non_empty_cells(&head[0].cells) > 1
-                && headings::count_known_headings(&head[at].cells, stated) == 0 =>
+                && count_non_empty_cells(&head[0].cells) > 1
+                && count_known_headings(&head[at].cells, stated) == 0 =>
         {
             Some(TableStart::Headings(0))
         }
@@ -220,8 +225,8 @@ impl Column {
             .count()
             * 2
             > filled;
-        let written = headings::normalize_heading(heading);
-        let kind = match headings::known_heading_meaning(heading) {
+        let written = normalize_heading(heading);
+        let kind = match known_heading_meaning(heading) {
             _ if filled == 0 && heading.is_empty() => ColumnKind::Gap,
             Some(ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First)
                 if has_addresses =>
@@ -230,8 +235,8 @@ impl Column {
             }
             None if has_addresses => {
                 let is_own = distinct.len() * 2 >= filled
-                    && headings::guess_heading_meaning(heading) == ColumnMeaning::Other
-                    && !headings::heading_has_any_word(heading, EXTRA_INTERFACE_KEYWORDS);
+                    && guess_heading_meaning(heading) == ColumnMeaning::Other
+                    && !heading_has_any_word(heading, EXTRA_INTERFACE_KEYWORDS);
                 if is_own {
                     ColumnKind::Addresses
                 } else {

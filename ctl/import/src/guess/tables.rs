@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use super::headings::{self, ColumnMeaning, TableStart};
-use super::native_headings::has_native_headings;
+use super::headings::{
+    TableStart, count_non_empty_cells, is_header_row, may_be_unknown_header_row,
+};
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource, check_row_limit};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::native_headings::has_native_headings;
+use crate::mapping::vocabulary::known_heading_meaning;
 use crate::scanner::{AddressToken, scan_address_tokens};
-use crate::text::address::{self, AddressItem};
+use crate::text::address::{self, AddressItem, has_address_cell};
 
 /// The heading of all cells above the headings, for `--column`.
 const TITLE_CELLS_HEADING: &str = "title";
@@ -38,7 +42,7 @@ pub(crate) fn split_into_tables(
         let Some(InputRow { line, cells }) = rows.next()? else {
             break;
         };
-        let is_data = headings::has_address_cell(&cells);
+        let is_data = has_address_cell(&cells);
         let is_after_gap = last_data_line > 0 && line > last_data_line + 1;
         if is_data {
             last_data_line = line;
@@ -76,12 +80,10 @@ pub(crate) fn split_into_tables(
             current = grids.len();
             grids.push(ImportTable::new(file, TableSource::Sheet, &[""]));
         } else if (start == Some(TableStart::Headings(index)) && kinds.is_empty())
-            || (may_be_headings
-                && !kinds.contains_key(&first)
-                && headings::is_header_row(&cells, stated))
+            || (may_be_headings && !kinds.contains_key(&first) && is_header_row(&cells, stated))
             || (may_be_headings
                 && kinds.is_empty()
-                && headings::may_be_unknown_header_row(&cells)
+                && may_be_unknown_header_row(&cells)
                 && grids[current].is_followed_by_other_table(
                     &cells,
                     rows.peek_address_row()?,
@@ -132,8 +134,7 @@ impl ImportTable {
     ) -> bool {
         // Fewer cells right below headings are the titles of sections.
         if self.len() == 0
-            && headings::count_non_empty_cells(headings)
-                < headings::count_non_empty_cells(&self.headings)
+            && count_non_empty_cells(headings) < count_non_empty_cells(&self.headings)
         {
             return false;
         }
@@ -149,27 +150,21 @@ impl ImportTable {
             rows.any(|row| {
                 self.cells(row)
                     .get(column)
-                    .is_some_and(|cell| headings::has_address_cell(&[cell]))
+                    .is_some_and(|cell| has_address_cell(&[cell]))
             })
         };
         let mut cells = next.iter().enumerate();
         let known = headings
             .iter()
-            .filter_map(|cell| headings::known_heading_meaning(cell));
+            .filter_map(|cell| known_heading_meaning(cell));
         is_after_gap
             && (known.count() > 1
                 || (headings.len() == next.len() && next.len() != self.headings.len())
                 || cells.any(|(column, cell)| {
-                    let is_address = headings::has_address_cell(&[cell]);
+                    let is_address = has_address_cell(&[cell]);
                     (is_address || cell.parse::<u64>().is_ok())
                         && is_address != had_addresses(column)
                 }))
-    }
-
-    /// Whether any heading has one of these words.
-    pub(crate) fn has_heading_with(&self, words: &str) -> bool {
-        let mut all = self.headings.iter();
-        all.any(|heading| headings::heading_has_any_word(heading, words))
     }
 
     /// Whether it is a routing table, whose networks are only destinations.
@@ -177,19 +172,6 @@ impl ImportTable {
         self.origin == TableSource::Sheet
             && self.has_heading_with("nexthop")
             && self.has_heading_with("dest destination destino ziel zielnetz")
-    }
-
-    /// The name by which `--column` refers to this column and to no other one of the table.
-    pub(crate) fn flag_name(&self, column: usize) -> String {
-        let heading = self.heading(column);
-        let same = self
-            .headings
-            .iter()
-            .filter(|it| !it.is_empty() && headings::is_same_heading(it, &heading));
-        if self.origin == TableSource::Sheet && same.count() > 1 {
-            return format!("{heading} ({})", self.position(column));
-        }
-        heading
     }
 }
 
@@ -235,9 +217,8 @@ impl<I: Iterator<Item = io::Result<InputRow>>> RowLookahead<I> {
             if start == 0 { after } else { before }.trim_matches([' ', '-', '–', ':', '(', ')']);
         self.peek_address_row()?;
         let is_above_hosts = self.buffered.front().is_some_and(|InputRow { cells, .. }| {
-            let mut meanings = cells.iter().map(|it| headings::known_heading_meaning(it));
-            headings::is_header_row(cells, stated)
-                && meanings.any(|it| it == Some(ColumnMeaning::Address))
+            let mut meanings = cells.iter().map(|it| known_heading_meaning(it));
+            is_header_row(cells, stated) && meanings.any(|it| it == Some(ColumnMeaning::Address))
         });
         let is_meant = if is_first {
             start == 0 && after.starts_with(" - ")
@@ -253,6 +234,6 @@ impl<I: Iterator<Item = io::Result<InputRow>>> RowLookahead<I> {
             self.buffered.push_back(row?);
         }
         let mut rows = self.buffered.iter().map(|row| row.cells.as_slice());
-        Ok(rows.find(|cells| headings::has_address_cell(cells)))
+        Ok(rows.find(|cells| has_address_cell(cells)))
     }
 }

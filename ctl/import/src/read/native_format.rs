@@ -12,16 +12,17 @@ use serde_json::{Map, Value};
 
 use super::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, Record, parse_claim_row};
 use crate::grid::InputRow;
-use crate::guess::headings::{self, match_native_column, normalize_heading};
-use crate::guess::native_headings::{
+use crate::guess::headings::column_flag_override;
+use crate::mapping::native_headings::{
     EXPORT_ONLY_COLUMNS, allowed_native_fields, has_export_headings, has_native_headings,
-    native_only_fields,
+    match_native_column, native_only_fields,
 };
 use crate::text::address;
 use crate::text::columns::{
     SERVER_COUNTED_COLUMNS, parse_integer_cell, parse_labels_cell, parse_list_cell,
 };
 use crate::text::formula_escape::unescape_formula;
+use crate::text::words::normalize_heading;
 
 /// The console's column in place of `purpose` and `phase`.
 const STATE_COLUMN: &str = "state";
@@ -88,7 +89,7 @@ impl NativeColumns {
         }
         let (mut fields, mut unknown_headings) = (Vec::new(), Vec::new());
         for heading in headings {
-            let stated = headings::column_flag_override(heading, stated);
+            let stated = column_flag_override(heading, stated);
             let field = match stated {
                 // These say what to do with the addresses in a column.
                 Some("ignore" | "reserved" | "first" | "last") => None,

@@ -22,7 +22,7 @@ use super::text_file::{
 use crate::facts::origin::SourceLine;
 use crate::facts::servers::ServerFacts;
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, TableSource};
-use crate::guess::headings;
+use crate::guess::headings::find_table_start;
 use crate::guess::side_by_side::separate_tables;
 use crate::guess::tables::split_into_tables;
 use crate::scanner::ScannedAddresses;
@@ -254,7 +254,7 @@ fn read_workbook_sheets(
         }
         // No delimiter can have moved a cell here, so a cell without a heading is in a column of its own.
         let width = rows.iter().map(|row| row.cells.len()).max();
-        let start = headings::find_table_start(
+        let start = find_table_start(
             &rows[..rows.len().min(HEADING_SEARCH_ROWS)],
             &options.columns,
         );

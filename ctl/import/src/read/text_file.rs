@@ -27,12 +27,16 @@ use super::{formats, native_format};
 use crate::args::ZoneOrigin;
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow};
-use crate::guess::headings::{self, TableStart};
-use crate::guess::native_headings::has_export_headings;
+use crate::guess::headings::{
+    TableStart, column_flag_override, find_table_start, is_prose, score_column_split,
+};
 use crate::guess::octets::LastOctetColumns;
 use crate::guess::side_by_side::separate_tables;
 use crate::guess::tables::split_into_tables;
+use crate::mapping::native_headings::has_export_headings;
+use crate::text::address::has_address_cell;
 use crate::text::columns::{EXPORT_STAMP, EXPORTED_FROM};
+use crate::text::words::normalize_heading;
 
 /// Bytes that are read at once, and from which the format is recognized.
 pub(crate) const BUFFER_BYTES: usize = 1 << 16;
@@ -71,10 +75,7 @@ impl ReadOptions {
 
     /// Whether `--column` refers to a position. Then a file is a table, and each delimiter counts.
     fn numbers_columns(&self) -> bool {
-        let mut headings = self
-            .columns
-            .iter()
-            .map(|(it, _)| headings::normalize_heading(it));
+        let mut headings = self.columns.iter().map(|(it, _)| normalize_heading(it));
         headings.any(|it| {
             it.strip_prefix("column")
                 .is_some_and(|it| it.parse::<u16>().is_ok())
@@ -218,7 +219,7 @@ fn read_csv_table(
     let (name, stated): (Arc<str>, _) = (text::named(path).into(), &options.columns);
     let wrong = |error| unreadable(path, error);
     let mut rows =
-        CsvReader::new(source, |head| headings::score_column_split(head, stated)).map_err(wrong)?;
+        CsvReader::new(source, |head| score_column_split(head, stated)).map_err(wrong)?;
     rows.aligned_cell_count
         .take_if(|_| options.numbers_columns());
     let head: io::Result<Vec<InputRow>> = rows.by_ref().take(HEADING_SEARCH_ROWS).collect();
@@ -235,23 +236,19 @@ fn read_csv_table(
         row.iter_mut().for_each(&mut complete);
         row
     });
-    let start =
-        headings::find_table_start(&head, stated).filter(|_| !headings::is_prose(&head, stated));
+    let start = find_table_start(&head, stated).filter(|_| !is_prose(&head, stated));
     let first = head.first().map(|row| row.cells.join(", "));
     let first = first.unwrap_or_else(|| "nothing".to_owned());
     match start {
         Some(TableStart::Headings(at)) if native_format::can_stream_rows(&head[at].cells) => {
             let by_position = head[at].cells.iter().zip(1..).filter_map(|(heading, nth)| {
-                let field = headings::column_flag_override(&format!("column {nth}"), stated)?;
+                let field = column_flag_override(&format!("column {nth}"), stated)?;
                 Some((heading.clone(), field.to_owned()))
             });
             let stated: Vec<_> = by_position.chain(stated.iter().cloned()).collect();
             let columns = native_format::NativeColumns::from_headings(&head[at].cells, &stated);
             let columns = columns.map_err(|reason| CliError::File(format!("{name}: {reason}")))?;
-            for row in head[..at]
-                .iter()
-                .filter(|row| headings::has_address_cell(&row.cells))
-            {
+            for row in head[..at].iter().filter(|row| has_address_cell(&row.cells)) {
                 each(
                     row.line,
                     ParsedRow::Skipped(SkipReason::OutsideTable.text().to_owned()),

@@ -15,8 +15,8 @@ use crate::facts::origin::SourceLine;
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
 use crate::guess::classify::ClassificationBasis;
-use crate::guess::headings::ColumnMeaning;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::field::ColumnMeaning;
 use crate::scanner::ScannedAddresses;
 use crate::text::address::{self, AddressItem, AddressSpan};
 

@@ -5,8 +5,8 @@ use super::table::ClassifiedTable;
 use super::{AddressEntry, ImportTables};
 use crate::facts::origin::{Authority, Naming, Origin};
 use crate::grid::TableSource;
-use crate::guess::headings::ColumnMeaning;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::field::ColumnMeaning;
 
 impl ImportTables {
     /// Of two rows with one address or one name, the first one counts. In a recovery, that must not be a sighting.

@@ -3,10 +3,12 @@
 use ipam_types::prefix::{Address, Prefix};
 
 use super::table::{ClassifiedTable, RowCells};
-use crate::guess::bounds::covers_whole_network;
 use crate::guess::classify::ClassificationBasis;
-use crate::guess::headings::{ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::RESERVED_RANGE_KEYWORDS;
 use crate::text::address::{self, AddressSpan};
+use crate::text::bounds::covers_whole_network;
+use crate::text::words::heading_has_any_word;
 
 impl ClassifiedTable {
     /// Whether a range in a column is all usable addresses of its row's network, and nothing says that they are in use.

@@ -7,13 +7,12 @@ use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
 use crate::guess::classify::{ClassificationBasis, ClassifiedColumn};
-use crate::guess::headings::{
-    ColumnMeaning, NETWORK_LOCATION_LABELS, known_heading_meaning, normalize_heading,
-    word_list_contains,
-};
-use crate::guess::status_words::{is_date_or_time, is_free_status, is_no, is_status_word, is_yes};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{NETWORK_LOCATION_LABELS, known_heading_meaning};
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::columns::parse_integer_cell;
+use crate::text::status_words::{is_date_or_time, is_free_status, is_no, is_status_word, is_yes};
+use crate::text::words::{normalize_heading, word_list_contains};
 
 /// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,9 +4,9 @@ use ipam_types::prefix::{Family, address_number, address_of_number};
 
 use super::cells::{AddressRole, RowAddressSpan};
 use super::table::{ClassifiedTable, RowCells};
-use crate::guess::headings::normalize_heading;
-use crate::guess::status_words::is_aws_id;
 use crate::text::address::AddressSpan;
+use crate::text::status_words::is_aws_id;
+use crate::text::words::normalize_heading;
 
 impl ClassifiedTable {
     /// The provider's addresses, if the row is a subnet of a cloud.

@@ -12,10 +12,10 @@ use crate::facts::intervals::AddressIntervalMap;
 use crate::facts::origin::SourceLine;
 use crate::grid::TableSource;
 use crate::guess::classify::ClassificationBasis;
-use crate::guess::headings::ColumnMeaning;
-use crate::guess::status_words::only_refers_to_address;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::field::ColumnMeaning;
 use crate::text::address::{self, AddressItem, AddressSpan};
+use crate::text::status_words::only_refers_to_address;
 
 /// Addresses of a column that are kept, to be looked up in the cluster.
 const EXAMPLE_ADDRESSES_MAX: usize = 50;

@@ -6,12 +6,11 @@ use ipam_types::prefix::Address;
 use super::cells::RowAddressSpan;
 use super::table::{ClassifiedTable, RowCells, RowFault};
 use crate::guess::classify::{ClassificationBasis, ClassifiedColumn};
-use crate::guess::headings::{
-    ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, heading_has_any_word, normalize_heading,
-    word_list_contains,
-};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::EXTRA_INTERFACE_KEYWORDS;
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::formula_escape::is_month;
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 impl ClassifiedTable {
     /// Fails if a cell in or beside a column of addresses was converted.

@@ -5,11 +5,12 @@ use ctl_core::clock;
 use super::table::{ClassifiedTable, RowCells};
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
-use crate::guess::headings::{ColumnMeaning, normalize_heading};
-use crate::guess::status_words::{
+use crate::mapping::field::ColumnMeaning;
+use crate::text::columns::parse_integer_cell;
+use crate::text::status_words::{
     is_aws_id, is_dhcp_conflict_status, is_free_status, is_unanswered_arp_status,
 };
-use crate::text::columns::parse_integer_cell;
+use crate::text::words::normalize_heading;
 
 /// A smaller number is not a Unix time, but a lease duration or a spreadsheet's date serial.
 const EXPIRY_UNIX_SECONDS_MIN: u64 = 100_000_000;

@@ -11,8 +11,9 @@ use super::table::{ClassifiedTable, RowCells};
 use super::{AddressEntry, ImportTables};
 use crate::facts::details::Details;
 use crate::grid::TableSource;
-use crate::guess::headings::{ColumnMeaning, heading_has_any_word, normalize_heading};
+use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::add_annotation;
+use crate::text::words::{heading_has_any_word, normalize_heading};
 
 /// The annotation that keeps a cell which is not the claim's DNS name.
 pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";

@@ -10,9 +10,9 @@ use crate::args::Task;
 use crate::facts::findings::Findings;
 use crate::facts::origin::Authority;
 use crate::grid::TableSource;
-use crate::guess::headings::{heading_has_any_word, normalize_heading, word_list_contains};
 use crate::inventory::pools::ImportPoolIndex;
 use crate::text::address::AddressSpan;
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 const DYNAMIC_WORDS: &str = "dhcp dynamic";
 const STATIC_WORDS: &str = "static fixed";

@@ -4,11 +4,13 @@ use ipam_types::prefix::Prefix;
 
 use super::cells::{AddressRole, RowAddressSpan};
 use super::table::{ClassifiedTable, RowCells, RowFault};
-use crate::guess::bounds::{covers_whole_network, is_first_or_last_host};
 use crate::guess::classify::ClassificationBasis;
-use crate::guess::headings::{self, ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_any_word};
-use crate::guess::status_words::only_refers_to_address;
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{RESERVED_RANGE_KEYWORDS, guess_heading_meaning};
 use crate::text::address::{self, AddressItem, AddressSpan};
+use crate::text::bounds::{covers_whole_network, is_first_or_last_host};
+use crate::text::status_words::only_refers_to_address;
+use crate::text::words::heading_has_any_word;
 
 /// Words in a comment that make an address the end of a range.
 const RANGE_BOUND_HINT_WORDS: &str =
@@ -56,7 +58,7 @@ impl ClassifiedTable {
                         && !covers_whole_network(span, it, |_| true)
                 })
                 && !only_refers_to_address(cell)
-                && headings::guess_heading_meaning(&format!("{} {cell}", column.heading))
+                && guess_heading_meaning(&format!("{} {cell}", column.heading))
                     != ColumnMeaning::Reference
             {
                 parts.push(RowAddressSpan::new(AddressRole::Reserved, span, index));
@@ -116,7 +118,7 @@ impl ClassifiedTable {
         });
         texts
             .filter(|(_, cell)| heading_has_any_word(cell, "dhcp pool range reserv"))
-            .map(|(_, cell)| headings::guess_heading_meaning(cell))
+            .map(|(_, cell)| guess_heading_meaning(cell))
             .find(|hint| matches!(hint, ColumnMeaning::First | ColumnMeaning::Last))
     }
 
@@ -128,8 +130,8 @@ impl ClassifiedTable {
             return None;
         };
 
-        let is_unknown = headings::guess_heading_meaning(&self.columns.columns[column].heading)
-            == ColumnMeaning::Other;
+        let is_unknown =
+            guess_heading_meaning(&self.columns.columns[column].heading) == ColumnMeaning::Other;
         let router = RowAddressSpan::new(AddressRole::Mentioned, AddressSpan::single(host), column);
         (is_unknown && is_first_or_last_host(host, network)).then_some(router)
     }

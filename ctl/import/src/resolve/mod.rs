@@ -45,13 +45,14 @@ use crate::facts::intervals::AddressIntervalMap;
 use crate::facts::origin::{Authority, SourceLine};
 use crate::grid::{ImportTable, TableSource};
 use crate::guess::classify::ClassifiedColumn;
-use crate::guess::headings::{
-    ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, column_flag_override, heading_has_any_word,
-};
+use crate::guess::headings::column_flag_override;
 use crate::inventory::pools::{ImportPoolIndex, PoolBlock};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::EXTRA_INTERFACE_KEYWORDS;
 use crate::read::formats::kea;
 use crate::read::parsed_row::ParsedRow;
 use crate::text::address::{self, AddressSpan};
+use crate::text::words::heading_has_any_word;
 
 /// Addresses of a row, with their role. There may be millions, so it is small.
 #[derive(Debug, Clone, Copy)]

@@ -12,10 +12,10 @@ use ipam_types::prefix::Prefix;
 use super::cells::AddressRole;
 use super::{AddressEntry, ImportTables};
 use crate::facts::findings::Findings;
-use crate::guess::headings::ColumnMeaning;
 use crate::inventory::pools::{
     ImportPoolIndex, PoolBlock, PoolFact, enclosing_blocks, is_host_address,
 };
+use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::{dashed_cidr, sanitize_name};
 
 /// A space and a block.

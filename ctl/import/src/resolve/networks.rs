@@ -10,8 +10,8 @@ use super::{AddressEntry, EntryDisposition, ImportTables, to_u32_index};
 use crate::facts::details::Details;
 use crate::facts::origin::{Authority, Origin};
 use crate::facts::{Fact, Network, Subject, Subnet};
-use crate::guess::headings::ColumnMeaning;
 use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
+use crate::mapping::field::ColumnMeaning;
 use crate::text::address;
 use crate::text::sanitize_names::{default_pool_name, sanitize_name};
 

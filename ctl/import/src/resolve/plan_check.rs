@@ -17,12 +17,13 @@ use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::args::Task;
 use crate::facts::findings::Findings;
 use crate::grid::TableSource;
-use crate::guess::bounds::covers_whole_network;
 use crate::guess::classify::ClassificationBasis;
-use crate::guess::headings::{ColumnMeaning, heading_has_any_word};
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
+use crate::mapping::field::ColumnMeaning;
 use crate::text::address::{self, AddressItem};
+use crate::text::bounds::covers_whole_network;
 use crate::text::sanitize_names::{has_foreign_letters, is_same_host};
+use crate::text::words::heading_has_any_word;
 
 /// The hosts that state each subnet, by space.
 type StatedSubnets<'a> = BTreeMap<(u32, Prefix), Vec<&'a AddressEntry>>;

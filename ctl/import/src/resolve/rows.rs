@@ -12,9 +12,9 @@ use crate::facts::details::Details;
 use crate::facts::skip_reason::SkipReason;
 use crate::facts::{Addresses, Fact, Host, Item, Matching, ReservedFor, Skip, Subject};
 use crate::grid::TableSource;
-use crate::guess::headings;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::read::parsed_row::ParsedRow;
+use crate::text::address::has_address_cell;
 
 impl ImportTables {
     /// The space whose pools [`Self::row_items`] needs.
@@ -58,8 +58,7 @@ impl ImportTables {
     /// Whether a row appears in the counts. A title that only mentions an address does not.
     fn is_row_counted(&self, row: usize) -> bool {
         let (table, row) = self.locate_row(to_u32_index(row));
-        table.grid.origin != TableSource::Title
-            || headings::has_address_cell(&table.grid.cells(row))
+        table.grid.origin != TableSource::Title || has_address_cell(&table.grid.cells(row))
     }
 
     fn entry_fact(&self, at: usize, pools: &ImportPoolIndex) -> Option<Fact> {

@@ -7,7 +7,7 @@ use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use super::host_labels::ORIGINAL_DNS_NAME_ANNOTATION;
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::facts::details::Details;
-use crate::guess::headings::ColumnMeaning;
+use crate::mapping::field::ColumnMeaning;
 use crate::text::address::AddressSpan;
 
 #[derive(Debug, Default)]

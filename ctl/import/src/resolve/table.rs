@@ -11,14 +11,15 @@ use ipam_types::prefix::Prefix;
 use crate::facts::details::Details;
 use crate::grid::{ImportTable, TableSource};
 use crate::guess::classify::{ClassificationBasis, ClassifiedColumns, parse_column_meaning};
-use crate::guess::headings::{self, ColumnMeaning, normalize_heading};
-use crate::guess::native_headings::has_native_headings;
-use crate::guess::status_words::is_empty_or_placeholder;
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::native_headings::has_native_headings;
 use crate::read::native_format;
 use crate::text::address::{self, AddressItem};
 use crate::text::columns::parse_integer_cell;
 use crate::text::formula_escape::unescape_formula;
 use crate::text::sanitize_names::sanitize_name;
+use crate::text::status_words::is_empty_or_placeholder;
+use crate::text::words::{heading_has_any_word, normalize_heading};
 
 /// The DHCP server goes on renewing them: a claim that ended with its lease would free an address in use.
 const LEASE_EXPIRY_NOTE: &str =
@@ -244,7 +245,7 @@ impl ClassifiedTable {
             && normalize_heading(&column.heading) == "address";
         self.is_lease_log()
             || (self.grid.origin == TableSource::Objects
-                && (is_address || headings::heading_has_any_word(list, "interface")))
+                && (is_address || heading_has_any_word(list, "interface")))
     }
 
     pub(super) fn is_hand_written(&self) -> bool {

@@ -7,7 +7,7 @@ use ipam_types::prefix::Address;
 
 use super::{LEASE_HEADINGS, for_each_line, invalid_line_error, non_comment_lines};
 use crate::grid::{ImportTable, TableSource, check_row_limit};
-use crate::guess::headings::known_heading_meaning;
+use crate::mapping::vocabulary::known_heading_meaning;
 use crate::text::address::is_mac;
 
 /// Lines of a dnsmasq file that are not leases.

@@ -10,8 +10,10 @@ use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value};
 
 use crate::grid::{ImportTable, TableSource, check_row_limit};
-use crate::guess::headings::{ColumnMeaning, guess_heading_meaning, heading_has_any_word};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::guess_heading_meaning;
 use crate::text::address::{self, AddressItem};
+use crate::text::words::heading_has_any_word;
 
 /// Words in keys whose values are about other networks.
 const OTHER_NETWORK_KEYWORDS: &str = "route routes rule rules peering peerings remote";

@@ -4,9 +4,13 @@
 use ipam_types::prefix::Address;
 
 use super::elements::TextStatement;
-use crate::guess::headings::{self, ColumnMeaning, EXTRA_INTERFACE_KEYWORDS, word_list_contains};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{
+    EXTRA_INTERFACE_KEYWORDS, guess_heading_meaning, known_heading_meaning,
+};
 use crate::scanner::AddressToken;
 use crate::text::address::{self, AddressItem, AddressSpan};
+use crate::text::words::{heading_has_any_word, word_list_contains};
 
 /// Words that give an address a role, besides the headings of gateways and servers.
 const OTHER_ROLE_KEYWORDS: &str =
@@ -238,8 +242,8 @@ impl RangeBoundKey {
             .split(|one: char| !one.is_alphabetic())
             .filter(|word| !word.is_empty())
         {
-            let known = headings::known_heading_meaning(word);
-            match known.unwrap_or_else(|| headings::guess_heading_meaning(word)) {
+            let known = known_heading_meaning(word);
+            match known.unwrap_or_else(|| guess_heading_meaning(word)) {
                 ColumnMeaning::First => is_first = Some(true),
                 ColumnMeaning::Last => is_first = Some(false),
                 _ if has_any_word(word, "low lower high upper") => {
@@ -251,7 +255,7 @@ impl RangeBoundKey {
         }
         Some(Self {
             is_start: is_first?,
-            is_certain: headings::heading_has_any_word(key, UNAMBIGUOUS_BOUND_KEYWORDS),
+            is_certain: heading_has_any_word(key, UNAMBIGUOUS_BOUND_KEYWORDS),
             stem,
         })
     }
@@ -317,7 +321,7 @@ fn address_role_for_keyword(word: &str, follows_address: bool) -> KeywordRole {
     if word_list_contains("brd Bcast", word) || word.to_lowercase().contains("broadcast") {
         return KeywordRole::Broadcast;
     }
-    match headings::guess_heading_meaning(word) {
+    match guess_heading_meaning(word) {
         ColumnMeaning::Gateway | ColumnMeaning::Reference => KeywordRole::Other,
         _ if word_list_contains(OTHER_ROLE_KEYWORDS, word) => KeywordRole::Other,
         _ if follows_address && has_any_word(word, EXTRA_INTERFACE_KEYWORDS) => KeywordRole::Other,

@@ -8,6 +8,7 @@ use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Family, Prefix, address_number, blocks_of};
 
 use super::columns::parse_integer_cell;
+use super::formula_escape::unescape_formula;
 
 /// Separators between the first and the last address of a range.
 const RANGE_SEPARATORS: &[&str] = &[
@@ -571,6 +572,12 @@ fn may_hide_more_addresses(rest: &str) -> bool {
         .any(is_number)
         || parts.iter().skip(1).any(|after| after.starts_with('-'))
         || !between.unwrap_or_default().iter().all(divides)
+}
+
+/// Whether any cell consists of addresses.
+pub(crate) fn has_address_cell(cells: &[impl AsRef<str>]) -> bool {
+    let mut cells = cells.iter();
+    cells.any(|cell| scan_for_addresses(unescape_formula(cell.as_ref())).has_only_addresses())
 }
 
 #[cfg(test)]

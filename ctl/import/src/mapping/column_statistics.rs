@@ -4,10 +4,12 @@ use std::collections::{BTreeSet, HashSet};
 
 use ipam_types::prefix::address_number;
 
-use super::status_words::{is_empty_or_placeholder, is_free_status, is_no, is_status_word, is_yes};
 use crate::grid::ImportTable;
 use crate::text::address::{self, AddressItem};
 use crate::text::formula_escape::unescape_formula;
+use crate::text::status_words::{
+    is_empty_or_placeholder, is_free_status, is_no, is_status_word, is_yes,
+};
 
 /// The number of cells per column that are sampled.
 const COLUMN_SAMPLE_CELLS: usize = 2_000;

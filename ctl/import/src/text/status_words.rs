@@ -1,6 +1,6 @@
 //! Recognizes status words in cells, such as "free" or "reserved", which show whether an address is in use.
 
-use super::headings::{normalize_heading, word_list_contains};
+use super::words::{normalize_heading, word_list_contains};
 use crate::text::address;
 
 /// Words that say that nobody has an address, without case and spaces.

@@ -1,10 +1,11 @@
 //! Recognizes the headings of ipamd's own format.
 
-use super::headings::{known_heading_meaning, match_native_column, normalize_heading};
+use super::vocabulary::known_heading_meaning;
 use crate::text::columns::{
     ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, EXPORT_STAMP, EXPORTED_FROM, POOL_COLUMNS,
     SERVER_ASSIGNED_COLUMNS, SERVER_COUNTED_COLUMNS,
 };
+use crate::text::words::normalize_heading;
 
 /// Columns that count only in an export. In other tables they have a person, a date or a system.
 pub(crate) const EXPORT_ONLY_COLUMNS: [&str; 5] =
@@ -60,4 +61,13 @@ pub(crate) fn has_export_headings(headings: &[String]) -> bool {
             .any(|heading| normalize_heading(heading) == wanted)
     };
     (has("cidrs") && has("phase")) || (has("cidr") && has("generation") && has("allocatedat"))
+}
+
+/// A column of ipamd's own exports by its heading, however it is spelled.
+pub(crate) fn match_native_column(heading: &str, fields: &[&'static str]) -> Option<&'static str> {
+    let heading = normalize_heading(heading);
+    fields
+        .iter()
+        .copied()
+        .find(|field| normalize_heading(field) == heading)
 }

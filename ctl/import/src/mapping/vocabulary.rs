@@ -1,0 +1,167 @@
+//! The usual meanings of headings. Besides ipamd's own, it has common English and German ones, and those of these systems:
+//!
+//! | | headings |
+//! |---|---|
+//! | `NetBox` | Prefix, IP Address, VRF, Status, Role, DNS Name, Description, VLAN, Site (`ipam/tables/ip.py`) |
+//! | phpIPAM | ip address, ip state, hostname, description, mac, owner, device, port, note, location (`export-subnet.php`) |
+//! | Infoblox | a row `HEADER-…` for each kind of object: ADDRESS*, NETMASK*, FQDN*, ADDRESSES, comment |
+//! | Kea | address, hwaddr, client_id, valid_lifetime, expire, hostname, state (`csv_lease_file4.cc`) |
+//! | Windows DHCP | IPAddress, ScopeId, ClientId, HostName, AddressState, Description (`Get-DhcpServerv4Lease`) |
+
+use super::field::ColumnMeaning;
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
+
+/// Headings without case, accents, spaces and marks, with what they mean.
+const KNOWN_HEADINGS: &[(&str, ColumnMeaning)] = &[
+    (
+        "cidr ip ipaddress ipaddr ipaddresses address addresses ipv4 ipv6 ipv4address ipv6address hostaddress clientipaddress ipadresse adresse",
+        ColumnMeaning::Address,
+    ),
+    (
+        "startaddress startip startipaddress firstaddress firstip firstipaddress ipfrom fromip ipvon vonip",
+        ColumnMeaning::First,
+    ),
+    (
+        "endaddress endip endipaddress lastaddress lastip lastipaddress ipto toip ipbis bisip",
+        ColumnMeaning::Last,
+    ),
+    (
+        "subnet network prefix networkaddress subnetaddress netz netzwerk subnetz netzadresse netzwerkadresse adressereseau scopeid",
+        ColumnMeaning::Network,
+    ),
+    (
+        "mask netmask subnetmask prefixlength prefixlen masklength bits maske netzmaske subnetzmaske",
+        ColumnMeaning::Mask,
+    ),
+    (
+        "name hostname host dnsname fqdn dns computername devicename machinename systemname servername nodename vmname rechnername geratename geraetename bezeichnung",
+        ColumnMeaning::Name,
+    ),
+    (
+        "description comment comments note notes remark remarks purpose usage beschreibung bemerkung bemerkungen anmerkung anmerkungen kommentar notiz notizen zweck verwendung verwendungszweck",
+        ColumnMeaning::Description,
+    ),
+    (
+        "owner contact responsible user assignedto usedby besitzer eigentumer eigentuemer verantwortlich verantwortlicher ansprechpartner benutzer nutzer",
+        ColumnMeaning::Owner,
+    ),
+    (
+        "state status ipstate addressstate bindingstate zustand",
+        ColumnMeaning::State,
+    ),
+    ("vrf networkview space routingdomain", ColumnMeaning::Space),
+    (
+        "gateway defaultgateway router eagateway",
+        ColumnMeaning::Gateway,
+    ),
+    ("expire", ColumnMeaning::Expires),
+    (
+        "leaseexpirytime leaseexpires leaseend",
+        ColumnMeaning::ExpiresText,
+    ),
+    (
+        "id pk children utilization depth subnetid fqdnfwd fqdnrev validlifetime assigned usercontext poolid leasetype preflifetime iaid hwtype hwaddrsource",
+        ColumnMeaning::Ignored,
+    ),
+];
+
+/// Words that say what a column is for, if its heading is not known and its cells are addresses. The first match counts.
+const HEADING_HINT_WORDS: &[(&str, ColumnMeaning)] = &[
+    ("gateway", ColumnMeaning::Gateway),
+    (
+        "dns nameserver nameservers domainnameservers resolver ntp wins syslog tftp nextserver dhcpserver dhcpmembers relay helper nexthop broadcast diffusion wildcard usable useable utilisable utilizable assignable available free",
+        ColumnMeaning::Reference,
+    ),
+    (
+        "start begin first from min von anfang erste debut inicio inicial primer primera primeiro premier premiere",
+        ColumnMeaning::First,
+    ),
+    (
+        "end stop last to max bis ende endadresse endrange letzte fin final ultimo ultima dernier derniere",
+        ColumnMeaning::Last,
+    ),
+    (
+        "gw router routers passerelle puerta шлюз 网关",
+        ColumnMeaning::Gateway,
+    ),
+    (RESERVED_RANGE_KEYWORDS, ColumnMeaning::Reserved),
+];
+
+/// Words that mark a range as reserved.
+pub(crate) const RESERVED_RANGE_KEYWORDS: &str = "dhcp pool scope dynamic reserv exclu";
+
+/// Words for a further address of a host, which is not the end of a range.
+pub(crate) const EXTRA_INTERFACE_KEYWORDS: &str =
+    "ilo idrac drac bmc ipmi oob vip mgmt management secondary";
+
+/// Headings of a column of last octets, besides those of addresses.
+pub(crate) const LAST_OCTET_HEADINGS: &str = "host hostno hostnr hostnum hostnumber hostid hostpart hostip octet lastoctet 4thoctet oktett letztesoktett";
+
+/// Headings that become labels of the same name.
+const LABEL_HEADINGS: &str = "vlan mac duid site role location device port interface tenant rack building room floor department environment type";
+
+/// The labels that describe a network's location rather than the holder of an address.
+pub(crate) const NETWORK_LOCATION_LABELS: &str = "vlan site location building floor";
+
+/// Synonyms of label headings.
+const LABEL_SYNONYMS: &[(&str, &str)] = &[
+    (
+        "hwaddr macaddress clientid hardwareaddress macadresse hardwareadresse",
+        "mac",
+    ),
+    ("gerat geraet", "device"),
+    ("standort", "location"),
+    ("gebaude gebaeude", "building"),
+    ("etage stockwerk", "floor"),
+    ("raum", "room"),
+    ("schrank", "rack"),
+    ("abteilung", "department"),
+    ("rolle", "role"),
+    ("umgebung", "environment"),
+    ("schnittstelle", "interface"),
+    ("typ", "type"),
+];
+
+/// What a heading means; `None` for one that is not known.
+pub(crate) fn known_heading_meaning(heading: &str) -> Option<ColumnMeaning> {
+    single_heading_meaning(heading).or_else(|| {
+        // Alternatives, as in `Device/Host` or `Notes (purpose)`.
+        let parts = heading.split(['/', '(', '&']).map(single_heading_meaning);
+        let parts = parts.map(|it| it.filter(ColumnMeaning::is_free_text));
+        let parts: Vec<ColumnMeaning> = parts.collect::<Option<_>>()?;
+        parts
+            .into_iter()
+            .min_by_key(|it| *it != ColumnMeaning::Name)
+    })
+}
+
+fn single_heading_meaning(heading: &str) -> Option<ColumnMeaning> {
+    let plain = normalize_heading(heading);
+    let usual = KNOWN_HEADINGS
+        .iter()
+        .find(|(headings, _)| word_list_contains(headings, &plain));
+    if let Some((_, meaning)) = usual {
+        return Some(meaning.clone());
+    }
+    if let Some((_, label)) = LABEL_SYNONYMS
+        .iter()
+        .find(|(headings, _)| word_list_contains(headings, &plain))
+    {
+        return Some(ColumnMeaning::Label((*label).to_owned()));
+    }
+    let mut endings = ["id", "number", "nummer", "nr", "no"].iter();
+    let vlan = endings.find_map(|ending| plain.strip_suffix(ending));
+    [Some(plain.as_str()), vlan]
+        .into_iter()
+        .flatten()
+        .find(|label| word_list_contains(LABEL_HEADINGS, label))
+        .map(|label| ColumnMeaning::Label(label.to_owned()))
+}
+
+/// What a heading that is not known suggests about a column of addresses.
+pub(crate) fn guess_heading_meaning(heading: &str) -> ColumnMeaning {
+    let found = HEADING_HINT_WORDS
+        .iter()
+        .find(|(words, _)| heading_has_any_word(heading, words));
+    found.map_or(ColumnMeaning::Other, |(_, meaning)| meaning.clone())
+}

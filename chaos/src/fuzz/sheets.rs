@@ -16,11 +16,22 @@ pub(super) fn fuzz_sheet(input: &[u8]) -> bool {
     let Some(files) = InputFiles::write(zipped(input).as_deref().unwrap_or(input)) else {
         return false;
     };
+    let path = files.path("main");
+    if let Ok(mapping) = std::fs::read_to_string(files.path("part")) {
+        return OfflinePlan::with_mapping(&path, Some(&mapping)).is_ok();
+    }
     let Some(plan) = checked_plan(&files) else {
         return false;
     };
     let is_taken = plan != OfflinePlan::default();
-    assert_eq!(checked_plan(&files), Some(plan), "the plan is repeatable");
+    let (again, mapping) = OfflinePlan::with_mapping(&path, None).expect("it was read before");
+    assert_eq!(again, plan, "the plan is repeatable");
+    let mapped = OfflinePlan::with_mapping(&path, Some(&mapping));
+    assert_eq!(
+        mapped.map(|(it, _)| it).map_err(|it| it.to_string()),
+        Ok(plan),
+        "the plan is the same with {mapping}"
+    );
     is_taken
 }
 

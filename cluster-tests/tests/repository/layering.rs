@@ -83,11 +83,18 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("apply", &["scanner"]),
             ("grid", IMPORT_CLUSTER_LAYERS),
             ("mapping", IMPORT_CLUSTER_LAYERS),
-("guess", IMPORT_CLUSTER_LAYERS),
+            ("guess", IMPORT_CLUSTER_LAYERS),
             ("read", IMPORT_CLUSTER_LAYERS),
             (
                 "resolve",
-                &["inventory::loader", "inventory::support", "plan", "apply"],
+                // With a mapping, nothing is guessed.
+                &[
+                    "guess",
+                    "inventory::loader",
+                    "inventory::support",
+                    "plan",
+                    "apply",
+                ],
             ),
             ("commands", &[]),
         ],

@@ -67,7 +67,13 @@ pub struct Import {
     /// Routing domain in which to find the pool
     #[arg(long, value_parser = name, default_value = "default", conflicts_with = "pool", value_name = "SPACE")]
     pub space: Name,
-    /// Meaning of a column; may be repeated. FIELD is cidr, network, mask, first or last (of a range), reserved, gateway, name, owner, description, state, space, label:KEY or ignore
+    /// Read the tables as this mapping says, instead of guessing their layout
+    #[arg(long, conflicts_with_all = ["from", "columns", "sheets"], value_name = "FILE")]
+    pub mapping: Option<PathBuf>,
+    /// Write the guessed mapping to this new file, for editing; implies --dry-run
+    #[arg(long, conflicts_with_all = ["from", "mapping"], value_name = "FILE")]
+    pub write_mapping: Option<PathBuf>,
+    /// Meaning of a column; may be repeated. FIELD is cidr, network, parent, mask, gateway, dhcp-range, reserved, name, dns-name, mac, owner, description, state, space, label:KEY, ignore, or another field of a mapping
     #[arg(long = "column", value_parser = pair, value_name = "HEADING=FIELD")]
     pub columns: Vec<(String, String)>,
     /// Read only this sheet of a workbook; may be repeated [default: every sheet with addresses]
@@ -105,6 +111,9 @@ pub struct Compare {
     /// Routing domain of the addresses
     #[arg(long, value_parser = name, default_value = "default", value_name = "SPACE")]
     pub space: Name,
+    /// Read the tables as this mapping says, instead of guessing their layout
+    #[arg(long, conflicts_with_all = ["from", "columns", "sheets"], value_name = "FILE")]
+    pub mapping: Option<PathBuf>,
     /// Meaning of a column, as in import; may be repeated
     #[arg(long = "column", value_parser = pair, value_name = "HEADING=FIELD")]
     pub columns: Vec<(String, String)>,
@@ -131,6 +140,8 @@ impl Compare {
             node: None,
             pool: None,
             space: self.space.clone(),
+            mapping: self.mapping.clone(),
+            write_mapping: None,
             columns: self.columns.clone(),
             sheets: self.sheets.clone(),
             origins: Vec::new(),

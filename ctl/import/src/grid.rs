@@ -49,7 +49,7 @@ impl InputRow {
 pub(crate) enum TableSource {
     /// Maintained by hand, so it may list unused addresses.
     Sheet,
-    /// The rows above the headings that mention an address.
+    /// The rows outside the tables that mention an address.
     Title,
     /// The rows of one kind of object in an Infoblox export, such as `network`.
     Infoblox(String),
@@ -61,6 +61,8 @@ pub(crate) enum TableSource {
     FreeText,
     /// Text that a reader leaves out on purpose, such as routes.
     Ignored,
+    /// The cells that the user's mapping leaves out.
+    Unmapped,
 }
 
 /// An address or range of any text.
@@ -102,6 +104,38 @@ impl ImportTable {
             text: String::new(),
             rows: Vec::new(),
         }
+    }
+
+    /// An empty table from the same place.
+    pub(crate) fn with_headings(&self, headings: &[impl AsRef<str>]) -> Self {
+        Self {
+            input: self.input,
+            first_column: self.first_column,
+            ..Self::new(&self.file, self.origin.clone(), headings)
+        }
+    }
+
+    /// Whether both are parts of one list, under the same headings.
+    pub(crate) fn has_layout_of(&self, other: &Self) -> bool {
+        [self, other]
+            .iter()
+            .all(|it| it.origin == TableSource::Sheet)
+            && (&self.file, self.first_column, &self.headings)
+                == (&other.file, other.first_column, &other.headings)
+            && self.headings.iter().any(|it| !it.is_empty())
+    }
+
+    pub(crate) fn has_kea_headings(&self) -> bool {
+        self.has_heading_with("validlifetime")
+    }
+
+    pub(crate) fn line(&self, row: usize) -> u64 {
+        self.rows[row].0
+    }
+
+    /// The first row in or below a line.
+    pub(crate) fn index_of_line(&self, line: u64) -> usize {
+        self.rows.partition_point(|(own, _)| *own < line)
     }
 
     pub(crate) fn push(&mut self, line: u64, cells: &[impl AsRef<str>]) {

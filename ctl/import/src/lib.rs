@@ -3,11 +3,11 @@
 //! ```text
 //! exact formats -> read ------------------------------> facts -> plan -> apply
 //! sheets        -> read -> grid + mapping -> resolve ---^
-//!                            guess ---^
+//!              guess, or the user ---^
 //! ```
 //!
 //! - `read` knows the formats. Exports, Terraform states and servers' files yield facts, and all others a `grid` of cells.
-//! - `guess` proposes the mapping: where a grid's tables are, and what their columns mean.
+//! - A `mapping` says where a grid's tables are, and what their columns mean. `guess` only proposes one.
 //! - `resolve` turns the cells into facts. An address that the independent `scanner` found, and that no row has, stops it.
 //! - `facts` are networks, hosts, ranges and reservations, each with its line and its authority.
 //! - `plan` decides from the facts and the cluster's `inventory`. It knows no format, and does no I/O.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ipam_types::prefix::{Address, Prefix};
 
-use crate::text::address::{AddressItem, AddressSpan, announces_move};
+use crate::text::address::{AddressItem, AddressSpan, announces_move, follows_placeholder};
 
 /// An item, and its bytes in a line.
 #[derive(Debug, Clone, Copy)]
@@ -166,7 +166,9 @@ fn scan_address(line: &str, start: usize) -> Option<(Address, usize)> {
         && run.contains(|one: char| one.is_ascii_digit())
         && (run.contains("::") || run.split(':').any(|group| group.len() > 2))
         && !rest.get(run.len()).is_some_and(u8::is_ascii_alphanumeric);
-    if let (true, Ok(address)) = (is_ipv6, run.parse::<Ipv6Addr>()) {
+    if let (true, Ok(address)) = (is_ipv6, run.parse::<Ipv6Addr>())
+        && !follows_placeholder(&line[..start], address)
+    {
         return Some((address.into(), start + run.len()));
     }
     let (mut octets, mut end) = ([0; 4], start);

@@ -115,7 +115,7 @@ pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
         Command::Apply(apply) => apply::run_apply_command(&context, &apply).await,
         Command::Plan(manifests) => apply::run_plan_command(&context, &manifests).await,
         Command::Export(export) => ctl_import::export(&context, &export).await,
-        Command::Import(import) => Box::pin(ctl_import::import(&context, &import)).await,
+        Command::Import(import) => Box::pin(ctl_import::import(&context, import)).await,
         Command::Compare(asked) => ctl_import::compare(&context, &asked).await,
         Command::Publish(asked) => ctl_publish::run(&context, &asked.config, asked.mode()).await,
         Command::Cluster(command) => {

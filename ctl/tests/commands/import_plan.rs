@@ -110,13 +110,15 @@ async fn first_and_last_usable_addresses_leave_their_pools_empty() {
             })
         });
         let (outcome, _) = dry_run(&[], &format!("{headings}\n{}", rows.join("\n")), "").await;
+        let mut pools = Vec::from_iter(headings.starts_with("Supernet").then_some("10.2.0.0/16"));
+        pools.extend(["10.2.3.0/29", "10.2.3.8/29"]);
         assert_eq!(
             (
                 outcome.code,
                 imported_blocks(&outcome, "pool"),
                 imported_blocks(&outcome, "claim")
             ),
-            (0, vec!["10.2.3.0/29", "10.2.3.8/29"], vec![]),
+            (0, pools, vec![]),
             "{headings}\n{}",
             outcome.stderr
         );
@@ -295,10 +297,6 @@ async fn host_that_would_get_the_name_or_mac_of_its_neighbor_stops_the_import() 
             "Host,IP,Address,MAC,Hardware Address\na,10.2.3.5,10.2.4.5,02:00:00:00:00:01,02:00:00:00:00:02",
             "10.2.4.5 would get the MAC address 02:00:00:00:00:01, not 02:00:00:00:00:02",
         ),
-        (
-            "10.2.3.0/24,,,10.2.4.0/24,\nHost #,Name,,Host #,Name\n5,a,,6,b",
-            "line 1: the last octets below it are of several networks",
-        ),
     ] {
         assert_stops(TWO_POOLS, text, "", message).await;
     }
@@ -342,7 +340,7 @@ async fn mistake_in_many_rows_is_one_error_with_a_count_and_a_command() {
         (
             "10.9.0.N,hN,",
             4,
-            "'ipamctl pool create net-10.9.0.0-24 --cidr 10.9.0.0/24'",
+            "'ipamctl pool create net-10.9.0.0-24 --cidr 10.9.0.0/24 --usable-only'",
             "49 more rows refused like f, line 2",
         ),
     ] {

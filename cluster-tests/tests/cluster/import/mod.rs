@@ -2,6 +2,7 @@
 
 mod cases;
 mod formats;
+mod mapping;
 mod random;
 mod released;
 mod servers;

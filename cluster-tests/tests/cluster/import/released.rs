@@ -15,9 +15,21 @@ use super::{ImportTestNode, sample_files_directory};
 
 /// The names of the sample files whose results differ on purpose. Each must differ in at least one tenant.
 const CHANGED_FILES: &[&str] = &[
+    "dhcp-range.csv",
     "dnsmasq-lan.conf",
     "export-dhcpserver.xml",
+    "infoblox-host-mac.csv",
+    "last-octets.md",
+    "markdown-quote.md",
+    "mistyped-network.csv",
+    "mistyped-wan.csv",
+    "parent-column.csv",
+    "placeholder.md",
+    "plan.ods",
+    "plan.xls",
+    "plan.xlsx",
     "router-in-range-kea.json",
+    "titled-tables.csv",
 ];
 
 /// The pools of each tenant before the import. A list of hosts has no effect without a pool.

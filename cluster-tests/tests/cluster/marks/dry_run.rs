@@ -158,3 +158,20 @@ fn random_files(case: u8) -> Vec<(&'static str, String)> {
         ),
     ]
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_read_a_sheet_as_its_mapping_says() -> Result<()> {
+    let (_lost, mut terminal) = start(&[LAN, BACKUP]).await?;
+    let _restored = restore(&mut terminal).await?;
+    terminal.write("hosts.csv", "till,9\n")?;
+    terminal.write("m.toml", "[[table]]\nrows = '1-'\nnetwork = '10.3.0.x'\ncolumn.1.field = 'name'\ncolumn.2.field = 'cidr'")?;
+    assert_eq!(recover_twice(&terminal, "hosts.csv")?, 1);
+    assert_eq!(recover_twice(&terminal, "hosts.csv --mapping m.toml")?, 0);
+    assert!(
+        terminal
+            .run("t", "claim show till")?
+            .stdout
+            .contains("10.3.0.9")
+    );
+    Ok(())
+}

@@ -3,19 +3,22 @@
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::progress::Progress;
-use ipam_types::name::Name;
 
 use super::input::{Input, Rows};
 use crate::apply::import::run::ImportRun;
 use crate::args::{Import, Task};
+use crate::facts::origin::SourceLine;
 use crate::facts::servers::ServerFacts;
-use crate::facts::{Item, Subject};
+use crate::facts::{Addresses, Item, Subject};
 use crate::inventory::loader::Loader;
 use crate::plan::options::PlanOptions;
 use crate::read::files::ImportInputs;
 
 /// Imports the files, and prints the counts.
-pub async fn run(context: &Context, import: &Import) -> Result<(), CliError> {
+pub async fn run(context: &Context, mut import: Import) -> Result<(), CliError> {
+    import.dry_run.dry_run |= import.write_mapping.is_some();
+    let import = &import;
+
     let (options, mut loader) = (
         PlanOptions::of(import, context.tenant()?),
         Loader::new(context, import),
@@ -25,6 +28,7 @@ pub async fn run(context: &Context, import: &Import) -> Result<(), CliError> {
         mut head,
         servers,
         rows,
+        planned,
         progress,
         ..
     } = Input::resolve(context, import, Task::Import, files, &mut loader).await?;
@@ -40,8 +44,10 @@ pub async fn run(context: &Context, import: &Import) -> Result<(), CliError> {
         let reason = "--grace applies to the networks of the files, and they have none; use 'ipamctl pool edit --grace'";
         return Err(CliError::Usage(reason.to_owned()));
     }
+    let ranges = rows.tables.dhcp_ranges(&planned);
+    drop(planned);
     let mut run = ImportRun::new(context, import, &options, loader, &progress)?;
-    let outcome = apply_all(&mut run, head, servers, rows, &import.space, &progress).await;
+    let outcome = apply_all(&mut run, head, servers, ranges, rows, import, &progress).await;
     run.finish(outcome).await
 }
 
@@ -49,10 +55,12 @@ async fn apply_all(
     run: &mut ImportRun<'_>,
     head: Vec<Item>,
     servers: ServerFacts,
+    ranges: Vec<(SourceLine, Addresses)>,
     mut rows: Rows,
-    space: &Name,
+    import: &Import,
     progress: &Progress,
 ) -> Result<(), CliError> {
+    let space = &import.space;
     for remark in &servers.remarks {
         progress.note(remark);
     }
@@ -71,6 +79,15 @@ async fn apply_all(
         }
     };
     run.apply_networks().await?;
+    for (source, range) in &ranges {
+        if run.add_dhcp_range(source.clone(), range).await? {
+            rows.tables.mark_dhcp_range_added(range);
+        }
+    }
+    if !ranges.is_empty() && !import.dry_run.dry_run {
+        run.loader.invalidate();
+        run.loader.load_forced_pool().await?;
+    }
     for row in (0..table_rows).take_while(|_| read.is_ok()) {
         let pools = run.loader.load(rows.tables.row_space(row)).await?;
         for item in rows.of_table_row(row, pools, progress) {

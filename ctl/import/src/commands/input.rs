@@ -8,7 +8,7 @@ use ipam_types::command::Range;
 use ipam_types::name::Name;
 
 use super::slices::SlicePlacer;
-use super::tables::{TableCheck, resolve_tables};
+use super::tables::{TableCheck, resolve_tables, save_mapping};
 use crate::args::{Import, Task};
 use crate::facts::origin::SourceLine;
 use crate::facts::servers::ServerFacts;
@@ -55,8 +55,16 @@ impl Input {
         files: ImportInputs,
         loader: &mut Loader<'a>,
     ) -> Result<Self, CliError> {
-        let (tenant, mut servers) = (context.tenant()?, files.tables.servers);
-        let tables = ImportTables::new(files.tables.grids, &import.columns, &import.space, task)?;
+        let (tenant, mut servers) = (context.tenant()?, files.servers);
+        let tables = ImportTables::new(
+            files.tables.tables,
+            files.tables.left_out,
+            &import.space,
+            task,
+        )?;
+        for note in &files.tables.notes {
+            files.progress.note(note);
+        }
         let count = tables.row_count() + servers.subnets.len();
         let mut rows = Rows {
             tenant: tenant.clone(),
@@ -86,8 +94,10 @@ impl Input {
             loader.load_forced_pool().await?;
         }
         let (mut planned, mut held_mentions) = (ImportPoolIndex::default(), Vec::new());
-        let scanned = &files.tables.scanned;
-        if rows.tables.row_count() > 0 || scanned.iter().any(|it| !it.found.is_empty()) {
+        let scanned = &files.scanned;
+        let has_cells =
+            !rows.tables.spaces().is_empty() || scanned.iter().any(|it| !it.found.is_empty());
+        if has_cells {
             for space in rows.tables.spaces() {
                 loader.load(space).await?;
             }
@@ -95,6 +105,10 @@ impl Input {
                 loader.load_for(fact).await?;
             }
             loader.load_forced_pool().await?;
+            if let Some(pool) = &import.pool {
+                rows.tables
+                    .complete_octets_from_pool(&pool.name, &loader.pools);
+            }
             planned = resolve_tables(
                 &mut rows.tables,
                 &mut head,
@@ -102,6 +116,12 @@ impl Input {
                 loader.pools.clone(),
                 &import.space,
             );
+        }
+        if let Some(path) = &import.write_mapping {
+            save_mapping(path, &mut rows.tables, &files.tables.stops, &files.progress)
+                .inspect_err(|_| files.progress.end())?;
+        }
+        if has_cells {
             let check = TableCheck {
                 import,
                 task,

@@ -34,9 +34,12 @@ const UNLISTED_SHOWN_MAX: usize = 20;
 
 /// Makes a restored tenant agree with what the files show in use, and opens the pools that they cover.
 pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Result<(), CliError> {
-    if import.update || import.report.is_some() || import.grace.is_some() {
-        let reason =
-            "--grace, --update and --report are flags of import; '-o json' prints the differences";
+    if import.update
+        || import.report.is_some()
+        || import.grace.is_some()
+        || import.write_mapping.is_some()
+    {
+        let reason = "--write-mapping, --grace, --update and --report are flags of import; '-o json' prints the differences";
         return Err(CliError::Usage(reason.to_owned()));
     }
     // A node that lags would show a state from before an earlier run.
@@ -121,6 +124,11 @@ async fn read_all_facts(
     items.extend(
         (0..rows.tables.row_count()).flat_map(|row| rows.of_table_row(row, &planned, &progress)),
     );
+    for (source, range) in rows.tables.dhcp_ranges(&planned) {
+        if !planned.overlaps_dhcp_range(&range.space, range.span) {
+            items.push(Item::Note(format!("warning: {}: the backup lacks the DHCP range {}, which is recorded as claims; a later import of the file says how to convert them", source.at(), range.span)));
+        }
+    }
     items.extend(held_mentions.into_iter().map(Item::Fact));
     let mut support = ExportSupport::new(&context.client, context.tenant()?, &progress);
     for item in &mut items {

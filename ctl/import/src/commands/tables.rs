@@ -1,5 +1,7 @@
 //! Resolves the tables among the pools that their networks will get, and checks the result against the cluster.
 
+use std::path::Path;
+
 use api::views::Allocation;
 use ctl_core::failure::CliError;
 use ctl_core::progress::Progress;
@@ -15,7 +17,8 @@ use crate::inventory::loader::Loader;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::plan::layout::with_networks;
 use crate::read::open::FROM_TEXT_HINT;
-use crate::read::text_file::has_extension;
+use crate::read::options::WRITE_MAPPING_HINT;
+use crate::read::options::has_extension;
 use crate::resolve::ImportTables;
 use crate::resolve::coverage::AddressesLeftFree;
 use crate::scanner::ScannedAddresses;
@@ -41,6 +44,41 @@ pub(super) fn resolve_tables(
     tables.resolve_addresses(&pools);
     head.extend(networks.into_iter().map(Item::Fact));
     pools
+}
+
+/// Writes the guessed mapping, and then fails with the first of the `stops` that have waited for it.
+pub(super) fn save_mapping(
+    path: &Path,
+    tables: &mut ImportTables,
+    stops: &[String],
+    progress: &Progress,
+) -> Result<(), CliError> {
+    let name = path.display().to_string();
+    let text = tables.written_mapping(&name);
+    if name == "-" {
+        return Err(CliError::Usage(
+            "--write-mapping needs the name of a file".to_owned(),
+        ));
+    }
+    // It may be an edited mapping, or one of the sheets.
+    if path.is_file() && !std::fs::read(path).is_ok_and(|it| it.is_empty() || it == text.as_bytes())
+    {
+        return Err(CliError::File(format!(
+            "{name} exists; delete it, or choose another name"
+        )));
+    }
+    std::fs::write(path, text).map_err(|source| CliError::Local {
+        what: format!("cannot write {name}"),
+        source,
+    })?;
+    progress.note(&format!(
+        "wrote {name}; this is a dry run, and '--mapping {name}' imports with it"
+    ));
+    stops.first().map_or(Ok(()), |reason| {
+        Err(CliError::File(format!(
+            "{reason}\nhint: set its rows and fields in {name}"
+        )))
+    })
 }
 
 pub(super) struct TableCheck<'a> {
@@ -109,11 +147,15 @@ impl TableCheck<'_> {
             self.forget_blocked_subnets(head).await?;
         }
         if only_reads {
-            self.tables.notes = self.tables.column_remarks();
+            self.tables.notes.clear();
         } else {
+            self.tables
+                .notes
+                .extend(self.tables.table_network_remarks(self.pools));
             stops.extend(self.tables.check_plan(self.pools));
             head.extend(account.summary.into_iter().map(Item::Note));
         }
+        self.tables.notes.splice(..0, self.tables.column_remarks());
         if !stops.is_empty() {
             self.print_stops(&stops);
             return Err(CliError::File(reason.to_owned()));
@@ -129,12 +171,18 @@ impl TableCheck<'_> {
         for stop in stops {
             self.progress.note(&format!("error: {stop}"));
         }
-        let are_sheets = self
-            .import
-            .files
-            .iter()
-            .all(|file| has_extension(file, &["csv", "tsv", "xlsx", "xlsb", "xls", "ods"]));
-        if self.import.from.is_none() && !self.tables.has_free_text_table() && !are_sheets {
+        if self.tables.has_guessed_table() {
+            self.progress.note(WRITE_MAPPING_HINT);
+        }
+        let are_sheets =
+            self.import.files.iter().all(|file| {
+                has_extension(file, &["csv", "tsv", "md", "xlsx", "xlsb", "xls", "ods"])
+            });
+        if self.import.from.is_none()
+            && self.import.mapping.is_none()
+            && !self.tables.has_free_text_table()
+            && !are_sheets
+        {
             self.progress.note(FROM_TEXT_HINT);
         }
     }

@@ -11,6 +11,8 @@ pub(crate) enum SkipReason {
     NetworkInText,
     /// `--column` says that its column has no addresses.
     IgnoredByFlag,
+    /// The mapping leaves out its table, row or column.
+    Unmapped,
     /// A reader leaves out that part of its file.
     LeftOut,
     /// A text calls it a broadcast address.
@@ -50,6 +52,7 @@ impl SkipReason {
             Self::Reference => "a name server or another reference",
             Self::NetworkInText => "a network in a text may be a route or an access list",
             Self::IgnoredByFlag => "ignored by --column",
+            Self::Unmapped => "left out by the mapping",
             Self::LeftOut => "in a route, rule, option or replaced entry",
             Self::Broadcast => "it is a broadcast address",
             Self::Comment => "it is in a comment",

@@ -12,6 +12,9 @@ use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::bounds::{covers_whole_network, is_first_or_last_host};
 use crate::text::words::heading_has_any_word;
 
+/// The number of columns of networks that are compared with each other.
+const NETWORK_COLUMNS_MAX: usize = 8;
+
 impl ClassifiedColumns {
     /// Finds the columns of network addresses, and of first and last usable addresses, by their values.
     pub(crate) fn classify_network_bounds(&mut self, grid: &ImportTable) {
@@ -118,6 +121,44 @@ impl ClassifiedColumns {
 }
 
 impl ClassifiedColumns {
+    /// Finds the columns whose networks always contain another network of their row.
+    pub(super) fn find_parent_columns(&mut self, grid: &ImportTable) {
+        use ColumnMeaning::{Address, Network, Other, Parent};
+        let all = self
+            .indexes_with(&[Address, Network, Other])
+            .filter(|at| self.columns[*at].content.networks > 0);
+        let all: Vec<usize> = all.take(NETWORK_COLUMNS_MAX).collect();
+        let network =
+            |row: usize, at: usize| match address::scan_for_addresses(grid.cells(row).get(at)?)
+                .items[..]
+            {
+                [AddressItem::Network(block)] => Some(block),
+                _ => None,
+            };
+        for &wide in &all {
+            let is_inside = |narrow: &&usize| {
+                let mut pairs = (0..grid.len().min(HEADING_SEARCH_ROWS))
+                    .filter_map(|row| network(row, wide).zip(network(row, **narrow)));
+                pairs.clone().any(|(wide, narrow)| wide != narrow)
+                    && pairs.all(|(wide, narrow)| wide.length() >= 8 && wide.contains(narrow))
+            };
+            let column = &self.columns[wide];
+            if column.stated.is_none()
+                && column.meaning != Address
+                && column.content.has_only_networks()
+                && let Some(&narrow) = all.iter().find(is_inside)
+            {
+                if column.meaning == Network
+                    && self.columns[narrow].meaning == Other
+                    && self.columns[narrow].stated.is_none()
+                {
+                    self.columns[narrow].set_guessed_meaning(Network);
+                }
+                self.columns[wide].set_guessed_meaning(Parent);
+            }
+        }
+    }
+
     /// Numbers under an unknown heading are prefix lengths if each makes a network of its row's address.
     fn find_column_of_lengths(&mut self, rows: &[Vec<&str>]) {
         use ColumnMeaning::{Address, Mask, Network, Other, Unknown};

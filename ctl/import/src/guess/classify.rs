@@ -4,17 +4,13 @@
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
 //!    has no better column. Otherwise it is [`ColumnMeaning::Other`], and the coverage check decides whether the import may go on.
 
-use ipam_types::name::LABEL_KEY_BYTES_MAX;
-
-use super::headings::column_flag_override;
 use crate::grid::{ImportTable, TableSource};
 use crate::mapping::column_statistics::ColumnStatistics;
-use crate::mapping::field::ColumnMeaning;
+use crate::mapping::field::{ColumnMeaning, Field};
 use crate::mapping::vocabulary::{
     LAST_OCTET_HEADINGS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning, known_heading_meaning,
 };
-use crate::text::sanitize_names::sanitize_name;
-use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
+use crate::text::words::{heading_has_any_word, label_key, normalize_heading, word_list_contains};
 
 /// The evidence for a column's meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,9 +26,7 @@ pub(crate) struct ClassifiedColumn {
     pub(crate) basis: ClassificationBasis,
     pub(crate) heading: String,
     /// The field that `--column` gives it.
-    pub(crate) flag: Option<String>,
-    /// The heading as the key of a label.
-    pub(crate) key: String,
+    pub(crate) stated: Option<Field>,
     pub(crate) content: ColumnStatistics,
 }
 
@@ -42,27 +36,47 @@ pub(crate) struct ClassifiedColumns {
     pub(crate) columns: Vec<ClassifiedColumn>,
     /// The columns with the first and the last address of each range.
     pub(crate) pairs: Vec<(usize, usize)>,
-    /// Columns of hosts, each with a column of names, masks or MAC addresses that is only for it.
-    companions: Vec<(usize, usize)>,
-    /// The column with the number of addresses, if the rows have only the start of a range.
-    pub(crate) count: Option<usize>,
+
     /// The column of addresses that are networks, with the masks beside them.
     pub(crate) networks: Option<usize>,
     /// No known heading is for addresses, so the others are probably unknown too.
     pub(crate) has_unknown_headings: bool,
-    /// A known heading is for the holder of an address, or its purpose.
-    pub(crate) has_holder_column: bool,
-    /// A known heading is for anything about an address.
-    pub(crate) has_details: bool,
 }
 
 impl ClassifiedColumns {
-    pub(crate) fn classify(grid: &ImportTable, stated: &[(String, String)]) -> Self {
-        let all = ColumnStatistics::sample_columns(grid)
+    /// `stated` has the field of `--column` for each column.
+    pub(crate) fn classify(grid: &ImportTable, stated: &[Option<&str>]) -> Self {
+        let mut columns = Self::guess(grid, stated);
+        if stated.iter().all(Option::is_none) {
+            return columns;
+        }
+        // A flag takes a meaning from another column only by giving it to its own.
+        let plain = Self::guess(grid, &[]);
+        columns.has_unknown_headings |= plain.has_unknown_headings;
+        for (at, guessed) in plain.columns.into_iter().enumerate() {
+            if matches!(
+                columns.columns[at].meaning,
+                ColumnMeaning::Unknown | ColumnMeaning::Other
+            ) && stated[at].is_none()
+                && !matches!(
+                    guessed.meaning,
+                    ColumnMeaning::First | ColumnMeaning::Last | ColumnMeaning::Unknown
+                )
+                && !columns.has_column_meaning(&guessed.meaning)
+            {
+                columns.columns[at] = guessed;
+            }
+        }
+        columns
+    }
+
+    fn guess(grid: &ImportTable, stated: &[Option<&str>]) -> Self {
+        let all = ColumnStatistics::sample_columns(&[grid])
             .into_iter()
             .enumerate();
-        let all =
-            all.map(|(index, content)| ClassifiedColumn::classify(grid, index, content, stated));
+        let all = all.map(|(index, content)| {
+            ClassifiedColumn::classify(grid, index, content, stated.get(index).copied().flatten())
+        });
         let mut columns = Self {
             columns: all.collect(),
             ..Self::default()
@@ -94,32 +108,16 @@ impl ClassifiedColumns {
             columns.has_unknown_headings = !columns
                 .columns
                 .iter()
-                .any(ClassifiedColumn::is_primary_by_heading);
+                .any(|it| it.stated.is_none() && it.is_primary_by_heading());
             columns.choose_address_columns(&grid.origin);
             columns.choose_name_column(grid);
             columns.choose_count_column();
-            columns.find_companions();
+            columns.keep_empty_address_columns();
         }
-        for column in columns
-            .columns
-            .iter()
-            .filter(|one| one.basis != ClassificationBasis::Content)
-        {
-            let meaning = &column.meaning;
-            columns.has_holder_column |= matches!(
-                meaning,
-                ColumnMeaning::Name | ColumnMeaning::Description | ColumnMeaning::Owner
-            );
-            columns.has_details |=
-                columns.has_holder_column || matches!(meaning, ColumnMeaning::Label(_));
+        if grid.origin == TableSource::Sheet {
+            columns.find_parent_columns(grid);
         }
         columns
-    }
-
-    /// A row may have more cells than the table has columns.
-    pub(crate) fn meaning(&self, column: usize) -> &ColumnMeaning {
-        let column = self.columns.get(column);
-        column.map_or(&ColumnMeaning::Unknown, |it| &it.meaning)
     }
 
     pub(crate) fn has_column_meaning(&self, meaning: &ColumnMeaning) -> bool {
@@ -128,56 +126,6 @@ impl ClassifiedColumns {
 
     pub(crate) fn indexes_with(&self, meanings: &[ColumnMeaning]) -> impl Iterator<Item = usize> {
         (0..self.columns.len()).filter(|at| meanings.contains(&self.columns[*at].meaning))
-    }
-
-    /// The column with this meaning that is only for the hosts in `column`.
-    pub(crate) fn companion(&self, column: usize, meaning: &ColumnMeaning) -> Option<usize> {
-        let mut own = self.companions.iter().filter(|(hosts, _)| *hosts == column);
-        own.find(|(_, at)| self.columns[*at].meaning == *meaning)
-            .map(|(_, at)| *at)
-    }
-
-    pub(crate) fn is_companion(&self, column: usize) -> bool {
-        self.companions.iter().any(|(_, at)| *at == column)
-    }
-
-    /// The column that names the hosts in `column`, if others have other names. Under a repeated heading, it is where the first
-    /// hosts have theirs.
-    pub(crate) fn name_column_of(&self, column: usize) -> Option<usize> {
-        self.companion(column, &ColumnMeaning::Name).or_else(|| {
-            let mut earlier = self.columns[..column].iter();
-            let first = earlier.position(|it| it.heading == self.columns[column].heading)?;
-            let name = self.indexes_with(&[ColumnMeaning::Name]).next()?;
-            let at = name + (column - first);
-            (name.abs_diff(first) == 1 && self.columns.get(at)?.meaning == ColumnMeaning::Unknown)
-                .then_some(at)
-        })
-    }
-
-    /// Columns belong together if they alternate, as in `LAN IP, LAN MAC, WLAN IP, WLAN MAC`.
-    fn find_companions(&mut self) {
-        let hosts: Vec<usize> = self
-            .indexes_with(&[ColumnMeaning::Address, ColumnMeaning::Other])
-            .collect();
-        for meaning in [
-            ColumnMeaning::Name,
-            ColumnMeaning::Mask,
-            ColumnMeaning::Label("mac".to_owned()),
-        ] {
-            let others: Vec<usize> = self.indexes_with(&[meaning]).collect();
-            let mut hosts = hosts.clone();
-            if hosts.len() > others.len() {
-                hosts.retain(|at| others.contains(&(at + 1)));
-            }
-            let pairs: Vec<(usize, usize)> =
-                hosts.iter().copied().zip(others.iter().copied()).collect();
-            let alternate = pairs
-                .windows(2)
-                .all(|it| it[0].0.max(it[0].1) < it[1].0.min(it[1].1));
-            if hosts.len() > 1 && hosts.len() == others.len() && alternate {
-                self.companions.extend(pairs);
-            }
-        }
     }
 
     /// Pairs the other ends of ranges, in the order of their columns.
@@ -200,6 +148,7 @@ impl ClassifiedColumns {
                     self.columns[first].meaning = ColumnMeaning::First;
                     self.pairs.push((first, last));
                 }
+                None if self.columns[last].stated.is_some() => {}
                 None => self.columns[last].set_guessed_meaning(ColumnMeaning::Other),
             }
         }
@@ -207,7 +156,8 @@ impl ClassifiedColumns {
             let column = &mut self.columns[first];
             match column.basis {
                 ClassificationBasis::Heading => column.meaning = ColumnMeaning::Address,
-                ClassificationBasis::Flag | ClassificationBasis::Content => {
+                ClassificationBasis::Flag => {}
+                ClassificationBasis::Content => {
                     column.set_guessed_meaning(ColumnMeaning::Other);
                 }
             }
@@ -237,7 +187,10 @@ impl ClassifiedColumns {
         let networks = self.indexes_with(&[ColumnMeaning::Network]).next();
         let networks = networks.map_or(0, |at| self.columns[at].content.distinct);
         self.assign_best_candidate(ColumnMeaning::Address, |one| {
-            is_other(one) && !one.content.has_only_networks() && one.content.distinct > networks
+            is_other(one)
+                && one.content.mentions > 0
+                && !one.content.has_only_networks()
+                && one.content.distinct > networks
         });
         self.choose_other_family_column();
         let meanings = [
@@ -300,12 +253,29 @@ impl ClassifiedColumns {
         if hint != Some(ColumnMeaning::First) {
             return;
         }
-        self.count = self.columns.iter().position(|one| {
+        let count = self.columns.iter().position(|one| {
             one.meaning == ColumnMeaning::Unknown
                 && heading_has_any_word(&one.heading, "count size anzahl quantity")
         });
-        if let Some(count) = self.count {
-            self.columns[count].set_guessed_meaning(ColumnMeaning::Ignored);
+        if let Some(count) = count {
+            self.columns[count].set_guessed_meaning(ColumnMeaning::Count);
+        }
+    }
+
+    /// Rows with hosts may be appended later.
+    fn keep_empty_address_columns(&mut self) {
+        if !self.pairs.is_empty() || self.has_column_meaning(&ColumnMeaning::Mask) {
+            return;
+        }
+        for column in self
+            .columns
+            .iter_mut()
+            .filter(|it| it.content.cells == 0 && it.stated.is_none())
+        {
+            if known_heading_meaning(&column.heading) == Some(ColumnMeaning::Address) {
+                (column.meaning, column.basis) =
+                    (ColumnMeaning::Address, ClassificationBasis::Heading);
+            }
         }
     }
 }
@@ -315,16 +285,10 @@ impl ClassifiedColumn {
         grid: &ImportTable,
         index: usize,
         content: ColumnStatistics,
-        stated: &[(String, String)],
+        stated: Option<&str>,
     ) -> Self {
         let heading = grid.heading(index);
-        // `flag_name` compares all headings, and a sheet may have thousands.
-        let flag = if stated.is_empty() {
-            None
-        } else {
-            column_flag_override(&grid.flag_name(index), stated)
-                .or(column_flag_override(&heading, stated))
-        };
+        let stated: Option<Field> = stated.and_then(|it| it.parse().ok());
         let known = match (&grid.origin, known_heading_meaning(&heading)) {
             (TableSource::Infoblox(_), _) if normalize_heading(&heading).starts_with("header") => {
                 Some(ColumnMeaning::Ignored)
@@ -343,19 +307,16 @@ impl ClassifiedColumn {
             }
             (_, known) => known,
         };
-        let (meaning, basis) = match (flag.and_then(parse_column_meaning), known) {
-            (Some(meaning), _) => (meaning, ClassificationBasis::Flag),
+        let (meaning, basis) = match (&stated, known) {
+            (Some(field), _) => (field.meaning.clone(), ClassificationBasis::Flag),
             (None, Some(meaning)) => (meaning, ClassificationBasis::Heading),
             (None, None) => (ColumnMeaning::Unknown, ClassificationBasis::Content),
         };
-        let mut key = sanitize_name(&heading).unwrap_or_else(|| normalize_heading(&heading));
-        key.truncate(key.floor_char_boundary(LABEL_KEY_BYTES_MAX));
         Self {
             meaning,
             basis,
             heading,
-            flag: flag.map(str::to_owned),
-            key: key.to_lowercase(),
+            stated,
             content,
         }
     }
@@ -364,7 +325,7 @@ impl ClassifiedColumn {
         (self.meaning, self.basis) = (meaning, ClassificationBasis::Content);
     }
 
-    fn is_primary_by_heading(&self) -> bool {
+    pub(super) fn is_primary_by_heading(&self) -> bool {
         let own = [
             ColumnMeaning::Address,
             ColumnMeaning::First,
@@ -416,7 +377,7 @@ impl ClassifiedColumn {
                 guess_heading_meaning(heading)
             }
             ColumnMeaning::Address if content.mentions == 0 => {
-                ColumnMeaning::Label(self.key.clone())
+                ColumnMeaning::Label(label_key(heading))
             }
             _ if is_for_addresses && content.mentions == 0 => ColumnMeaning::Ignored,
             ColumnMeaning::Name if has_addresses && heading_has_any_word(heading, "dns") => {
@@ -424,16 +385,7 @@ impl ClassifiedColumn {
             }
             ColumnMeaning::Ignored if has_addresses => ColumnMeaning::Other,
             // The names of routers.
-            ColumnMeaning::Gateway
-                if content.is_text()
-                    && content.mentions
-                        + content.numbers
-                        + content.octet_ranges
-                        + content.answers
-                        == 0 =>
-            {
-                ColumnMeaning::Unknown
-            }
+            ColumnMeaning::Gateway if content.has_only_words() => ColumnMeaning::Unknown,
             ColumnMeaning::Unknown if has_addresses => match guess_heading_meaning(heading) {
                 ColumnMeaning::Reference => ColumnMeaning::Reference,
                 _ if content.has_only_networks() => ColumnMeaning::Other,
@@ -476,24 +428,4 @@ impl ClassifiedColumn {
         };
         self.set_guessed_meaning(meaning);
     }
-}
-
-/// The meaning of a field of `--column`.
-pub(crate) fn parse_column_meaning(field: &str) -> Option<ColumnMeaning> {
-    Some(match field {
-        "cidr" => ColumnMeaning::Address,
-        "network" => ColumnMeaning::Network,
-        "mask" => ColumnMeaning::Mask,
-        "first" => ColumnMeaning::First,
-        "last" => ColumnMeaning::Last,
-        "reserved" => ColumnMeaning::Reserved,
-        "gateway" => ColumnMeaning::Gateway,
-        "name" => ColumnMeaning::Name,
-        "description" => ColumnMeaning::Description,
-        "owner" => ColumnMeaning::Owner,
-        "space" => ColumnMeaning::Space,
-        "state" => ColumnMeaning::State,
-        "ignore" => ColumnMeaning::Ignored,
-        other => ColumnMeaning::Label(other.strip_prefix("label:")?.to_owned()),
-    })
 }

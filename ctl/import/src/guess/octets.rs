@@ -1,181 +1,204 @@
-//! Completes a column of last octets, such as `Host #`, from the network in a title or in the name of the sheet or file.
+//! Finds columns of last octets, such as `Host #`, and the network of their table.
 //!
-//! This runs before the columns are classified, so later stages see full addresses. A table that has a column of networks is
-//! completed row by row in `sheet::cells` instead.
+//! The other guesses see those cells as addresses of a placeholder network. `resolve` completes them with the real one.
 
-use std::collections::HashSet;
-use std::io;
-use std::net::Ipv4Addr;
+use std::collections::{BTreeMap, HashSet};
 
-use ipam_types::prefix::{Address, Prefix};
-
-use super::headings::{column_flag_override, find_table_start};
-use crate::grid::InputRow;
-use crate::mapping::field::ColumnMeaning;
+use super::headings::{column_flag_override, count_non_empty_cells, is_header_row};
+use crate::grid::{HEADING_SEARCH_ROWS, InputRow};
+use crate::mapping::field::{ColumnMeaning, Field};
+use crate::mapping::native_headings::has_export_headings;
+use crate::mapping::network::{TableNetwork, is_partial_address, parse_octet};
+use crate::mapping::sheet::Sheet;
 use crate::mapping::vocabulary::{
     LAST_OCTET_HEADINGS, guess_heading_meaning, known_heading_meaning,
 };
-use crate::text::address;
-use crate::text::columns::parse_integer_cell;
+use crate::text::address::{self, has_address_cell};
 use crate::text::words::{normalize_heading, word_list_contains};
-
-/// Replaces such a heading.
-const REPLACEMENT_ADDRESS_HEADING: &str = "IP address";
 
 /// The columns of last octets in one sheet.
 #[derive(Debug)]
-pub(crate) struct LastOctetColumns {
-    headings: InputRow,
-    columns: Vec<usize>,
-    network: Prefix,
-    /// Appended to each address, so that the network becomes a pool. Empty if the length is a guess or a title has it.
-    suffix: String,
+pub(super) struct LastOctetColumns<'a> {
+    pub(super) sheet: &'a Sheet,
+    pub(super) stated: &'a [(String, String)],
+    /// By the line of their headings. An empty list ends them.
+    by_line: BTreeMap<u64, Vec<usize>>,
 }
 
-impl LastOctetColumns {
-    /// Looks for such columns in the first rows of a sheet called `name`.
-    ///
-    /// # Errors
-    /// There is one, and its network is unknown.
-    pub(crate) fn find(
-        name: &str,
-        head: &[InputRow],
-        stated: &[(String, String)],
-    ) -> io::Result<Option<Self>> {
-        let mut found = (0..head.len()).map(|at| (at, find_octet_columns(&head[at..], stated)));
-        let Some((at, columns)) = found.find(|(_, columns)| !columns.is_empty()) else {
-            let has_octets = head
-                .iter()
-                .flat_map(|row| &row.cells)
-                .any(|cell| is_partial_address(cell));
-            if has_octets
-                && find_network_in_name(name).is_some()
-                && find_table_start(head, stated).is_none()
-            {
-                let reason = "it is named after a network, but has no column of addresses. Give its last octets the heading 'Host #', or choose other sheets with --sheet";
-                return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-            }
-            return Ok(None);
+impl<'a> LastOctetColumns<'a> {
+    pub(super) fn find(sheet: &'a Sheet, stated: &'a [(String, String)]) -> Self {
+        let (rows, mut by_line) = (&sheet.rows, BTreeMap::new());
+        let is_heading = |row: &InputRow| {
+            sheet.underlined.contains(&row.line) || is_header_row(&row.cells, stated)
         };
-        let title = head[..at]
-            .iter()
-            .rev()
-            .find(|row| find_network_in_title(row).is_some());
-        if let Some(row) = title.filter(|_| columns.len() > 1)
-            && row
-                .cells
-                .iter()
-                .filter_map(|cell| find_network_in_name(cell))
-                .count()
-                > 1
+        for at in (0..rows.len())
+            .filter(|at| !has_address_cell(&rows.cells(*at)) && !sheet.is_paragraph(*at))
         {
-            let reason = format!(
-                "line {}: the last octets below it are of several networks. Put those tables one below the other",
-                row.line
-            );
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-        }
-        let title = title.and_then(find_network_in_title);
-        let title = title.map(|network| (network, false));
-        let Some((network, has_length)) = title.or_else(|| find_network_in_name(name)) else {
-            let (line, heading) = (head[at].line, &head[at].cells[columns[0]]);
-            // Under `Host`, numbers that are not in order count the hosts.
-            let numbers = head[at..]
-                .iter()
-                .filter_map(|row| parse_octet(row.cells.get(columns[0])?));
-            if normalize_heading(heading) == "host" && !numbers.is_sorted() {
-                return Ok(None);
+            let row = rows.row(at);
+            // An export has none, whatever its numbers look like.
+            if row.cells.iter().any(|it| is_partial_address(it)) || has_export_headings(&row.cells)
+            {
+                continue;
             }
-            let reason = format!(
-                "line {line}: column {heading:?} has only last octets, and their network is unknown. Write a /24 or smaller network above the headings, or add --column '{heading}=ignore' if they are not addresses"
-            );
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-        };
-        let suffix = has_length.then(|| format!("/{}", network.length()));
-        Ok(Some(Self {
-            headings: head[at].clone(),
-            columns,
-            network,
-            suffix: suffix.unwrap_or_default(),
-        }))
+            let is_candidate = row.cells.iter().any(|it| is_heading_of_hosts(it, stated));
+            if is_candidate || is_heading(&row) {
+                let below = (at + 1..rows.len())
+                    .take(HEADING_SEARCH_ROWS)
+                    .filter(|at| !sheet.is_paragraph(*at));
+                let below = below.map(|at| rows.row(at));
+                let below: Vec<_> = below
+                    .take_while(|it| {
+                        it.cells != row.cells && (has_address_cell(&it.cells) || !is_heading(it))
+                    })
+                    .collect();
+                let mut columns = find_octet_columns(&row.cells, &below, stated);
+                // Under `Host`, numbers that are not in order count the hosts.
+                columns.retain(|it| {
+                    normalize_heading(&row.cells[*it]) != "host"
+                        || below
+                            .iter()
+                            .filter_map(|row| parse_octet(row.cells.get(*it)?))
+                            .is_sorted()
+                        || (0..at).rev().any(|at| {
+                            rows.cells(at)
+                                .into_iter()
+                                .any(|it| TableNetwork::in_text(it).is_some())
+                        })
+                        || TableNetwork::in_text(&sheet.name).is_some()
+                });
+                if !columns.is_empty() || is_heading(&row) {
+                    by_line.insert(row.line, columns);
+                }
+            }
+        }
+        Self {
+            sheet,
+            stated,
+            by_line,
+        }
     }
 
-    /// Completes a row. Call it for the rows in order: a title between them changes the network.
-    pub(crate) fn complete_addresses(&mut self, row: &mut InputRow) {
-        if row.line < self.headings.line {
-            return;
-        }
-        let is_headings = row.cells == self.headings.cells;
-        let filled = row.cells.iter().filter(|cell| !cell.is_empty()).count();
-        let mut has_octets = false;
-        for &column in &self.columns {
-            let Some(cell) = row.cells.get_mut(column) else {
-                continue;
-            };
-            // `5/6` or `ca. 5` is completed too, so that it is either read or stops the import.
-            let is_meant = filled > 1
-                && cell.contains(char::is_numeric)
-                && find_network_in_name(cell).is_none()
-                && address::scan_for_addresses(cell).items.is_empty();
-            if is_headings {
-                if word_list_contains(LAST_OCTET_HEADINGS, &normalize_heading(cell)) {
-                    REPLACEMENT_ADDRESS_HEADING.clone_into(cell);
-                }
-            } else if is_partial_address(cell) || is_meant {
-                has_octets = true;
-                let octets =
-                    parse_octet(cell).map_or_else(|| cell.clone(), |octet| octet.to_string());
-                let first = self.network.first().to_string();
-                let stem = first.trim_end_matches(|one: char| one.is_ascii_digit());
-                let full = format!("{stem}{}", octets.trim_start_matches('.'));
-                let items = address::scan_for_addresses(&full).items;
-                // An octet outside of the network stays unreadable, which stops the import.
-                if items.iter().all(|item| {
-                    self.network
-                        .contains(item.span().smallest_enclosing_block())
-                }) {
-                    let suffix = if is_partial_address(cell) {
-                        self.suffix.as_str()
-                    } else {
-                        ""
-                    };
-                    *cell = full + suffix;
+    /// The columns of last octets in a line.
+    pub(super) fn columns_in(&self, line: u64) -> &[usize] {
+        self.by_line
+            .range(..=line)
+            .next_back()
+            .map_or(&[], |(_, columns)| columns)
+    }
+
+    pub(super) fn has_headings_in(&self, line: u64) -> bool {
+        self.by_line.get(&line).is_some_and(|it| !it.is_empty())
+    }
+
+    pub(super) fn has_octet_in(&self, line: u64) -> bool {
+        let cell = |at: &usize| {
+            self.sheet
+                .rows
+                .cells(self.sheet.rows.index_of_line(line))
+                .get(*at)
+                .copied()
+        };
+        self.columns_in(line)
+            .iter()
+            .filter_map(cell)
+            .any(is_partial_address)
+    }
+
+    /// The rows of the sheet, with a known heading above whole addresses.
+    pub(super) fn rows(&self) -> impl Iterator<Item = InputRow> {
+        let placeholder = TableNetwork::in_text("10.0.0.x").expect("it is a network");
+        (0..self.sheet.rows.len()).map(move |at| {
+            let mut row = self.sheet.rows.row(at);
+            for &column in self.columns_in(row.line) {
+                let Some(cell) = row.cells.get_mut(column) else {
+                    continue;
+                };
+                if self.has_headings_in(row.line)
+                    && column_flag_override(cell, self.stated).is_none()
+                {
+                    "IP address".clone_into(cell);
+                } else if is_partial_address(cell) {
+                    *cell = placeholder.complete(cell).unwrap_or_default();
                 }
             }
+            row
+        })
+    }
+
+    /// The network in the titles above the headings in `line`, or else in the sheet's name. A row of another table is no title.
+    pub(super) fn network_above(
+        &self,
+        line: u64,
+        columns: &std::ops::Range<usize>,
+        is_first: bool,
+    ) -> Option<TableNetwork> {
+        let (sheet, mut found) = (self.sheet, Vec::new());
+        for at in (0..sheet.rows.index_of_line(line)).rev() {
+            let cells = sheet.rows.cells(at);
+            let is_alone =
+                cells.iter().filter(|it| !it.is_empty()).count() == 1 && !has_address_cell(&cells);
+            if !is_first && !is_alone && !sheet.is_paragraph(at) {
+                break;
+            }
+            let networks = (0..)
+                .zip(&cells)
+                .filter_map(|(at, it)| Some((at, TableNetwork::in_text(it)?)));
+            // Tables that stand side by side may each have a title.
+            let is_shared = networks.clone().count() == 1;
+            found.extend(
+                networks
+                    .filter(|(at, _)| is_shared || columns.contains(at))
+                    .map(|(_, it)| it),
+            );
+            if sheet.is_paragraph(at) && cells[0].starts_with('#') {
+                break;
+            }
         }
-        let title = find_network_in_title(row).filter(|_| !has_octets && filled <= 2);
-        if let Some(network) = title.filter(|network| *network != self.network) {
-            (self.network, self.suffix) = (network, String::new());
+        match found[..] {
+            [] => TableNetwork::in_text(&sheet.name),
+            [nearest, ..] => found
+                .iter()
+                .all(|it| it.block.contains(nearest.block))
+                .then_some(nearest),
         }
     }
 }
 
-/// The columns of last octets under the first of `rows`; none if another column has the addresses of the rows.
-fn find_octet_columns(rows: &[InputRow], stated: &[(String, String)]) -> Vec<usize> {
-    let headings = &rows[0].cells;
+fn is_heading_of_hosts(heading: &str, stated: &[(String, String)]) -> bool {
+    match column_flag_override(heading, stated) {
+        Some(field) => field == "cidr",
+        None => {
+            known_heading_meaning(heading) == Some(ColumnMeaning::Address)
+                || word_list_contains(LAST_OCTET_HEADINGS, &normalize_heading(heading))
+        }
+    }
+}
+
+/// None if another column has the addresses of the rows.
+fn find_octet_columns(
+    headings: &[String],
+    rows: &[InputRow],
+    stated: &[(String, String)],
+) -> Vec<usize> {
     let below = |column: usize| {
-        let cells = rows[1..]
-            .iter()
-            .filter_map(move |row| row.cells.get(column));
+        let cells = rows.iter().filter_map(move |row| row.cells.get(column));
         cells.filter(|cell| !cell.is_empty())
     };
     let meaning = |column: usize| match column_flag_override(&headings[column], stated) {
-        Some("cidr") => Some(ColumnMeaning::Address),
-        Some("network") => Some(ColumnMeaning::Network),
-        Some(_) => None,
+        Some(field) => field.parse().ok().map(|it: Field| it.meaning),
         None => known_heading_meaning(&headings[column]),
     };
     let (octets, others): (Vec<usize>, Vec<usize>) = (0..headings.len()).partition(|column| {
-        let heading = &headings[*column];
-        let is_candidate = meaning(*column) == Some(ColumnMeaning::Address)
-            || (word_list_contains(LAST_OCTET_HEADINGS, &normalize_heading(heading))
-                && column_flag_override(heading, stated).is_none());
-        is_candidate
-            && below(*column)
-                .filter(|cell| is_partial_address(cell))
-                .count()
-                * 2
-                > below(*column).count()
+        // A title may be in the same column.
+        let cells = rows
+            .iter()
+            .filter(|it| count_non_empty_cells(&it.cells) > 1)
+            .filter_map(|it| it.cells.get(*column));
+        let others = cells.filter(|it| {
+            !it.is_empty() && !is_partial_address(it) && TableNetwork::in_text(it).is_none()
+        });
+        is_heading_of_hosts(&headings[*column], stated)
+            && below(*column).filter(|it| is_partial_address(it)).count() > others.count()
     });
     let Some(count) = octets.first().map(|column| below(*column).count()) else {
         return octets;
@@ -195,67 +218,4 @@ fn find_octet_columns(rows: &[InputRow], stated: &[(String, String)]) -> Vec<usi
         }
     });
     if has_addresses { Vec::new() } else { octets }
-}
-
-fn is_partial_address(cell: &str) -> bool {
-    parse_octet(cell).is_some() || address::is_last_octet_shorthand(cell)
-}
-
-/// A spreadsheet may have saved it as `5.0`.
-fn parse_octet(cell: &str) -> Option<u8> {
-    u8::try_from(parse_integer_cell(cell)?).ok()
-}
-
-fn find_network_in_title(row: &InputRow) -> Option<Prefix> {
-    let mut networks = row
-        .cells
-        .iter()
-        .filter_map(|cell| find_network_in_name(cell));
-    networks.next().map(|(network, _)| network)
-}
-
-/// The /24 or smaller network that a name contains, and whether its length is written. Sheet and file names cannot contain a
-/// slash, so people write `10.0.0.0_24`, `10.0.0.0 (24)`, `10.0.0.x` or `10.0.0`.
-fn find_network_in_name(name: &str) -> Option<(Prefix, bool)> {
-    let words = name.split(|one: char| !one.is_ascii_digit() && one != '.');
-    let mut words = words
-        .map(|word| word.trim_matches('.'))
-        .filter(|word| !word.is_empty());
-    let (first, is_whole) = words.find_map(|word| {
-        let whole = word.parse::<Ipv4Addr>().map(|first| (first, true));
-        let stem = format!("{word}.0")
-            .parse::<Ipv4Addr>()
-            .map(|first| (first, false));
-        // Three numbers may be a date or a version.
-        whole
-            .ok()
-            .or(stem.ok().filter(|(first, _)| first.is_private()))
-    })?;
-    let length = words.next().and_then(address::parse_length_or_netmask);
-    let length = length.filter(|length| (8..=32).contains(length) && (is_whole || *length == 24));
-    let network = Prefix::around(Address::V4(first), length.unwrap_or(24))?;
-    (network.length() >= 24 && network.first() == Address::V4(first))
-        .then_some((network, length.is_some()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn network_is_parsed_from_sheet_or_file_name() {
-        for (name, expected) in [
-            ("10.0.7.0_24", Some("10.0.7.0/24")),
-            ("VLAN 30 - 10.0.7.64-26.csv", Some("10.0.7.64/26")),
-            ("10.0.7.0 (25)", Some("10.0.7.0/25")),
-            ("10.0.7.0 255.255.255.128", Some("10.0.7.0/25")),
-            ("Office 192.168.1.x", Some("192.168.1.0/24")),
-            ("10.0.6.0_23", None),
-            ("Router 10.0.7.1", None),
-            ("Hosts 24.12.25", None),
-        ] {
-            let found = find_network_in_name(name).map(|(network, _)| network.to_string());
-            assert_eq!(found.as_deref(), expected, "{name}");
-        }
-    }
 }

@@ -4,11 +4,11 @@
 //! their own. A second interface or a gateway has no name, so it stays with its row.
 
 use std::collections::HashSet;
-use std::io;
 use std::ops::Range;
 
 use super::headings::{TableStart, count_known_headings, count_non_empty_cells, find_table_start};
-use super::tables::split_into_tables;
+use super::octets::LastOctetColumns;
+use super::tables::{FoundTable, TableTitle, split_into_tables};
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource};
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::vocabulary::{
@@ -39,26 +39,38 @@ struct Column {
 }
 
 /// Replaces each table with those that it consists of.
-pub(crate) fn separate_tables(
-    grids: Vec<ImportTable>,
-    stated: &[(String, String)],
-) -> io::Result<Vec<ImportTable>> {
+pub(super) fn separate_tables(
+    tables: Vec<FoundTable>,
+    octets: &LastOctetColumns<'_>,
+) -> Vec<FoundTable> {
     let mut separate = Vec::new();
-    for grid in grids {
-        let starts = if grid.origin == TableSource::Sheet {
-            table_starts(&grid)
+    for mut table in tables {
+        let starts = if table.grid.origin == TableSource::Sheet {
+            table_starts(&table.grid)
         } else {
             Vec::new()
         };
         if starts.len() < 2 {
-            separate.push(grid);
+            separate.push(table);
             continue;
         }
         for (start, end) in starts.iter().zip(starts[1..].iter().chain([&usize::MAX])) {
-            separate.extend(cut_out(&grid, *start..*end, stated)?);
+            let mut parts = cut_out(&table, *start..*end, octets);
+            if let Some(first) = parts.iter_mut().find(|it| {
+                it.heading_line == table.heading_line
+                    && it.title.line.is_none()
+                    && it.grid.origin == TableSource::Sheet
+            }) {
+                first.first_line = first.first_line.max(table.first_line);
+                first.title = TableTitle {
+                    pool: std::mem::take(&mut table.title.pool),
+                    ..table.title
+                };
+            }
+            separate.extend(parts);
         }
     }
-    Ok(separate)
+    separate
 }
 
 /// The first column of each table.
@@ -165,12 +177,17 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
 
 /// The tables in some columns. Their headings may be further down than those of the first table.
 fn cut_out(
-    grid: &ImportTable,
+    table: &FoundTable,
     columns: Range<usize>,
-    stated: &[(String, String)],
-) -> io::Result<Vec<ImportTable>> {
+    octets: &LastOctetColumns<'_>,
+) -> Vec<FoundTable> {
+    let (grid, stated, top) = (
+        &table.grid,
+        octets.stated,
+        table.heading_line.unwrap_or_default(),
+    );
     let headings = InputRow {
-        line: 0,
+        line: top,
         cells: grid.headings.clone(),
     };
     let rows = std::iter::once(headings).chain((0..grid.len()).map(|row| grid.row(row)));
@@ -187,10 +204,10 @@ fn cut_out(
     });
     let head: Vec<InputRow> = rows.clone().take(HEADING_SEARCH_ROWS).collect();
     let start = match find_table_start(&head, stated) {
-        Some(TableStart::Data(_)) if head[0].line == 0 => Some(TableStart::Headings(0)),
+        Some(TableStart::Data(_)) if head[0].line == top => Some(TableStart::Headings(0)),
         // Only known headings replace those of the sheet: any other row may be data that lacks an address.
         Some(TableStart::Headings(at))
-            if head[0].line == 0
+            if head[0].line == top
                 && count_non_empty_cells(&head[0].cells) > 1
                 && count_known_headings(&head[at].cells, stated) == 0 =>
         {
@@ -198,11 +215,11 @@ fn cut_out(
         }
         start => start,
     };
-    let mut tables = split_into_tables(&grid.file, start, rows.map(Ok), stated)?;
+    let mut tables = split_into_tables(octets, start, rows);
     for table in &mut tables {
-        table.first_column = columns.start;
+        (table.grid.first_column, table.columns) = (columns.start, columns.clone());
     }
-    Ok(tables)
+    tables
 }
 
 impl Column {

@@ -1,127 +1,326 @@
 //! Guesses where the tables of a sheet begin and end.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io;
-use std::sync::Arc;
+use std::ops::Range;
 
 use super::headings::{
     TableStart, count_non_empty_cells, is_header_row, may_be_unknown_header_row,
 };
-use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource, check_row_limit};
-use crate::mapping::field::ColumnMeaning;
-use crate::mapping::native_headings::has_native_headings;
+use super::octets::LastOctetColumns;
+use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow, TableSource};
+use crate::mapping::cut::{TITLE_CELLS_HEADING, infoblox_header, may_mention_addresses};
+use crate::mapping::field::{ColumnMeaning, Field};
+use crate::mapping::network::TableNetwork;
 use crate::mapping::vocabulary::known_heading_meaning;
 use crate::scanner::{AddressToken, scan_address_tokens};
-use crate::text::address::{self, AddressItem, has_address_cell};
+use crate::text::address::{AddressItem, has_address_cell};
 
-/// The heading of all cells above the headings, for `--column`.
-const TITLE_CELLS_HEADING: &str = "title";
+/// The number of rows below a heading or a title among which an address is expected.
+const LOOKAHEAD_ROWS: usize = 4;
 
-/// Divides rows into tables: a new one begins wherever headings appear. Infoblox has a row `header-KIND` for each kind of
-/// object, and that cell of every other row names its kind.
-pub(crate) fn split_into_tables(
-    file: &Arc<str>,
+#[derive(Debug)]
+pub(crate) struct FoundTable {
+    pub(crate) grid: ImportTable,
+    pub(super) heading_line: Option<u64>,
+    pub(super) first_line: u64,
+    pub(super) columns: Range<usize>,
+    pub(super) title: TableTitle,
+}
+
+/// What the rows above a table say about its network.
+#[derive(Debug, Default)]
+pub(super) struct TableTitle {
+    /// The row that says nothing else, and so is of no table.
+    pub(super) line: Option<u64>,
+    pub(super) network: Option<TableNetwork>,
+    pub(super) pool: Vec<(Field, String)>,
+}
+
+/// Divides rows into tables: a new one begins wherever headings appear.
+struct TableSplitter<'a> {
+    octets: &'a LastOctetColumns<'a>,
+    /// The first has the text outside the tables, and the last is the current one.
+    tables: Vec<FoundTable>,
+    ahead: VecDeque<InputRow>,
+    /// That of the next table.
+    title: Option<TableTitle>,
+    /// The table of each of Infoblox's kinds.
+    kinds: BTreeMap<String, usize>,
+    kind_column: usize,
+    last_data_line: u64,
+    is_below_text: bool,
+}
+
+pub(super) fn split_into_tables(
+    octets: &LastOctetColumns<'_>,
     start: Option<TableStart>,
-    rows: impl Iterator<Item = io::Result<InputRow>>,
-    stated: &[(String, String)],
-) -> io::Result<Vec<ImportTable>> {
-    let mut grids = vec![ImportTable::new(
-        file,
-        TableSource::Title,
-        &[TITLE_CELLS_HEADING],
-    )];
-    let (mut kinds, mut kind_column) = (BTreeMap::new(), 0);
-    let (mut current, mut count, mut is_limited) = (0, 0, true);
-    let mut rows = RowLookahead {
-        rows,
-        buffered: VecDeque::new(),
+    mut rows: impl Iterator<Item = InputRow>,
+) -> Vec<FoundTable> {
+    let mut splitter = TableSplitter {
+        octets,
+        tables: Vec::new(),
+        ahead: VecDeque::new(),
+        title: None,
+        kinds: BTreeMap::new(),
+        kind_column: 0,
+        last_data_line: 0,
+        is_below_text: false,
     };
-    let mut titles = ImportTable::new(file, TableSource::Sheet, &["Subnet", "Name"]);
-    let mut last_data_line = 0;
+    splitter.begin_table(TableSource::Title, &[], None, 1);
     for index in 0.. {
-        let Some(InputRow { line, cells }) = rows.next()? else {
+        let missing = LOOKAHEAD_ROWS + 1 - splitter.ahead.len();
+        splitter.ahead.extend(rows.by_ref().take(missing));
+        let Some(row) = splitter.ahead.pop_front() else {
             break;
         };
-        let is_data = has_address_cell(&cells);
-        let is_after_gap = last_data_line > 0 && line > last_data_line + 1;
+        let is_data = has_address_cell(&row.cells);
+        let start = start.filter(|(TableStart::Headings(at) | TableStart::Data(at))| *at == index);
+        splitter.add_row(&row, is_data, start);
+        splitter.is_below_text = !is_data;
         if is_data {
-            last_data_line = line;
+            splitter.last_data_line = row.line;
         }
-        let is_header = |cell: &String| {
-            cell.get(..7)
-                .is_some_and(|it| it.eq_ignore_ascii_case("header-"))
-        };
-        let header = cells.iter().position(is_header).filter(|_| !is_data);
-        kind_column = header.unwrap_or(kind_column);
-        let first = cells
-            .get(kind_column)
-            .map(|cell| cell.trim().to_lowercase());
-        let first = first.unwrap_or_default();
-        let has_no_headings = start == Some(TableStart::Data(index));
-        if let Some(kind) = header.and(first.strip_prefix("header-")) {
-            current = grids.len();
-            kinds.insert(kind.to_owned(), current);
-            grids.push(ImportTable::new(
-                file,
-                TableSource::Infoblox(kind.to_owned()),
-                &cells,
-            ));
-            continue;
-        }
-        if current > 0 && cells == grids[current].headings {
-            continue;
-        }
-        if let Some(network) = rows.network_in_title(&cells, current == 0, stated)? {
-            titles.push(line, &network);
-            continue;
-        }
-        let may_be_headings = current > 0 && !is_data;
-        if has_no_headings {
-            current = grids.len();
-            grids.push(ImportTable::new(file, TableSource::Sheet, &[""]));
-        } else if (start == Some(TableStart::Headings(index)) && kinds.is_empty())
-            || (may_be_headings && !kinds.contains_key(&first) && is_header_row(&cells, stated))
-            || (may_be_headings
-                && kinds.is_empty()
-                && may_be_unknown_header_row(&cells)
-                && grids[current].is_followed_by_other_table(
-                    &cells,
-                    rows.peek_address_row()?,
-                    is_after_gap,
-                ))
-        {
-            current = grids.len();
-            is_limited = !has_native_headings(&cells);
-            grids.push(ImportTable::new(file, TableSource::Sheet, &cells));
-            continue;
-        }
-        if current == 0
-            && cells
-                .iter()
-                .all(|one| address::scan_for_addresses(one).items.is_empty())
-        {
-            continue;
-        }
-        let mut index = kinds.get(&first).copied().unwrap_or(current);
-        if matches!(&grids[index].origin, TableSource::Infoblox(kind) if *kind != first) {
-            // The headings of another kind would misread it.
-            index = 0;
-        }
-        let grid = &mut grids[index];
-        if grid.origin == TableSource::Title {
-            let width = grid.headings.len().max(cells.len());
-            grid.headings.resize(width, TITLE_CELLS_HEADING.to_owned());
-        } else if grid.headings.iter().all(String::is_empty) {
-            let width = grid.headings.len().max(cells.len());
-            grid.headings.resize(width, String::new());
-        }
-        grid.push(line, &cells);
-        count += usize::from(is_limited);
-        check_row_limit(count)?;
     }
-    grids.push(titles);
-    grids.retain(|grid| grid.len() > 0);
-    Ok(grids)
+    splitter
+        .tables
+        .retain(|it| it.grid.len() > 0 || it.heading_line.is_some());
+    splitter.tables
+}
+
+impl TableSplitter<'_> {
+    fn add_row(&mut self, row: &InputRow, is_data: bool, start: Option<TableStart>) {
+        let (InputRow { line, cells }, sheet) = (row, self.octets.sheet);
+        if let Some((column, kind)) =
+            infoblox_header(cells).filter(|_| !is_data && !sheet.is_markdown())
+        {
+            self.kind_column = column;
+            self.kinds.insert(kind.clone(), self.tables.len());
+            return self.begin_table(TableSource::Infoblox(kind), cells, Some(*line), line + 1);
+        }
+        let is_paragraph = sheet.is_paragraph(sheet.rows.index_of_line(*line));
+        if let Some(title) = self
+            .title_of_hosts(row)
+            .or_else(|| self.title_of_octets(row).filter(|_| !is_paragraph))
+        {
+            self.title = Some(title);
+            return;
+        }
+        let kind = cells
+            .get(self.kind_column)
+            .filter(|_| !self.kinds.is_empty());
+        let mut table = kind.and_then(|it| self.kinds.get(&it.trim().to_lowercase()).copied());
+        let is_underlined = sheet.underlined.contains(line);
+        if is_paragraph || table.is_some() {
+            table = table.or(Some(0));
+        } else if (matches!(start, Some(TableStart::Data(_))) && self.tables.len() == 1)
+            || (is_underlined && is_data)
+        {
+            self.begin_table(TableSource::Sheet, &[], None, *line);
+        } else if *cells == self.current().grid.headings
+            && !self.is_below_text
+            && !is_underlined
+            && self.title.is_none()
+        {
+            // The headings of the next page.
+            return;
+        } else if !is_data
+            && (is_underlined
+                || (start.is_some() && self.kinds.is_empty())
+                || self.are_headings(row))
+        {
+            return self.begin_table(TableSource::Sheet, cells, Some(*line), line + 1);
+        } else if let Some(title_line) = self.title.as_ref().and_then(|it| it.line) {
+            let (headings, heading_line) = (
+                self.current().grid.headings.clone(),
+                self.current().heading_line,
+            );
+            self.tables.pop_if(|it| {
+                it.grid.len() == 0 && it.title.network.is_none() && it.heading_line.is_some()
+            });
+            self.begin_table(TableSource::Sheet, &headings, heading_line, title_line + 1);
+        } else if self.current().grid.origin != TableSource::Sheet {
+            // The headings of another kind would misread it.
+            table = Some(0);
+        }
+        let table = table.unwrap_or(self.tables.len() - 1);
+        let FoundTable {
+            grid, heading_line, ..
+        } = &mut self.tables[table];
+        if table > 0 || may_mention_addresses(cells) {
+            if heading_line.is_none() && grid.headings.len() < cells.len() {
+                grid.headings.resize(
+                    cells.len(),
+                    if table == 0 { TITLE_CELLS_HEADING } else { "" }.to_owned(),
+                );
+            }
+            grid.push(*line, cells);
+        }
+    }
+
+    fn begin_table(
+        &mut self,
+        origin: TableSource,
+        headings: &[String],
+        heading_line: Option<u64>,
+        first_line: u64,
+    ) {
+        self.tables.push(FoundTable {
+            grid: ImportTable::new(&self.octets.sheet.rows.file, origin, headings),
+            heading_line,
+            first_line,
+            columns: 0..usize::MAX,
+            title: self.title.take().unwrap_or_default(),
+        });
+    }
+
+    fn current(&self) -> &FoundTable {
+        &self.tables[self.tables.len() - 1]
+    }
+
+    fn next_address_row(&self) -> Option<&[String]> {
+        let mut rows = self.ahead.iter().map(|row| row.cells.as_slice());
+        rows.find(|cells| has_address_cell(cells))
+    }
+
+    /// Whether a row without addresses begins a further table.
+    fn are_headings(&self, InputRow { line, cells }: &InputRow) -> bool {
+        let grid = &self.current().grid;
+        let is_after_gap = self.last_data_line > 0 && *line > self.last_data_line + 1;
+        let are_unknown = || {
+            self.kinds.is_empty()
+                && !self.octets.sheet.is_markdown()
+                && may_be_unknown_header_row(cells)
+                && grid.is_followed_by_other_table(cells, self.next_address_row(), is_after_gap)
+        };
+        self.octets.has_headings_in(*line)
+            || ((self.tables.len() > 1 || self.title.is_some())
+                && (*cells == grid.headings
+                    || is_header_row(cells, self.octets.stated)
+                    || are_unknown()))
+    }
+
+    /// A row with a network right above the headings of hosts, as phpIPAM's `10.0.0.0/24 - Office`. The title of a whole sheet must
+    /// have just that form: any other may name a network that is not meant as a pool.
+    fn title_of_hosts(&self, row: &InputRow) -> Option<TableTitle> {
+        let (next, current) = (
+            self.ahead
+                .front()
+                .filter(|it| !has_address_cell(&it.cells))?,
+            self.current(),
+        );
+        let (title, column) = TableTitle::of_row(row)?;
+        let is_above_hosts = is_header_row(&next.cells, self.octets.stated)
+            && next
+                .cells
+                .iter()
+                .any(|it| known_heading_meaning(it) == Some(ColumnMeaning::Address));
+        let is_meant = match (
+            self.tables.len() == 1,
+            count_non_empty_cells(&row.cells) == 1,
+        ) {
+            (true, true) => row.cells[column]
+                .split_once(" - ")
+                .is_some_and(|(it, _)| has_address_cell(&[it])),
+            (false, true) => !title.pool.is_empty(),
+            (true, false) => {
+                is_above_hosts
+                    && self
+                        .octets
+                        .rows()
+                        .filter(|it| it.cells == next.cells)
+                        .nth(1)
+                        .is_some()
+            }
+            (false, false) => {
+                (current.grid.len() > 0 || current.title.line.is_some())
+                    && !current.grid.has_addresses_in(column)
+                    && (next.cells == current.grid.headings || current.title.line.is_some())
+            }
+        };
+        (is_above_hosts && is_meant).then_some(title)
+    }
+
+    /// A row between last octets that names the network of the next ones.
+    fn title_of_octets(&self, row: &InputRow) -> Option<TableTitle> {
+        let (octets, next) = (self.octets, self.ahead.front()?.line);
+        if octets.columns_in(row.line).is_empty()
+            || self.tables.len() == 1
+            || octets.has_octet_in(row.line)
+            || !(octets.has_octet_in(next) || octets.has_headings_in(next))
+        {
+            return None;
+        }
+        let network = TableNetwork::in_section_title(&row.cells);
+        let count: usize = row
+            .cells
+            .iter()
+            .map(|it| scan_address_tokens(it).len())
+            .sum();
+        let only_network = TableTitle {
+            line: Some(row.line),
+            network,
+            pool: Vec::new(),
+        };
+        (network.is_some() && count <= 1)
+            .then(|| TableTitle::of_row(row).map_or(only_network, |(title, _)| title))
+    }
+}
+
+impl TableTitle {
+    /// The title in a row whose only address is a network, and the column of that.
+    fn of_row(InputRow { line, cells }: &InputRow) -> Option<(Self, usize)> {
+        let mut tokens = (0..)
+            .zip(cells)
+            .flat_map(|(at, it)| scan_address_tokens(it).into_iter().map(move |it| (at, it)));
+        let (
+            Some((
+                column,
+                AddressToken {
+                    item: AddressItem::Network(block),
+                    start,
+                    end,
+                },
+            )),
+            None,
+        ) = (tokens.next(), tokens.next())
+        else {
+            return None;
+        };
+        let texts = (0..).zip(cells).map(|(at, cell)| {
+            let parts = if at == column {
+                [&cell[..start], &cell[end..]]
+            } else {
+                [cell.as_str(), ""]
+            };
+            parts
+                .map(|it| it.trim_matches([' ', '-', '–', '—', ':', '(', ')', '#', '`', '*']))
+                .into_iter()
+                .find(|it| !it.is_empty())
+        });
+        let mut texts = texts.flatten();
+        let pool = [
+            (
+                ColumnMeaning::Name.into(),
+                texts.next().unwrap_or_default().to_owned(),
+            ),
+            (
+                ColumnMeaning::Description.into(),
+                texts.collect::<Vec<_>>().join(", "),
+            ),
+        ];
+        let title = Self {
+            line: Some(*line),
+            network: Some(TableNetwork {
+                block,
+                has_length: true,
+            }),
+            pool: pool
+                .into_iter()
+                .filter(|(_, text)| !text.is_empty())
+                .collect(),
+        };
+        Some((title, column))
+    }
 }
 
 impl ImportTable {
@@ -145,14 +344,6 @@ impl ImportTable {
                 .zip(&self.headings)
                 .any(|(new, old)| new == old && !old.is_empty());
         };
-        let had_addresses = |column: usize| {
-            let mut rows = (0..self.len()).rev().take(HEADING_SEARCH_ROWS);
-            rows.any(|row| {
-                self.cells(row)
-                    .get(column)
-                    .is_some_and(|cell| has_address_cell(&[cell]))
-            })
-        };
         let mut cells = next.iter().enumerate();
         let known = headings
             .iter()
@@ -163,77 +354,16 @@ impl ImportTable {
                 || cells.any(|(column, cell)| {
                     let is_address = has_address_cell(&[cell]);
                     (is_address || cell.parse::<u64>().is_ok())
-                        && is_address != had_addresses(column)
+                        && is_address != self.has_addresses_in(column)
                 }))
     }
 
-    /// Whether it is a routing table, whose networks are only destinations.
-    pub(crate) fn lists_routes(&self) -> bool {
-        self.origin == TableSource::Sheet
-            && self.has_heading_with("nexthop")
-            && self.has_heading_with("dest destination destino ziel zielnetz")
-    }
-}
-
-/// Rows, with a look at the next one that has an address.
-struct RowLookahead<I> {
-    rows: I,
-    buffered: VecDeque<InputRow>,
-}
-
-impl<I: Iterator<Item = io::Result<InputRow>>> RowLookahead<I> {
-    fn next(&mut self) -> io::Result<Option<InputRow>> {
-        self.buffered
-            .pop_front()
-            .map(Ok)
-            .or_else(|| self.rows.next())
-            .transpose()
-    }
-
-    /// The network and its name, if a row is the title of the next table of hosts, as phpIPAM's `10.0.0.0/24 - Office` is.
-    /// The title of a whole sheet must have just that form: any other may name a network that is not meant as a pool.
-    fn network_in_title<'a>(
-        &mut self,
-        cells: &'a [String],
-        is_first: bool,
-        stated: &[(String, String)],
-    ) -> io::Result<Option<[&'a str; 2]>> {
-        let mut filled = cells.iter().filter(|cell| !cell.is_empty());
-        let (Some(title), None) = (filled.next(), filled.next()) else {
-            return Ok(None);
-        };
-        let [
-            AddressToken {
-                item: AddressItem::Network(_),
-                start,
-                end,
-            },
-        ] = scan_address_tokens(title)[..]
-        else {
-            return Ok(None);
-        };
-        let (before, after) = (&title[..start], &title[end..]);
-        let name =
-            if start == 0 { after } else { before }.trim_matches([' ', '-', '–', ':', '(', ')']);
-        self.peek_address_row()?;
-        let is_above_hosts = self.buffered.front().is_some_and(|InputRow { cells, .. }| {
-            let mut meanings = cells.iter().map(|it| known_heading_meaning(it));
-            is_header_row(cells, stated) && meanings.any(|it| it == Some(ColumnMeaning::Address))
-        });
-        let is_meant = if is_first {
-            start == 0 && after.starts_with(" - ")
-        } else {
-            !name.is_empty()
-        };
-        Ok((is_above_hosts && is_meant).then_some([&title[start..end], name]))
-    }
-
-    /// The cells of the first row with an address among the next few.
-    fn peek_address_row(&mut self) -> io::Result<Option<&[String]>> {
-        for row in self.rows.by_ref().take(4 - self.buffered.len()) {
-            self.buffered.push_back(row?);
-        }
-        let mut rows = self.buffered.iter().map(|row| row.cells.as_slice());
-        Ok(rows.find(|cells| has_address_cell(cells)))
+    fn has_addresses_in(&self, column: usize) -> bool {
+        let mut rows = (0..self.len()).rev().take(HEADING_SEARCH_ROWS);
+        rows.any(|row| {
+            self.cells(row)
+                .get(column)
+                .is_some_and(|cell| has_address_cell(&[cell]))
+        })
     }
 }

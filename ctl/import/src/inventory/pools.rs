@@ -190,6 +190,10 @@ impl ImportPoolIndex {
         );
     }
 
+    pub(crate) fn forced_blocks(&self) -> impl Iterator<Item = Prefix> {
+        self.forced_pool_blocks.iter().flatten().map(|(it, _)| *it)
+    }
+
     pub(crate) fn has_forced_pool(&self) -> bool {
         self.forced_pool_blocks.is_some()
     }

@@ -15,11 +15,11 @@ use crate::text::status_words::{
 const COLUMN_SAMPLE_CELLS: usize = 2_000;
 
 /// Counts of a column's cells.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct ColumnStatistics {
     /// Cells that were looked at, none of them empty.
     pub(crate) cells: usize,
-    has_gaps: bool,
+    pub(crate) has_gaps: bool,
     pub(crate) distinct: usize,
     /// Cells with an address anywhere in them, or with a mistyped one.
     pub(crate) mentions: usize,
@@ -38,6 +38,8 @@ pub(crate) struct ColumnStatistics {
     pub(crate) ranges: usize,
     /// Only the last octets of ranges.
     pub(crate) octet_ranges: usize,
+    /// Last octets that begin with a dot.
+    pub(crate) dotted_octets: usize,
     pub(crate) masks: usize,
     pub(crate) lengths: usize,
     pub(crate) numbers: usize,
@@ -57,12 +59,15 @@ pub(crate) struct ColumnStatistics {
 }
 
 impl ColumnStatistics {
-    pub(crate) fn sample_columns(grid: &ImportTable) -> Vec<Self> {
-        let width = grid.headings.len();
+    /// The tables have the same headings.
+    pub(crate) fn sample_columns(grids: &[&ImportTable]) -> Vec<Self> {
+        let width = grids[0].headings.len();
         let mut all: Vec<Self> = (0..width).map(|_| Self::default()).collect();
         let mut seen = vec![HashSet::new(); width];
-        for row in 0..grid.len() {
-            let cells = grid.cells(row);
+        for cells in grids
+            .iter()
+            .flat_map(|grid| (0..grid.len()).map(|row| grid.cells(row)))
+        {
             let mut filled = cells.iter().filter(|cell| !cell.is_empty());
             if let (Some(only), None) = (filled.next(), filled.next())
                 && width > 1
@@ -109,6 +114,10 @@ impl ColumnStatistics {
         add(
             &mut self.octet_ranges,
             address::is_last_octet_shorthand(cell),
+        );
+        add(
+            &mut self.dotted_octets,
+            cell.starts_with('.') && address::is_last_octet_shorthand(cell),
         );
         add(&mut self.states, is_status_word(cell));
         add(&mut self.answers, is_yes(cell) || is_no(cell));
@@ -172,6 +181,11 @@ impl ColumnStatistics {
     /// Whether it has words, and is not mainly one of addresses or states.
     pub(crate) fn is_text(&self) -> bool {
         self.words > 0 && self.addresses * 2 < self.cells && self.states < self.cells
+    }
+
+    /// Whether no cell could stand for an address, or mark one.
+    pub(crate) fn has_only_words(&self) -> bool {
+        self.is_text() && self.mentions + self.numbers + self.octet_ranges + self.answers == 0
     }
 
     pub(crate) fn is_varied(&self) -> bool {

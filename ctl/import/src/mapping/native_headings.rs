@@ -1,5 +1,8 @@
 //! Recognizes the headings of ipamd's own format.
 
+use api::host_labels::MAC_LABEL;
+
+use super::field::{ColumnMeaning, Field, Usage};
 use super::vocabulary::known_heading_meaning;
 use crate::text::columns::{
     ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, EXPORT_STAMP, EXPORTED_FROM, POOL_COLUMNS,
@@ -8,11 +11,10 @@ use crate::text::columns::{
 use crate::text::words::normalize_heading;
 
 /// Columns that count only in an export. In other tables they have a person, a date or a system.
-pub(crate) const EXPORT_ONLY_COLUMNS: [&str; 5] =
-    ["manager", "moved", "takenIn", EXPORTED_FROM, EXPORT_STAMP];
+const EXPORT_ONLY_COLUMNS: [&str; 5] = ["manager", "moved", "takenIn", EXPORTED_FROM, EXPORT_STAMP];
 
 /// The fields that a table of claims, of allocations or of pools may have.
-pub(crate) fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
+fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
     let titles =
         |columns: &[CsvColumn]| columns.iter().map(|(title, _)| *title).collect::<Vec<_>>();
     if is_pool_table {
@@ -70,4 +72,69 @@ pub(crate) fn match_native_column(heading: &str, fields: &[&'static str]) -> Opt
         .iter()
         .copied()
         .find(|field| normalize_heading(field) == heading)
+}
+
+/// The console's column in place of `purpose` and `phase`.
+pub(crate) const STATE_COLUMN: &str = "state";
+
+fn is_pool_table(headings: &[String]) -> bool {
+    headings.iter().any(|it| normalize_heading(it) == "cidrs")
+}
+
+/// Whether a column of a table with these headings can have this field of the API.
+pub(crate) fn is_api_field(name: &str, headings: &[String]) -> bool {
+    let others: &[&str] = if is_pool_table(headings) {
+        &[]
+    } else {
+        &["class", "scope", "target", "router"]
+    };
+    name.starts_with("label:")
+        || others.contains(&name)
+        || allowed_native_fields(is_pool_table(headings)).contains(&name)
+        || (name == STATE_COLUMN && has_export_headings(headings))
+}
+
+/// Whether a field of ordinary tables has its effect in ipamd's own format too.
+pub(crate) fn goes_with_api_fields(field: &Field) -> bool {
+    use ColumnMeaning::{
+        First, Gateway, Ignored, Label, Last, Other, Reference, Reserved, Unknown,
+    };
+    match &field.meaning {
+        Label(key) => key == MAC_LABEL || field.usage == Usage::Own,
+        Other => field.usage == Usage::Plain,
+        meaning => {
+            matches!(
+                meaning,
+                First | Last | Reserved | Gateway | Reference | Ignored | Unknown
+            ) && field.usage != Usage::Own
+        }
+    }
+}
+
+/// The field of the API that each column sets: the `stated` one, or else that of its heading.
+pub(crate) fn api_fields(headings: &[String], stated: &[Option<&str>]) -> Vec<Option<String>> {
+    let mut known = allowed_native_fields(is_pool_table(headings));
+    if has_export_headings(headings) {
+        known.push(STATE_COLUMN);
+    } else {
+        known.retain(|field| !EXPORT_ONLY_COLUMNS.contains(field));
+    }
+    let fields =
+        headings
+            .iter()
+            .enumerate()
+            .map(|(at, heading)| match stated.get(at).copied().flatten() {
+                Some(field) => is_api_field(field, headings).then_some(field),
+                None => match_native_column(heading, &known),
+            });
+    fields.map(|it| it.map(str::to_owned)).collect()
+}
+
+/// Whether no field is specific to claims.
+pub(crate) fn may_be_network_table(fields: &[Option<String>]) -> bool {
+    let common = ["name", "cidr", "description", "owner", "space", "tenant"];
+    fields
+        .iter()
+        .flatten()
+        .all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
 }

@@ -10,7 +10,7 @@ use super::options::PlanOptions;
 use super::step::{ImportStep, RowRef};
 use crate::facts::origin::Origin;
 use crate::facts::{Host, SpaceHint, drop_exported_status};
-use crate::inventory::pools::ImportPoolIndex;
+use crate::inventory::pools::{ImportPoolIndex, is_host_address};
 use crate::text::sanitize_names::default_pool_name;
 
 /// The claim of a host. Lists of hosts often have the gateway and the ends of the network, which the pool reserves itself.
@@ -146,7 +146,10 @@ fn choose_pool(
     let name = match block.map(|it| (it, pools.innermost_pool_containing(space, it))) {
         Some((_, Some((_, pool)))) => pool.name.clone(),
         Some((block, None)) => {
-            let command = pool_create_command(pools.suggested_network(space, block), space);
+            let network = pools.suggested_network(space, block);
+            let is_host = block.is_single() && is_host_address(block.first(), network);
+            let command =
+                pool_create_command(network, space) + if is_host { " --usable-only" } else { "" };
             return Err(format!(
                 "no pool of space {space} has this block; create one with '{command}'"
             ));

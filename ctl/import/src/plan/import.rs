@@ -18,6 +18,7 @@ use crate::facts::origin::Origin;
 use crate::facts::{Addresses, Fact, Item, Network, ReservedFor, Skip, SpaceHint, Subject, Subnet};
 use crate::inventory::allocations::HeldBlock;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::text::sanitize_names::{NAME_BYTES_MAX, ORIGINAL_NAME_ANNOTATION, is_name_shortened};
 
 /// Turns facts into steps. Classes and networks wait for [`Self::finish_networks`], because they depend on each other.
 #[derive(Debug)]
@@ -69,7 +70,12 @@ impl<'a> Planner<'a> {
         held: &[HeldBlock],
     ) -> Vec<ImportStep> {
         vec![match item {
-            Item::Fact(fact) => return self.add_fact(fact, pools, held),
+            Item::Fact(fact) => {
+                let note = shortened_name_note(&fact);
+                let mut steps = self.add_fact(fact, pools, held);
+                steps.extend(note);
+                return steps;
+            }
             Item::Class(source, class) => {
                 self.classes.push((
                     RowRef {
@@ -217,4 +223,16 @@ impl<'a> Planner<'a> {
         }
         steps
     }
+}
+
+fn shortened_name_note(fact: &Fact) -> Option<ImportStep> {
+    let written = match &fact.subject {
+        Subject::Host(host) if fact.origin.export.is_none() => {
+            host.claim.annotations.0.get(ORIGINAL_NAME_ANNOTATION)?
+        }
+        Subject::Network(Network::Subnet(subnet)) => &subnet.names.written,
+        Subject::Range(range) => &range.names.written,
+        _ => return None,
+    };
+    is_name_shortened(written).then(|| ImportStep::Note(format!("{}: its name is shortened to {NAME_BYTES_MAX} bytes; the annotation {ORIGINAL_NAME_ANNOTATION} has all of it", fact.origin.source.at())))
 }

@@ -13,18 +13,24 @@ use tokio::sync::mpsc::{Receiver, channel};
 
 use super::formats::kea;
 use super::open::{self, ScannedTables};
+use super::options::{FreeTextMode, ReadOptions};
 use super::parsed_row::ParsedRow;
 use super::systems::SourceSystem;
-use super::text_file::{FreeTextMode, ReadOptions};
+use super::tables::{FileCells, map_tables, read_mapping};
 use crate::args::{Import, Source, Task};
 use crate::facts::origin::SourceLine;
+use crate::facts::servers::ServerFacts;
+use crate::mapping::cut::MappedTables;
+use crate::scanner::ScannedAddresses;
 
 /// The maximum number of rows that a reader thread buffers.
 const READ_AHEAD_ROWS_MAX: usize = 1_024;
 
 /// The input that is read before anything is changed.
 pub(crate) struct ImportInputs {
-    pub(crate) tables: ScannedTables,
+    pub(crate) tables: MappedTables,
+    pub(crate) scanned: Vec<ScannedAddresses>,
+    pub(crate) servers: ServerFacts,
     /// The rows before the first claim of each streamed file, such as pools.
     pub(crate) leading_rows: Vec<(SourceLine, ParsedRow)>,
     pub(crate) streams: StreamedFileQueue,
@@ -78,7 +84,11 @@ impl ImportInputs {
             files.sort();
             files.dedup();
         }
-        let (files, notes) = with_sibling_lease_files(&files);
+        let (files, mut notes) = with_sibling_lease_files(&files);
+        let mapping = import
+            .mapping
+            .as_ref()
+            .map(|it| read_mapping(it, &files, &mut notes));
         let progress = match (&from, total_bytes(files.iter().map(PathBuf::as_path))) {
             (Some(SourceSystem::HostLocal { .. }), _) | (_, None) => Progress::spinner(),
             (_, Some(bytes)) => Progress::for_bytes(bytes),
@@ -90,29 +100,29 @@ impl ImportInputs {
                 None if task == Task::Compare => FreeTextMode::Fallback,
                 _ => FreeTextMode::Never,
             },
-            tenant: tenant.clone(),
+            mapping: mapping.transpose()?,
+            writes_mapping: import.write_mapping.is_some(),
             columns: import.columns.clone(),
             encoding: import.encoding,
             sheets: import.sheets.clone(),
             origins: import.origins.clone(),
             bytes: progress.counter(),
+            ..ReadOptions::new(tenant.clone())
         });
-        let (mut tables, mut leading_rows, mut streams) =
-            (ScannedTables::default(), Vec::new(), VecDeque::new());
-        for (input, path) in files.into_iter().enumerate() {
+        let (mut cells, mut leading_rows, mut streams) = (Vec::new(), Vec::new(), VecDeque::new());
+        let (mut scanned, mut servers) = (Vec::new(), ServerFacts::default());
+        for path in files {
             let mut receiver = spawn_file_reader(path.clone(), Arc::clone(&options));
             loop {
                 match receiver.recv().await.ok_or_else(read_interrupted_error)? {
                     ReaderMessage::End(found) => {
-                        let mut found = found?;
-                        for grid in &mut found.grids {
-                            grid.input = input;
-                        }
-                        tables.grids.extend(found.grids);
-                        tables.servers.extend(found.servers);
-                        break tables.scanned.extend(found.scanned);
+                        let found = found?;
+                        servers.extend(found.servers);
+                        scanned.extend(found.scanned);
+                        break cells.push((path, found.cells));
                     }
                     ReaderMessage::Row(location, ParsedRow::Claim(record)) => {
+                        cells.push((path.clone(), FileCells::default()));
                         if record.fields.contains_key("generation") && path.is_file() {
                             validate_export_file(path, &options).await?;
                         }
@@ -128,7 +138,9 @@ impl ImportInputs {
         }
         let streams = StreamedFileQueue(streams);
         Ok(Self {
-            tables,
+            tables: map_tables(cells, &options).inspect_err(|_| progress.end())?,
+            scanned,
+            servers,
             leading_rows,
             streams,
             notes,

@@ -1,6 +1,6 @@
 //! Imports tables in ipamd's own CSV format, whose headings are the API fields of claims, allocations or pools.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use api::plural::counted;
@@ -12,28 +12,11 @@ use serde_json::{Map, Value};
 
 use super::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, Record, parse_claim_row};
 use crate::grid::InputRow;
-use crate::guess::headings::column_flag_override;
-use crate::mapping::native_headings::{
-    EXPORT_ONLY_COLUMNS, allowed_native_fields, has_export_headings, has_native_headings,
-    match_native_column, native_only_fields,
-};
+use crate::mapping::native_headings::{STATE_COLUMN, native_only_fields};
 use crate::text::address;
-use crate::text::columns::{
-    SERVER_COUNTED_COLUMNS, parse_integer_cell, parse_labels_cell, parse_list_cell,
-};
+use crate::text::columns::{parse_integer_cell, parse_labels_cell, parse_list_cell};
 use crate::text::formula_escape::unescape_formula;
 use crate::text::words::normalize_heading;
-
-/// The console's column in place of `purpose` and `phase`.
-const STATE_COLUMN: &str = "state";
-
-/// Whether the rows can be imported as they are read. A table with other columns may have addresses in them, and one with
-/// only the simplest may be a list of networks: both are read to their end first.
-pub(crate) fn can_stream_rows(headings: &[String]) -> bool {
-    let columns = NativeColumns::from_headings(headings, &[]);
-    (has_export_headings(headings) || has_native_headings(headings))
-        && columns.is_ok_and(|one| one.unknown_headings.is_empty() && !one.may_be_network_table())
-}
 
 /// Whether an object has a key that only ipamd's own documents have, or none that they lack.
 pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
@@ -61,8 +44,7 @@ pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
 pub(crate) struct NativeColumns {
     /// The field of the API that each column sets.
     pub(crate) fields: Vec<Option<String>>,
-    /// Headings that are not known.
-    pub(crate) unknown_headings: Vec<String>,
+
     pub(crate) is_pool_table: bool,
     /// In an export, a single label may look like two.
     is_export: bool,
@@ -71,56 +53,16 @@ pub(crate) struct NativeColumns {
 impl NativeColumns {
     /// # Errors
     /// Two columns set the same field.
-    pub(crate) fn from_headings(
-        headings: &[String],
-        stated: &[(String, String)],
-    ) -> Result<Self, String> {
-        let has = |wanted: &str| {
-            headings
-                .iter()
-                .any(|heading| normalize_heading(heading) == wanted)
-        };
-        let is_pool_table = has("cidrs");
-        let mut known = allowed_native_fields(is_pool_table);
-        if has_export_headings(headings) {
-            known.push(STATE_COLUMN);
-        } else {
-            known.retain(|field| !EXPORT_ONLY_COLUMNS.contains(field));
-        }
-        let (mut fields, mut unknown_headings) = (Vec::new(), Vec::new());
-        for heading in headings {
-            let stated = column_flag_override(heading, stated);
-            let field = match stated {
-                // These say what to do with the addresses in a column.
-                Some("ignore" | "reserved" | "first" | "last") => None,
-                Some("gateway") if !is_pool_table => None,
-                _ => stated
-                    .or(match_native_column(heading, &known))
-                    .map(str::to_owned),
-            };
-            let counted =
-                is_pool_table && match_native_column(heading, SERVER_COUNTED_COLUMNS).is_some();
-            if field.is_none() && stated.is_none() && !heading.is_empty() && !counted {
-                unknown_headings.push(heading.clone());
-            }
-            if let Some(twice) = field.as_ref().filter(|_| fields.contains(&field)) {
-                return Err(format!("the column {twice} appears twice"));
-            }
-            fields.push(field);
+    pub(crate) fn new(headings: &[String], fields: Vec<Option<String>>) -> Result<Self, String> {
+        let mut seen = BTreeSet::new();
+        if let Some(twice) = fields.iter().flatten().find(|it| !seen.insert(it.as_str())) {
+            return Err(format!("the column {twice} appears twice"));
         }
         Ok(Self {
+            is_pool_table: seen.contains("cidrs"),
+            is_export: headings.iter().any(|it| normalize_heading(it) == "phase"),
             fields,
-            unknown_headings,
-            is_pool_table,
-            is_export: has("phase"),
         })
-    }
-
-    /// Whether no column is specific to claims.
-    pub(crate) fn may_be_network_table(&self) -> bool {
-        let common = ["name", "cidr", "description", "owner", "space", "tenant"];
-        let mut fields = self.fields.iter().flatten();
-        fields.all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
     }
 
     /// A message about the whole table.

@@ -12,29 +12,27 @@ use ctl_servers::source::{from_bytes, read_all, readable, to_bytes};
 
 use super::free_text;
 use super::input::workbook::{self, Workbook};
+use super::options::{FreeTextMode, ReadOptions, RowSink};
 use super::parsed_row::ParsedRow;
 use super::servers::ServerFileKind;
 use super::systems::{self, SourceSystem};
-use super::text_file::{
-    BUFFER_BYTES, FreeTextMode, ReadOptions, RowSink, detect_last_octets, peek_first_bytes,
-    read_text_file,
-};
+use super::tables::{FileCells, ReadSheet, is_same_sheet};
+use super::text_file::{BUFFER_BYTES, peek_first_bytes, read_text_file};
 use crate::facts::origin::SourceLine;
 use crate::facts::servers::ServerFacts;
-use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, TableSource};
-use crate::guess::headings::find_table_start;
-use crate::guess::side_by_side::separate_tables;
-use crate::guess::tables::split_into_tables;
+use crate::grid::check_row_limit;
+use crate::mapping::network::{TableNetwork, is_partial_address};
+use crate::mapping::sheet::Sheet;
 use crate::scanner::ScannedAddresses;
 
 /// The advice for a file with addresses that cannot be imported as a table.
 pub(crate) const FROM_TEXT_HINT: &str =
     "hint: if it is not a table, --from text reads its addresses";
 
-/// The tables of some files, and what the scanner has found in the same files.
+/// The cells of a file, and what the scanner has found in it.
 #[derive(Debug, Default)]
 pub(crate) struct ScannedTables {
-    pub(crate) grids: Vec<ImportTable>,
+    pub(crate) cells: FileCells,
     pub(crate) scanned: Vec<ScannedAddresses>,
     pub(crate) servers: ServerFacts,
 }
@@ -68,11 +66,11 @@ pub(crate) fn read_import_file(
         && options.text != FreeTextMode::Always
     {
         let book = Workbook::open(source).map_err(wrong)?;
-        return read_workbook_sheets(&name, book, options, &mut each);
+        return read_workbook_sheets(path, book, options, &mut each);
     }
     let (mut consumed, mut is_text) = (String::new(), options.text == FreeTextMode::Always);
-    if let Some(kind) =
-        ServerFileKind::detect(&from_bytes(&head)).filter(|_| options.from.is_none())
+    if let Some(kind) = ServerFileKind::detect(&from_bytes(&head))
+        .filter(|_| options.from.is_none() && !options.maps_rows_of(path))
         && !(is_text && kind.counts_every_address())
     {
         consumed = read_all(&mut source).map_err(wrong)?;
@@ -106,7 +104,7 @@ pub(crate) fn read_import_file(
                     ));
                 }
                 return Ok(ScannedTables {
-                    grids,
+                    cells: grids.into(),
                     servers,
                     ..ScannedTables::default()
                 });
@@ -152,7 +150,7 @@ fn read_tables_and_scan_addresses(
         source,
         copy: &copy,
     };
-    let grids = read_text_file(path, &mut source, options, &mut |line, parsed| {
+    let cells = read_text_file(path, &mut source, options, &mut |line, parsed| {
         if !matches!(parsed, ParsedRow::Remark(_)) {
             copy.take();
         }
@@ -162,8 +160,9 @@ fn read_tables_and_scan_addresses(
     let scanned = bytes
         .as_ref()
         .map(|bytes| ScannedAddresses::scan_text(&name, &String::from_utf8_lossy(bytes)));
-    let has_addresses = scanned.as_ref().is_some_and(|file| !file.found.is_empty());
-    match grids {
+    let has_addresses = options.mapping_of(path).is_empty()
+        && scanned.as_ref().is_some_and(|file| !file.found.is_empty());
+    match cells {
         Err(CliError::File(_)) if has_addresses && options.text == FreeTextMode::Fallback => {
             read_free_text(
                 path,
@@ -174,8 +173,8 @@ fn read_tables_and_scan_addresses(
         Err(CliError::File(reason)) if has_addresses && options.from.is_none() => {
             Err(CliError::File(format!("{reason}\n{FROM_TEXT_HINT}")))
         }
-        grids => Ok(ScannedTables {
-            grids: grids?,
+        cells => Ok(ScannedTables {
+            cells: cells?,
             scanned: scanned.into_iter().collect(),
             ..ScannedTables::default()
         }),
@@ -207,7 +206,7 @@ fn read_free_text(
         );
     }
     Ok(ScannedTables {
-        grids: vec![grid],
+        cells: vec![grid].into(),
         scanned: vec![ScannedAddresses::scan_text(&name, &text)],
         ..ScannedTables::default()
     })
@@ -215,69 +214,118 @@ fn read_free_text(
 
 /// Reads the sheets of a workbook that have addresses.
 fn read_workbook_sheets(
-    name: &str,
+    path: &Path,
     mut book: Workbook,
     options: &ReadOptions,
     each: RowSink<'_>,
 ) -> Result<ScannedTables, CliError> {
-    let mut names = book.sheet_names();
-    let is_same = |one: &str, other: &str| one.trim().to_lowercase() == other.trim().to_lowercase();
-    let mut wanted = options.sheets.iter();
-    if let Some(missing) = wanted.find(|wanted| !names.iter().any(|one| is_same(one, wanted))) {
-        let names = names.join(", ");
-        let reason = format!("{name} has no sheet {missing:?}. Its sheets are {names}");
-        return Err(CliError::File(reason));
-    }
-    if !options.sheets.is_empty() {
-        names.retain(|one| options.sheets.iter().any(|wanted| is_same(one, wanted)));
-    }
+    let (name, is_mapped) = (text::named(path), !options.mapping_of(path).is_empty());
+    let names = choose_sheets(path, book.sheet_names(), options, each)?;
     if book.has_notes {
         let remark = "its cell notes are not read: an address that only a note mentions stays free";
         each(0, ParsedRow::Remark(remark.to_owned()));
     }
-    let (mut grids, mut scanned) = (Vec::new(), Vec::new());
-    for sheet in names {
-        let file: Arc<str> = format!("{name}, sheet {sheet}").into();
+    let (mut sheets, mut scanned) = (Vec::new(), Vec::new());
+    for title in names {
+        let file: Arc<str> = format!("{name}, sheet {title}").into();
         let wrong = |error| CliError::File(format!("{file}: {error}"));
-        let mut rows = book.read_sheet_rows(&sheet).map_err(wrong)?;
+        let rows = book.read_sheet_rows(&title).map_err(wrong)?;
         let cells = rows
             .iter()
             .flat_map(|row| row.cells.iter().map(|cell| (row.line, cell)));
         scanned.push(ScannedAddresses::scan_cells(&file, cells));
-        let head = &rows[..rows.len().min(HEADING_SEARCH_ROWS)];
-        if let Some(mut octets) =
-            detect_last_octets(&sheet, head, &options.columns).map_err(wrong)?
-        {
-            for row in &mut rows {
-                octets.complete_addresses(row);
-            }
-        }
+        let has_octets = TableNetwork::in_text(&title).is_some()
+            && rows
+                .iter()
+                .flat_map(|it| &it.cells)
+                .any(|it| is_partial_address(it));
+        check_row_limit(rows.len().saturating_sub(1)).map_err(wrong)?;
+        let mut sheet = Sheet {
+            is_in_workbook: true,
+            ..Sheet::new(&file, &title)
+        };
         // No delimiter can have moved a cell here, so a cell without a heading is in a column of its own.
         let width = rows.iter().map(|row| row.cells.len()).max();
-        let start = find_table_start(
-            &rows[..rows.len().min(HEADING_SEARCH_ROWS)],
-            &options.columns,
-        );
-        let rows = rows.into_iter().map(|mut row| {
+        for mut row in rows {
             row.cells.resize(width.unwrap_or_default(), String::new());
-            Ok(row)
-        });
-        let found = split_into_tables(&file, start, rows, &options.columns).map_err(wrong)?;
-        if start.is_none() {
-            let remark = format!("sheet {sheet} has no column of addresses");
-            each(0, ParsedRow::Remark(remark));
+            sheet.rows.push(row.line, &row.cells);
         }
-        grids.extend(separate_tables(found, &options.columns).map_err(wrong)?);
+        let mut sheet = ReadSheet::new(sheet, path, options);
+        if !is_mapped && !sheet.has_tables() {
+            let reason = format!("{file} is named after a network, but has no column of addresses");
+            sheet.stop = has_octets.then(|| options.postpone(reason)).transpose()?;
+            each(
+                0,
+                ParsedRow::Remark(format!("sheet {title} has no column of addresses")),
+            );
+        }
+        sheets.push(sheet);
     }
-    if grids.iter().all(|grid| grid.origin == TableSource::Title) {
-        let reason = format!("{name} has no sheet with a column of addresses");
-        return Err(CliError::File(reason));
+    if !is_mapped && !sheets.iter().any(ReadSheet::has_tables) {
+        let reason = options.postpone(format!("{name} has no sheet with a column of addresses"))?;
+        for sheet in &mut sheets {
+            sheet.stop = Some(reason.clone());
+        }
     }
     Ok(ScannedTables {
-        grids,
+        cells: FileCells {
+            sheets,
+            lists: Vec::new(),
+        },
         scanned,
         ..ScannedTables::default()
     })
+}
+
+/// The sheets that `--sheet` or the mapping names; all if there is neither.
+fn choose_sheets(
+    path: &Path,
+    names: Vec<String>,
+    options: &ReadOptions,
+    each: RowSink<'_>,
+) -> Result<Vec<String>, CliError> {
+    let (file, mapping) = (text::named(path), options.mapping_of(path));
+    let mapped = mapping
+        .iter()
+        .filter(|it| !it.is_skipped)
+        .map(|it| (it.sheet.as_deref(), Some(it)));
+    let wanted: Vec<_> = options
+        .sheets
+        .iter()
+        .map(|it| (Some(it.as_str()), None))
+        .chain(mapped)
+        .collect();
+    if let Some((missing, table)) = wanted
+        .iter()
+        .find(|(wanted, _)| !names.iter().any(|it| is_same_sheet(Some(it), *wanted)))
+    {
+        let reason = format!(
+            "{file} has no sheet {:?}. Its sheets are {}",
+            missing.unwrap_or_default(),
+            names.join(", ")
+        );
+        return Err(table
+            .map(|it| it.error(&file, 0, &reason))
+            .unwrap_or(CliError::File(reason)));
+    }
+    if wanted.is_empty() && mapping.is_empty() {
+        return Ok(names);
+    }
+    let (chosen, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|it| {
+        wanted
+            .iter()
+            .any(|(wanted, _)| is_same_sheet(Some(it), *wanted))
+    });
+    if !mapping.is_empty() && !others.is_empty() {
+        each(
+            0,
+            ParsedRow::Remark(format!(
+                "sheets left out by the mapping: {}",
+                others.join(", ")
+            )),
+        );
+    }
+    Ok(chosen)
 }
 
 /// Keeps a copy of all that is read, until the copy is taken.

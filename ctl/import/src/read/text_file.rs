@@ -5,95 +5,31 @@
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use ctl_core::failure::CliError;
 use ctl_core::input::documents;
 use ctl_core::input::text::{self, unreadable};
 use ctl_core::manifest::foreign_kind_hint;
 use ctl_core::marks;
-use encoding_rs::Encoding;
 use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
+use super::csv_file::{read_csv_file, sheet_of_file};
 use super::formats::objects::JsonTableBuilder;
 use super::input::comments::CommentStrippingReader;
 use super::input::json;
-use super::input::table::CsvReader;
+use super::input::markdown::{has_markdown_table, read_markdown};
+use super::options::{ReadOptions, RowSink, has_extension};
 use super::parsed_row::{ALLOCATIONS_LACK_METADATA_NOTE, ParsedRow, parse_claim_row};
-use super::systems::{self, SourceSystem};
+use super::systems;
+use super::tables::FileCells;
 use super::terraform_state::parse_terraform_state;
 use super::{formats, native_format};
-use crate::args::ZoneOrigin;
-use crate::facts::skip_reason::SkipReason;
-use crate::grid::{HEADING_SEARCH_ROWS, ImportTable, InputRow};
-use crate::guess::headings::{
-    TableStart, column_flag_override, find_table_start, is_prose, score_column_split,
-};
-use crate::guess::octets::LastOctetColumns;
-use crate::guess::side_by_side::separate_tables;
-use crate::guess::tables::split_into_tables;
-use crate::mapping::native_headings::has_export_headings;
-use crate::text::address::has_address_cell;
+use crate::mapping::sheet::Sheet;
 use crate::text::columns::{EXPORT_STAMP, EXPORTED_FROM};
-use crate::text::words::normalize_heading;
 
 /// Bytes that are read at once, and from which the format is recognized.
 pub(crate) const BUFFER_BYTES: usize = 1 << 16;
-
-/// The options for reading files.
-#[derive(Debug)]
-pub(crate) struct ReadOptions {
-    pub(crate) from: Option<SourceSystem>,
-    pub(crate) text: FreeTextMode,
-    /// The tenant of the imported claims.
-    pub(crate) tenant: Name,
-    /// The headings of `--column`, with their fields.
-    pub(crate) columns: Vec<(String, String)>,
-    pub(crate) encoding: Option<&'static Encoding>,
-    /// The sheets of `--sheet`; all if there are none.
-    pub(crate) sheets: Vec<String>,
-    pub(crate) origins: Vec<ZoneOrigin>,
-    /// Counts the bytes that were read.
-    pub(crate) bytes: Arc<AtomicU64>,
-}
-
-impl ReadOptions {
-    /// Those of an import without flags.
-    pub(crate) fn new(tenant: Name) -> Self {
-        Self {
-            from: None,
-            text: FreeTextMode::Never,
-            tenant,
-            columns: Vec::new(),
-            encoding: None,
-            sheets: Vec::new(),
-            origins: Vec::new(),
-            bytes: Arc::default(),
-        }
-    }
-
-    /// Whether `--column` refers to a position. Then a file is a table, and each delimiter counts.
-    fn numbers_columns(&self) -> bool {
-        let mut headings = self.columns.iter().map(|(it, _)| normalize_heading(it));
-        headings.any(|it| {
-            it.strip_prefix("column")
-                .is_some_and(|it| it.parse::<u16>().is_ok())
-        })
-    }
-}
-
-/// When a file is read as any text, instead of as a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FreeTextMode {
-    Never,
-    /// If it cannot be read as a table.
-    Fallback,
-    Always,
-}
-
-/// Takes a row, and returns whether more are wanted.
-pub(crate) type RowSink<'a> = &'a mut dyn FnMut(u64, ParsedRow) -> bool;
 
 /// The first bytes of a source, and the whole source again.
 pub(crate) fn peek_first_bytes(
@@ -111,19 +47,19 @@ pub(crate) fn read_text_file(
     source: impl Read,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, CliError> {
+) -> Result<FileCells, CliError> {
     let (head, source) =
         peek_first_bytes(source, BUFFER_BYTES).map_err(|error| unreadable(path, error))?;
     let source = BufReader::with_capacity(BUFFER_BYTES, source);
     let (mut has_rows, mut is_wanted) = (false, false);
     let text = String::from_utf8_lossy(&head);
-    let mut grids = read_by_format(path, &text, source, options, &mut |line, parsed| {
+    let mut cells = read_by_format(path, &text, source, options, &mut |line, parsed| {
         let is_row = !matches!(parsed, ParsedRow::Remark(_));
         has_rows |= is_row;
         is_wanted |= is_row && !matches!(parsed, ParsedRow::OfOtherKind(_));
         each(line, parsed)
     })?;
-    grids.retain(|grid| grid.len() > 0);
+    cells.lists.retain(|grid| grid.len() > 0);
     if let (Some(from), true, false) = (&options.from, has_rows, is_wanted) {
         let reason = format!(
             "it has no objects to import: create the file with '{}'",
@@ -131,7 +67,13 @@ pub(crate) fn read_text_file(
         );
         each(0, ParsedRow::Invalid(reason));
     }
-    if !has_rows && grids.is_empty() {
+    if !has_rows
+        && cells.lists.is_empty()
+        && cells
+            .sheets
+            .iter()
+            .all(|it| it.has_tables() && it.found.iter().all(|it| it.grid.len() == 0))
+    {
         let what = if head.is_empty() {
             "it is empty"
         } else {
@@ -139,7 +81,7 @@ pub(crate) fn read_text_file(
         };
         each(0, ParsedRow::Remark(what.to_owned()));
     }
-    Ok(grids)
+    Ok(cells)
 }
 
 fn read_by_format(
@@ -148,12 +90,30 @@ fn read_by_format(
     mut source: impl BufRead,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, CliError> {
+) -> Result<FileCells, CliError> {
     let name: Arc<str> = text::named(path).into();
     let wrong = |error| unreadable(path, error);
     let begin = head.trim_start();
     if begin.is_empty() && head.len() < BUFFER_BYTES {
-        return Ok(Vec::new());
+        return Ok(FileCells::default());
+    }
+    if options.from.is_none() && !has_extension(path, &["yaml", "yml"]) && has_markdown_table(head)
+    {
+        let (mut sheet, mut text) = (
+            Sheet::new(
+                &name,
+                &path.file_name().unwrap_or_default().to_string_lossy(),
+            ),
+            String::new(),
+        );
+        source
+            .read_to_string(&mut text)
+            .and_then(|_| read_markdown(&text, &mut sheet))
+            .map_err(wrong)?;
+        return sheet_of_file(path, sheet, options);
+    }
+    if options.maps_rows_of(path) {
+        return read_csv_file(path, source, options, each);
     }
     let is_yaml = is_yaml(path, begin.as_bytes());
     let first = BufReader::new(CommentStrippingReader::new(begin.as_bytes()))
@@ -197,7 +157,7 @@ fn read_by_format(
             found.into_iter().all(|found| take(0, found.value));
         }
         objects.check_size_limits().map_err(wrong)?;
-        return Ok(objects.into_tables());
+        return Ok(objects.into_tables().into());
     }
     match formats::detect_file_format(head).filter(|_| !options.numbers_columns()) {
         None if has_extension(path, &["json", "jsonl"]) && begin.starts_with('`') => {
@@ -205,93 +165,11 @@ fn read_by_format(
                 "{name} is not JSON: remove the code fence at its beginning"
             )))
         }
-        Some(adapter) => adapter(&name, &mut source).map_err(wrong),
-        None => read_csv_table(path, source, options, each),
+        Some(adapter) => adapter(&name, &mut source)
+            .map(FileCells::from)
+            .map_err(wrong),
+        None => read_csv_file(path, source, options, each),
     }
-}
-
-fn read_csv_table(
-    path: &Path,
-    source: impl Read,
-    options: &ReadOptions,
-    each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, CliError> {
-    let (name, stated): (Arc<str>, _) = (text::named(path).into(), &options.columns);
-    let wrong = |error| unreadable(path, error);
-    let mut rows =
-        CsvReader::new(source, |head| score_column_split(head, stated)).map_err(wrong)?;
-    rows.aligned_cell_count
-        .take_if(|_| options.numbers_columns());
-    let head: io::Result<Vec<InputRow>> = rows.by_ref().take(HEADING_SEARCH_ROWS).collect();
-    let mut head = head.map_err(wrong)?;
-    let file_name = path.file_name().unwrap_or_default().to_string_lossy();
-    let mut octets = detect_last_octets(&file_name, &head, stated).map_err(wrong)?;
-    let mut complete = |row: &mut InputRow| {
-        if let Some(octets) = &mut octets {
-            octets.complete_addresses(row);
-        }
-    };
-    head.iter_mut().for_each(&mut complete);
-    let rows = rows.map(|mut row| {
-        row.iter_mut().for_each(&mut complete);
-        row
-    });
-    let start = find_table_start(&head, stated).filter(|_| !is_prose(&head, stated));
-    let first = head.first().map(|row| row.cells.join(", "));
-    let first = first.unwrap_or_else(|| "nothing".to_owned());
-    match start {
-        Some(TableStart::Headings(at)) if native_format::can_stream_rows(&head[at].cells) => {
-            let by_position = head[at].cells.iter().zip(1..).filter_map(|(heading, nth)| {
-                let field = column_flag_override(&format!("column {nth}"), stated)?;
-                Some((heading.clone(), field.to_owned()))
-            });
-            let stated: Vec<_> = by_position.chain(stated.iter().cloned()).collect();
-            let columns = native_format::NativeColumns::from_headings(&head[at].cells, &stated);
-            let columns = columns.map_err(|reason| CliError::File(format!("{name}: {reason}")))?;
-            for row in head[..at].iter().filter(|row| has_address_cell(&row.cells)) {
-                each(
-                    row.line,
-                    ParsedRow::Skipped(SkipReason::OutsideTable.text().to_owned()),
-                );
-            }
-            if let Some(remark) = columns.table_note() {
-                each(0, ParsedRow::Remark(remark.to_owned()));
-            }
-            for row in head[at + 1..].iter().cloned().map(Ok).chain(rows) {
-                let row = row.map_err(wrong)?;
-                // Files that were joined repeat their headings.
-                if row.cells != head[at].cells
-                    && !each(row.line, columns.parse_row(&row, &options.tenant))
-                {
-                    break;
-                }
-            }
-            Ok(Vec::new())
-        }
-        Some(_) => {
-            let rows = head.into_iter().map(Ok).chain(rows);
-            let grids = split_into_tables(&name, start, rows, stated).map_err(wrong)?;
-            separate_tables(grids, stated).map_err(wrong)
-        }
-        None if has_extension(path, &["json", "jsonl"]) => Err(CliError::File(format!(
-            "{name} is not JSON: it begins with {first}"
-        ))),
-        None => Err(CliError::File(format!(
-            "{name} has no column of addresses. It begins with {first}"
-        ))),
-    }
-}
-
-/// The columns of last octets in a table. ipamd's own exports have none, whatever their numbers look like.
-pub(crate) fn detect_last_octets(
-    name: &str,
-    head: &[InputRow],
-    stated: &[(String, String)],
-) -> io::Result<Option<LastOctetColumns>> {
-    if head.iter().any(|row| has_export_headings(&row.cells)) {
-        return Ok(None);
-    }
-    LastOctetColumns::find(name, head, stated)
 }
 
 /// Keys that identify a YAML document. A title above a table may have a colon, too.
@@ -305,11 +183,6 @@ const YAML_FIRST_KEYS: &[&str] = &[
     "cidrs",
     "pool",
 ];
-
-pub(crate) fn has_extension(path: &Path, endings: &[&str]) -> bool {
-    let ending = path.extension().and_then(|ending| ending.to_str());
-    ending.is_some_and(|ending| endings.iter().any(|one| ending.eq_ignore_ascii_case(one)))
-}
 
 /// A file of YAML, by its name or by how it begins.
 fn is_yaml(path: &Path, head: &[u8]) -> bool {
@@ -498,7 +371,9 @@ mod tests {
             3 skipped: it was released"#]].assert_eq(&describe_parsed_rows("claim,cidr,phase,expiresAt\nweb,10.0.0.1/32,Allocated,26.12.2099 3:22\ndb,10.0.0.2/32,released,\n"));
         expect![[r#"
             error: f has no column of addresses. It begins with name, cdir
-            error: f has no column of addresses. It begins with name, pool"#]]
+            hint: 'ipamctl import --write-mapping FILE' saves the guessed layout; edit that file, and pass it with --mapping
+            error: f has no column of addresses. It begins with name, pool
+            hint: 'ipamctl import --write-mapping FILE' saves the guessed layout; edit that file, and pass it with --mapping"#]]
         .assert_eq(&format!(
             "{}\n{}",
             describe_parsed_rows("name,cdir\n"),

@@ -2,11 +2,12 @@
 //! with a reason. Any other item stops the import.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use api::plural::counted;
 use ipam_types::prefix::{Address, Prefix};
 
-use super::cells::{AddressRole, RowSkipReason};
+use super::row_addresses::{AddressRole, RowSkipReason};
 use super::table::ClassifiedTable;
 use super::{EntryDisposition, ImportTables};
 use crate::facts::Item;
@@ -14,10 +15,9 @@ use crate::facts::intervals::AddressIntervalMap;
 use crate::facts::origin::SourceLine;
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
-use crate::guess::classify::ClassificationBasis;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::ColumnMeaning;
-use crate::scanner::ScannedAddresses;
+use crate::scanner::{AddressOccurrence, ScannedAddresses, scan_address_tokens};
 use crate::text::address::{self, AddressItem, AddressSpan};
 
 /// The number of items that a message names.
@@ -30,6 +30,7 @@ enum AddressOutcome {
     Claim,
     Gateway,
     Reservation,
+    DhcpRange,
     /// It is in a field of ipamd's own format.
     Native,
     Skipped(SkipReason),
@@ -41,6 +42,14 @@ enum AddressOutcome {
 
 /// For each outcome: the number of its items, and the first ones.
 type OutcomeGroups = BTreeMap<AddressOutcome, (usize, Vec<(SourceLine, AddressSpan)>)>;
+
+/// An item with its file and its line, and with its outcome if a row has received it.
+type CountedItem<'a> = (
+    &'a Arc<str>,
+    AddressOccurrence,
+    AddressItem,
+    Option<AddressOutcome>,
+);
 
 /// The results for all items of an import.
 #[derive(Debug, Default)]
@@ -69,17 +78,7 @@ impl ImportTables {
         lists_skipped: bool,
     ) -> AddressOutcomeReport {
         let ledger = self.imported_addresses(pools);
-        let (mut items, mut seen) = (Vec::new(), HashSet::new());
-        for (file, one) in scanned
-            .iter()
-            .flat_map(|file| file.found.iter().map(move |one| (file, one)))
-        {
-            for item in ledger.expand_to_networks(one.item) {
-                if seen.insert(item.span()) {
-                    items.push((file, one, item, ledger.item_outcome(item)));
-                }
-            }
-        }
+        let items = self.distinct_items(scanned, &ledger, pools);
         let open = items.iter().filter(|(.., outcome)| outcome.is_none());
         let open = open.flat_map(|(_, _, item, _)| [item.span().first, item.span().last]);
         let explained = self.explain_unimported(&open.collect(), &ledger, pools);
@@ -103,7 +102,7 @@ impl ImportTables {
             networks += usize::from(
                 outcome == AddressOutcome::Pool || matches!(item, AddressItem::Network(_)),
             );
-            let location = || SourceLine::new(&file.file, one.line);
+            let location = || SourceLine::new(file, one.line);
             let (count, examples) = groups.entry(outcome).or_default();
             *count += 1;
             if examples.len() < EXAMPLES_MAX {
@@ -119,9 +118,90 @@ impl ImportTables {
         account
     }
 
+    /// The scanner's items, and those that the rows have besides: completed octets, ranges from two cells, and the same addresses in
+    /// other spaces.
+    fn distinct_items<'a>(
+        &'a self,
+        scanned: &'a [ScannedAddresses],
+        ledger: &ImportedAddresses,
+        pools: &ImportPoolIndex,
+    ) -> Vec<CountedItem<'a>> {
+        // Each span, with whether a row has it.
+        let (mut items, mut seen) = (Vec::new(), HashMap::new());
+        for (file, one) in scanned
+            .iter()
+            .flat_map(|file| file.found.iter().map(move |one| (&file.file, *one)))
+        {
+            for item in ledger.expand_to_networks(one.item) {
+                if seen.insert(item.span(), false).is_none() {
+                    items.push((file, one, item, ledger.item_outcome(item)));
+                }
+            }
+        }
+        let mut ends = HashSet::new();
+        for entry in self.entries.iter().filter(|it| {
+            it.disposition == EntryDisposition::Import
+                && it.role != AddressRole::Native
+                && !(it.is_dhcp && it.role.is_host())
+        }) {
+            let (span, (table, row)) = (entry.span, self.locate_row(entry.row));
+            let is_counted = if entry.role == AddressRole::Free {
+                seen.contains_key(&span) || span.first != span.last
+            } else {
+                seen.insert(span, true) == Some(false)
+            };
+            if is_counted || !table.is_hand_written() {
+                continue;
+            }
+            let item = match entry.role {
+                AddressRole::Network => AddressItem::Network(entry.block()),
+                _ if span.first == span.last => AddressItem::Host(span.first, None),
+                _ => AddressItem::Range(span, None),
+            };
+            ends.extend(
+                [span.first, span.last]
+                    .map(AddressSpan::single)
+                    .into_iter()
+                    .filter(|it| *it != span),
+            );
+            let one = AddressOccurrence {
+                item,
+                line: table.grid.line(row),
+                is_comment: false,
+            };
+            let reason = if self.pool_of(entry, pools).is_some() {
+                SkipReason::Mentioned
+            } else {
+                SkipReason::NoPool
+            };
+            items.push((
+                &table.grid.file,
+                one,
+                item,
+                ledger
+                    .item_outcome(item)
+                    .or(Some(AddressOutcome::Skipped(reason))),
+            ));
+        }
+        items.retain(|(_, _, item, _)| {
+            !ends.contains(&item.span()) || seen.get(&item.span()) != Some(&false)
+        });
+        items
+    }
+
     fn imported_addresses(&self, pools: &ImportPoolIndex) -> ImportedAddresses {
         let mut ledger = ImportedAddresses::default();
         ledger.pools.extend(&self.other_networks);
+        ledger.pools.extend(
+            self.rowless_networks
+                .keys()
+                .filter(|(space, it)| {
+                    pools
+                        .find_exact(&self.spaces[*space as usize], *it)
+                        .is_some()
+                })
+                .map(|(_, it)| it),
+        );
         let mut assigned = Vec::new();
         for entry in &self.entries {
             let space = self.space_of(entry);
@@ -144,13 +224,21 @@ impl ImportTables {
                 _ if pool.is_none() && !pools.has_forced_pool() => continue,
                 _ if reserved == Some(SkipReason::PoolGateway) => AddressOutcome::Gateway,
                 _ if reserved.is_some() => AddressOutcome::Skipped(SkipReason::NetworkBounds),
+                _ if entry.is_dhcp && !entry.role.is_host() => AddressOutcome::DhcpRange,
                 (role, _) if role.is_implied_reservation() => AddressOutcome::Reservation,
                 _ => AddressOutcome::Claim,
             };
             assigned.push((entry, outcome));
         }
         let unused = AddressOutcome::Skipped(SkipReason::Unused);
-        assigned.sort_by_key(|(entry, outcome)| (*outcome == unused, entry.role));
+        assigned.sort_by_key(|(entry, outcome)| {
+            (
+                *outcome == unused,
+                entry.is_dhcp,
+                entry.is_dhcp && entry.role.is_host(),
+                entry.role,
+            )
+        });
         for (holder, (entry, outcome)) in (0..).zip(assigned) {
             ledger.assigned.assign_gaps(0, entry.span, holder);
             ledger.outcomes.push(outcome);
@@ -185,13 +273,7 @@ impl ImportTables {
                     }
                 }
             };
-        for grid in &self.ignored {
-            for cell in (0..grid.len()).flat_map(|row| grid.cells(row)) {
-                note(cell, &|_, _| {
-                    Some(AddressOutcome::Skipped(SkipReason::LeftOut))
-                });
-            }
-        }
+
         let tables = self.tables.iter().enumerate();
         for (number, table) in tables.filter(|it| it.1.grid.text_rows.is_empty()) {
             for heading in &table.grid.headings {
@@ -219,6 +301,24 @@ impl ImportTables {
                 }
             }
         }
+        for grid in &self.ignored {
+            let reason = if grid.origin == TableSource::Unmapped {
+                SkipReason::Unmapped
+            } else {
+                SkipReason::LeftOut
+            };
+            for cell in (0..grid.len()).flat_map(|row| grid.cells(row)) {
+                let items = scan_address_tokens(cell)
+                    .into_iter()
+                    .map(|it| it.item)
+                    .chain(address::scan_for_addresses(cell).items);
+                for end in items.flat_map(|it| [it.span().first, it.span().last]) {
+                    explained
+                        .entry(end)
+                        .or_insert(AddressOutcome::Skipped(reason));
+                }
+            }
+        }
         for row in self.tables.iter().flat_map(|table| &table.grid.text_rows) {
             let outcome = AddressOutcome::Skipped(row.skip_reason.unwrap_or(SkipReason::NoPool));
             for end in [row.span.first, row.span.last] {
@@ -242,7 +342,7 @@ impl ImportTables {
             return Some(AddressOutcome::Native);
         }
         Some(AddressOutcome::Skipped(
-            match (unused, column.map(|one| (&one.meaning, one.basis))) {
+            match (unused, column.map(|one| (&one.meaning, one.is_literal))) {
                 // An invalid row stops the import by itself.
                 (Some(RowSkipReason::Free(_) | RowSkipReason::Invalid(_)), _)
                     if table.native.is_none() =>
@@ -255,10 +355,14 @@ impl ImportTables {
                 {
                     SkipReason::NetworkBounds
                 }
-                (_, Some((meaning, ClassificationBasis::Flag)))
+                (_, Some((meaning, true)))
                     if meaning.is_free_text() || *meaning == ColumnMeaning::Ignored =>
                 {
-                    SkipReason::IgnoredByFlag
+                    if table.mapping.at.is_some() {
+                        SkipReason::Unmapped
+                    } else {
+                        SkipReason::IgnoredByFlag
+                    }
                 }
                 _ => return None,
             },
@@ -320,7 +424,8 @@ impl ImportTables {
             match *outcome {
                 AddressOutcome::Pool => results.push(counted(*count, "pool")),
                 AddressOutcome::Claim | AddressOutcome::Native => results.push(counted(*count, "claim")),
-                AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
+                AddressOutcome::DhcpRange => results.push(counted(*count, "DHCP range")),
+AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
                 AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
                 AddressOutcome::Skipped(reason) => {
                     results.push(format!("{count} skipped ({})", reason.text()));
@@ -330,14 +435,13 @@ impl ImportTables {
                     }
                 }
                 AddressOutcome::Dropped(table, column) => {
-                    let heading = self.tables[table].grid.flag_name(column);
-                    account.fatal_errors.push(format!(
-                        "{at}: column {heading:?} has {names}, which would not become a pool. Give each network a row of its own, or add --column '{heading}=ignore'"
-                    ));
+                    let table = &self.tables[table];
+let (heading, ignore) = (table.grid.flag_name(column), table.column_setting(column, "ignore"));
+let keep = if table.grid.origin == TableSource::Title { "network = \"CIDR\" for a table in a mapping".to_owned() } else { table.column_setting(column, "network") };
+account.fatal_errors.push(format!("{at}: column {heading:?} has {names}, which would not become a pool. Use {keep}, or {ignore}"));
                 }
                 AddressOutcome::Unread => account.fatal_errors.push(format!(
-                    "{at}: {names} would be lost: the import found no row for it. Give it a row of its own"
-                )),
+                    "{at}: {names} would be lost: the import found no row for it. Give it a row of its own, or choose other rows or another heading-row in a mapping")),
             }
         }
         if total > 0 {

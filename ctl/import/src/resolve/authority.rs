@@ -1,6 +1,6 @@
 //! Decides the authority of each entry of the tables.
 
-use super::cells::AddressRole;
+use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
 use super::{AddressEntry, ImportTables};
 use crate::facts::origin::{Authority, Naming, Origin};

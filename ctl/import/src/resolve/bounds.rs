@@ -3,9 +3,7 @@
 use ipam_types::prefix::{Address, Prefix};
 
 use super::table::{ClassifiedTable, RowCells};
-use crate::guess::classify::ClassificationBasis;
-use crate::mapping::field::ColumnMeaning;
-use crate::mapping::vocabulary::RESERVED_RANGE_KEYWORDS;
+use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::text::address::{self, AddressSpan};
 use crate::text::bounds::covers_whole_network;
 use crate::text::words::heading_has_any_word;
@@ -37,15 +35,14 @@ impl ClassifiedTable {
             && !self.says_range_is_used(cells, column)
     }
 
-    /// Whether a flag, a heading or the row's text says that the range in a column is in use.
+    /// Whether its field or the row's text says that the range in a column is in use.
     pub(super) fn says_range_is_used(&self, cells: &RowCells<'_>, column: usize) -> bool {
         let column = &self.columns.columns[column];
         let mut texts = cells
             .with_meaning(&ColumnMeaning::Description)
             .chain(cells.with_meaning(&ColumnMeaning::Name));
-        column.basis == ClassificationBasis::Flag
-            || heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS)
-            || self.grid.has_heading_with("scope")
+        column.is_literal
+            || matches!(column.usage, Usage::Reserved | Usage::Dhcp)
             || texts.any(|(_, cell)| heading_has_any_word(cell, "dhcp reserv"))
     }
 }

@@ -1,103 +1,20 @@
 //! Reads the addresses in one row of an imported table, and decides whether they are in use.
 
-use ctl_core::output::joined;
 use ipam_types::prefix::{Family, Prefix, address_number, address_of_number};
 
-use super::table::{ClassifiedTable, RowCells, RowFault};
+use super::columns::TableColumn;
+use super::row_addresses::{
+    AddressRole, RowAddressSpan, RowAddresses, RowSkipReason, push_unique_span,
+};
+use super::table::{ClassifiedTable, FaultKind, RowCells, RowFault};
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
-use crate::guess::classify::{ClassificationBasis, ClassifiedColumn};
-use crate::mapping::field::ColumnMeaning;
-use crate::mapping::vocabulary::{NETWORK_LOCATION_LABELS, known_heading_meaning};
+use crate::mapping::field::{ColumnMeaning, Usage};
+use crate::mapping::network::{TableNetwork, is_partial_address};
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::columns::parse_integer_cell;
-use crate::text::status_words::{is_date_or_time, is_free_status, is_no, is_status_word, is_yes};
-use crate::text::words::{normalize_heading, word_list_contains};
-
-/// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum AddressRole {
-    Network,
-    /// The block of a row with ipamd's own headings.
-    Native,
-    Host,
-    /// An address of the same host, from a column that is not known.
-    Extra,
-    Gateway,
-    Range,
-    Reserved,
-    /// A comment or an unknown column mentions the address, so it may be in use.
-    Mentioned,
-    /// The row lists them, and they are not in use.
-    Free,
-}
-
-impl AddressRole {
-    /// Whether the addresses are claimed as they are, whatever else the cluster has there.
-    pub(super) fn is_host(self) -> bool {
-        matches!(self, Self::Native | Self::Host | Self::Extra)
-    }
-
-    /// Whether the addresses have no row of their own, and become reservations.
-    pub(super) fn is_implied_reservation(self) -> bool {
-        matches!(self, Self::Gateway | Self::Reserved | Self::Mentioned)
-    }
-
-    /// Whether the addresses are claimed around the allocations that exist in them.
-    pub(super) fn skips_existing_allocations(self) -> bool {
-        matches!(self, Self::Range | Self::Reserved | Self::Mentioned)
-    }
-}
-
-/// Some addresses of a row.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct RowAddressSpan {
-    pub(super) role: AddressRole,
-    pub(super) span: AddressSpan,
-    /// The subnet that the row puts them in.
-    pub(super) subnet: Option<Prefix>,
-    pub(super) column: usize,
-}
-
-impl RowAddressSpan {
-    /// Addresses whose subnet the row does not state.
-    pub(super) fn new(role: AddressRole, span: AddressSpan, column: usize) -> Self {
-        Self {
-            role,
-            span,
-            subnet: None,
-            column,
-        }
-    }
-}
-
-/// Why a row is not imported. It may still name a gateway.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum RowSkipReason {
-    /// It says that its addresses are free.
-    Free(String),
-    Skipped(SkipReason),
-    Invalid(RowFault),
-}
-
-impl RowSkipReason {
-    pub(super) fn text(&self) -> &str {
-        match self {
-            Self::Free(text) | Self::Invalid(RowFault { text, .. }) => text,
-            Self::Skipped(reason) => reason.text(),
-        }
-    }
-}
-
-/// The parts of a row, its own first.
-#[derive(Debug, Default)]
-pub(super) struct RowAddresses {
-    pub(super) spans: Vec<RowAddressSpan>,
-    pub(super) skip_reason: Option<RowSkipReason>,
-    /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does, and the
-    /// name that the other end must have. It is empty if the text itself speaks of a range.
-    pub(super) range_bound: Option<(ColumnMeaning, String)>,
-}
+use crate::text::status_words::is_yes;
+use crate::text::words::normalize_heading;
 
 impl ClassifiedTable {
     pub(super) fn row_addresses(&self, row: usize) -> RowAddresses {
@@ -132,36 +49,16 @@ impl ClassifiedTable {
                 .grid
                 .row(row)
                 .extra_cells_error(self.columns.columns.len());
-            return Err(RowFault {
-                column: None,
-                text: text.unwrap_or_default(),
-            });
+            return Err(RowFault::of_row(text.unwrap_or_default()));
         }
         self.require_unconverted_cells(row)?;
+        self.require_no_host_among_networks(cells)?;
         let parts = &mut record.spans;
-        let network = cells.with_meaning(&ColumnMeaning::Network).next();
-        let around = network.and_then(|(column, cell)| {
-            match cells.parse_addresses(column, cell, true).ok()?.first()? {
-                AddressItem::Network(block) => Some(*block),
-                AddressItem::Host(_, subnet) | AddressItem::Range(_, subnet) => *subnet,
-            }
-        });
-        self.read_primary_addresses(cells, around, parts)?;
-        if let (true, Some((column, _))) = (parts.is_empty(), network) {
-            self.read_network_cell(cells, column, parts)?;
-        }
-        self.read_secondary_addresses(cells, parts);
+        self.read_own_addresses(cells, parts)?;
         let is_network = parts
             .first()
             .is_some_and(|part| part.role == AddressRole::Network);
-        for part in parts
-            .iter_mut()
-            .filter(|part| part.role != AddressRole::Network)
-        {
-            let around =
-                around.filter(|block| block.contains(part.span.smallest_enclosing_block()));
-            part.subnet = around.or(part.subnet);
-        }
+
         let own = parts.first().copied();
         record.skip_reason = match (own, self.reason_row_is_unused(cells, is_network)) {
             (_, _) if self.grid.origin == TableSource::Title => {
@@ -186,7 +83,7 @@ impl ClassifiedTable {
             (Some(_), None) => None,
         };
         if record.skip_reason.is_some() {
-            parts.retain(|part| part.role != AddressRole::Extra);
+            parts.retain(|part| !matches!(part.role, AddressRole::Extra | AddressRole::Parent));
             for part in parts.iter_mut() {
                 part.role = AddressRole::Free;
             }
@@ -213,6 +110,73 @@ impl ClassifiedTable {
         }
     }
 
+    /// The hosts, ranges and networks that the row is about.
+    fn read_own_addresses(
+        &self,
+        cells: &RowCells<'_>,
+        parts: &mut Vec<RowAddressSpan>,
+    ) -> Result<(), RowFault> {
+        let (column, around) = Self::own_network(cells).unzip();
+        let around = around.flatten();
+        self.read_primary_addresses(cells, around, parts)?;
+        // A parent has a row of its own if that has no other network.
+        let column = column.or(cells
+            .with_meaning(&ColumnMeaning::Parent)
+            .next()
+            .map(|(at, _)| at));
+        if let (true, Some(column)) = (parts.is_empty(), column) {
+            self.read_network_cell(cells, column, parts)?;
+        }
+        self.read_secondary_addresses(cells, parts);
+        for part in parts
+            .iter_mut()
+            .filter(|part| part.role != AddressRole::Network)
+        {
+            let around =
+                around.filter(|block| block.contains(part.span.smallest_enclosing_block()));
+            part.subnet = around.or(part.subnet);
+        }
+        for (column, cell) in cells
+            .with_meaning(&ColumnMeaning::Unknown)
+            .filter(|_| parts.is_empty())
+        {
+            let content = &self.columns.columns[column].content;
+            if content.is_majority(content.dotted_octets) && address::is_last_octet_shorthand(cell)
+            {
+                return Err(self.octet_fault(column, cell, None));
+            }
+        }
+        self.read_enclosing_networks(cells, parts)
+    }
+
+    fn octet_fault(&self, column: usize, cell: &str, around: Option<Prefix>) -> RowFault {
+        let stated = self
+            .mapping
+            .network
+            .filter(|_| *self.columns.meaning(column) == ColumnMeaning::Address);
+        match around.or(stated.map(|it| it.block)) {
+            Some(block) if block.length() < 24 || !block.first().is_ipv4() => RowFault::new(
+                column,
+                format!(
+                    "{cell} is only a last octet, which needs a /24 or smaller network, not {block}"
+                ),
+            ),
+            Some(block) => RowFault::new(
+                column,
+                format!(
+                    "the last octet {cell} is outside {block}, or below the title of another network"
+                ),
+            ),
+            None => RowFault {
+                kind: FaultKind::NoNetwork,
+                ..RowFault::new(
+                    column,
+                    format!("{cell} is only a last octet, and the network of its table is unknown"),
+                )
+            },
+        }
+    }
+
     /// The cells that say which addresses the row is about.
     fn read_primary_addresses(
         &self,
@@ -221,18 +185,39 @@ impl ClassifiedTable {
         parts: &mut Vec<RowAddressSpan>,
     ) -> Result<(), RowFault> {
         for (nth, (column, cell)) in cells.with_meaning(&ColumnMeaning::Address).enumerate() {
+            let is_octet =
+                address::is_last_octet_shorthand(cell) || (nth == 0 && is_partial_address(cell));
+            let complete = || {
+                around
+                    .and_then(|block| {
+                        TableNetwork {
+                            block,
+                            has_length: true,
+                        }
+                        .complete(cell)
+                    })
+                    .ok_or_else(|| self.octet_fault(column, cell, around))
+            };
+            let text = is_octet.then(complete).transpose()?;
+            let cell = text.as_deref().unwrap_or(cell);
             let items = match nth {
-                0 => {
-                    let text = address::complete_partial_address(cell, around);
-                    cells.parse_addresses(column, &address::expand_listed_octets(&text), true)?
-                }
+                0 => cells.parse_addresses(column, &address::expand_listed_octets(cell), true)?,
                 // It becomes a label, and the coverage check looks at it.
                 _ => cells
                     .parse_addresses(column, cell, false)
                     .unwrap_or_default(),
             };
-            let count = self.columns.count.filter(|_| nth == 0);
-            let count = count.and_then(|count| parse_integer_cell(cells.at(count)));
+            let count = cells
+                .with_meaning(&ColumnMeaning::Count)
+                .next()
+                .filter(|_| nth == 0);
+            let count = count
+                .map(|(at, cell)| {
+                    parse_integer_cell(cell).ok_or_else(|| {
+                        RowFault::new(at, format!("{cell:?} is not a number of addresses"))
+                    })
+                })
+                .transpose()?;
             for item in items {
                 let item = count
                     .and_then(|count| range_from_count(item, count))
@@ -240,10 +225,10 @@ impl ClassifiedTable {
                 let source = &self.columns.columns[column];
                 if matches!(item, AddressItem::Host(_, None))
                     && around.is_none()
-                    && source.basis != ClassificationBasis::Flag
+                    && !source.is_literal
                     && source.content.has_networks_without_length()
                 {
-                    return Err(missing_length_fault(column, cell, &source.heading));
+                    return Err(RowFault::without_length(column, cell));
                 }
                 let part = item_to_row_span(item, column, source);
                 push_unique_span(parts, part);
@@ -275,82 +260,58 @@ impl ClassifiedTable {
         Ok(())
     }
 
-    /// The cell of a network in a row without other addresses.
-    fn read_network_cell(
-        &self,
-        cells: &RowCells<'_>,
-        column: usize,
-        parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), RowFault> {
-        let (cell, heading) = (cells.at(column), &self.columns.columns[column].heading);
-        for item in cells.parse_addresses(column, cell, true)? {
-            let item = cells.network_with_length(item).unwrap_or(item);
-            let span = item.span();
-            let (role, subnet) = match (item, span.blocks().as_slice()) {
-                // A router's interface, or a loopback.
-                (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
-                (_, [one]) if !one.is_single() => (AddressRole::Network, None),
-                (_, [_]) => return Err(missing_length_fault(column, cell, heading)),
-                (_, several) => {
-                    let blocks = joined(several).replace(',', ", ");
-                    let text =
-                        format!("{cell} is not a single network: write a row for each of {blocks}");
-                    return Err(RowFault::new(column, text));
-                }
-            };
-            push_unique_span(
-                parts,
-                RowAddressSpan {
-                    subnet,
-                    ..RowAddressSpan::new(role, span, column)
-                },
-            );
-        }
-        Ok(())
-    }
-
     /// Whether a range is what its row is about, and not a property of a network or a host.
     fn is_primary_range(&self, (first, _): (usize, usize)) -> bool {
         let column = &self.columns.columns[first];
         let has_others = self.columns.has_column_meaning(&ColumnMeaning::Address)
             || self.columns.has_column_meaning(&ColumnMeaning::Network);
-        !has_others || column.basis == ClassificationBasis::Heading
+        !has_others || column.usage == Usage::Own
     }
 
     /// Further networks and addresses of a row, such as those of the other family.
     fn read_secondary_addresses(&self, cells: &RowCells<'_>, parts: &mut Vec<RowAddressSpan>) {
-        let further = cells.with_meaning(&ColumnMeaning::Network).skip(1);
+        let further = cells.with_meaning(&ColumnMeaning::Network);
         for (column, cell) in further.chain(cells.with_meaning(&ColumnMeaning::Other)) {
+            let source = &self.columns.columns[column];
             // The row's network may be in any column of networks.
-            let is_sure = self.columns.has_unknown_headings
+            let is_sure = source.meaning == ColumnMeaning::Network
+                || source.usage != Usage::Plain
                 || (parts.is_empty()
-                    && self.columns.columns[column].content.has_only_networks()
-                    && self.columns.has_column_meaning(&ColumnMeaning::Network))
-                || self.columns.columns[column].basis != ClassificationBasis::Content;
+                    && source.content.has_only_networks()
+                    && self.columns.has_column_meaning(&ColumnMeaning::Network));
             let has_mask = self
                 .columns
                 .companion(column, &ColumnMeaning::Mask)
-                .is_some();
+                .is_some()
+                || self.mapping.ipv4_mask.or(self.mapping.ipv6_mask).is_some();
             let items = cells
                 .parse_addresses(column, cell, false)
                 .unwrap_or_default();
             let is_plain = address::scan_for_addresses(cell).has_only_addresses();
-            for item in items.iter().filter(|_| is_plain) {
+            for item in items
+                .iter()
+                .filter(|_| is_plain)
+                .map(|it| source.as_network(*it))
+            {
                 let span = item.span();
                 let own = parts.first().copied();
                 let is_network = own.map(|own| own.role == AddressRole::Network);
                 let is_other_family =
                     own.is_some_and(|own| own.span.first.is_ipv4() != span.first.is_ipv4());
-                let (role, subnet) = match *item {
+                let (role, subnet) = match item {
                     AddressItem::Network(_)
                         if is_network != Some(false) && (is_sure || is_other_family) =>
                     {
                         (AddressRole::Network, None)
                     }
-                    AddressItem::Host(_, subnet) if is_network != Some(true) => (
-                        AddressRole::Extra,
-                        subnet.filter(|_| is_sure || is_other_family || has_mask),
-                    ),
+                    AddressItem::Host(_, subnet)
+                        if source.meaning == ColumnMeaning::Other && is_network != Some(true) =>
+                    {
+                        (
+                            AddressRole::Extra,
+                            subnet.filter(|_| is_sure || is_other_family || has_mask),
+                        )
+                    }
                     _ => continue,
                 };
                 if !parts.iter().any(|part| part.span.overlaps(span)) {
@@ -441,14 +402,13 @@ impl ClassifiedTable {
         for (column, cell) in cells.with_meaning(&ColumnMeaning::Reserved) {
             let completed = address::complete_partial_address(cell, around);
             let cell = &*completed;
-            let items = match self.columns.columns[column].basis {
-                ClassificationBasis::Flag => {
-                    let near = parts.first().map(|own| own.span.first);
-                    address::scan_for_addresses(&address::expand_octet_shorthand(cell, near)).items
-                }
-                ClassificationBasis::Heading | ClassificationBasis::Content => {
-                    cells.parse_addresses(column, cell, false)?
-                }
+            let items = if self.columns.columns[column].is_literal
+                && self.columns.columns[column].usage != Usage::Dhcp
+            {
+                let near = parts.first().map(|own| own.span.first);
+                address::scan_for_addresses(&address::expand_octet_shorthand(cell, near)).items
+            } else {
+                cells.parse_addresses(column, cell, false)?
             };
             found.push((column, items));
         }
@@ -467,66 +427,6 @@ impl ClassifiedTable {
         }
         Ok(())
     }
-
-    /// Whether anything in the row suggests that its address is in use. People list unused addresses too.
-    fn has_evidence_of_use(&self, cells: &RowCells<'_>, own: RowAddressSpan) -> bool {
-        let columns = &self.columns;
-        let is_evidence = |(index, cell): (usize, &str)| {
-            let column = &columns.columns[index];
-            match &column.meaning {
-                ColumnMeaning::Name => true,
-                _ if is_date_or_time(cell) => false,
-                ColumnMeaning::Description | ColumnMeaning::Owner | ColumnMeaning::State => true,
-                ColumnMeaning::Label(key) => {
-                    !columns.has_holder_column || !word_list_contains(NETWORK_LOCATION_LABELS, key)
-                }
-                ColumnMeaning::Network => index == own.column,
-                ColumnMeaning::Gateway => is_yes(cell),
-                // A note beside the address.
-                ColumnMeaning::Address => cell.contains(' ') && cell.contains(char::is_alphabetic),
-                // Such as `Assigned`.
-                ColumnMeaning::Ignored if column.basis == ClassificationBasis::Heading => {
-                    cell.chars().all(char::is_alphabetic) && !is_no(cell) && !is_free_status(cell)
-                }
-                ColumnMeaning::Unknown | ColumnMeaning::Other if !columns.has_holder_column => true,
-                // A number in place of a name.
-                ColumnMeaning::Unknown
-                    if known_heading_meaning(&column.heading) == Some(ColumnMeaning::Name) =>
-                {
-                    true
-                }
-                // That an address is usable does not say that it is used.
-                ColumnMeaning::Unknown if column.key.starts_with("usable") => false,
-                // "Available: no", "In use: 1".
-                ColumnMeaning::Unknown if is_no(cell) => {
-                    is_free_status(&column.heading)
-                        || normalize_heading(&column.heading) == "inactive"
-                }
-                ColumnMeaning::Unknown if is_yes(cell) && is_status_word(&column.heading) => {
-                    !is_free_status(&column.heading)
-                }
-                ColumnMeaning::Unknown | ColumnMeaning::Other
-                    if is_free_status(cell) || is_no(cell) =>
-                {
-                    false
-                }
-                ColumnMeaning::Unknown | ColumnMeaning::Other => {
-                    columns.has_unknown_headings
-                        || is_status_word(cell)
-                        || !column.content.is_uninformative()
-                }
-                _ => false,
-            }
-        };
-        !self.is_hand_written() || !columns.has_details || cells.non_empty().any(is_evidence)
-    }
-}
-
-fn missing_length_fault(column: usize, cell: &str, heading: &str) -> RowFault {
-    let text = format!(
-        "{cell} is a network without a length or mask; if its column has hosts, add --column '{heading}=cidr'"
-    );
-    RowFault::new(column, text)
 }
 
 /// The range of `count` addresses that starts at a host.
@@ -540,7 +440,7 @@ fn range_from_count(item: AddressItem, count: u64) -> Option<AddressItem> {
     Some(AddressItem::Range(AddressSpan { first, last }, subnet))
 }
 
-fn item_to_row_span(item: AddressItem, index: usize, column: &ClassifiedColumn) -> RowAddressSpan {
+fn item_to_row_span(item: AddressItem, index: usize, column: &TableColumn) -> RowAddressSpan {
     let (role, span, subnet) = match item {
         // Both addresses of a /31 are hosts (RFC 3021).
         AddressItem::Network(block)
@@ -564,16 +464,10 @@ fn item_to_row_span(item: AddressItem, index: usize, column: &ClassifiedColumn) 
     }
 }
 
-fn is_host_column(column: &ClassifiedColumn) -> bool {
+fn is_host_column(column: &TableColumn) -> bool {
     let content = &column.content;
     content.masked_hosts > 0
         || (content.networks == 0 && !normalize_heading(&column.heading).contains("cidr"))
-}
-
-fn push_unique_span(parts: &mut Vec<RowAddressSpan>, part: RowAddressSpan) {
-    if !parts.iter().any(|existing| existing.span == part.span) {
-        parts.push(part);
-    }
 }
 
 fn parse_range_cells(

@@ -2,7 +2,7 @@
 
 use ipam_types::prefix::{Family, address_number, address_of_number};
 
-use super::cells::{AddressRole, RowAddressSpan};
+use super::row_addresses::{AddressRole, RowAddressSpan};
 use super::table::{ClassifiedTable, RowCells};
 use crate::text::address::AddressSpan;
 use crate::text::status_words::is_aws_id;

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 
 use ipam_types::name::Name;
 
-use super::cells::{AddressRole, RowSkipReason};
+use super::row_addresses::{AddressRole, RowSkipReason};
 use super::table::ClassifiedTable;
 use super::{EntryDisposition, ImportTables};
 use crate::facts::findings::Findings;
 use crate::facts::intervals::AddressIntervalMap;
 use crate::facts::origin::SourceLine;
 use crate::grid::TableSource;
-use crate::guess::classify::ClassificationBasis;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address::{self, AddressItem, AddressSpan};
@@ -62,29 +61,27 @@ impl AddressesLeftFree {
 impl ImportTables {
     /// One message for each column with cells that cannot be read. Their rows may hold any address, so they stop the import.
     pub(crate) fn unreadable_row_messages(&self) -> Vec<String> {
-        let mut found = Findings::new();
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (row, reason) in &self.skipped_rows {
-            let table = self.table_of(*row);
-            let (RowSkipReason::Invalid(fault), None) = (reason, &table.native) else {
-                continue;
-            };
-            let column = fault.column.map(|at| &table.columns.columns[at]);
-            // Ignoring the rows' own addresses would drop them all.
-            let other = column.filter(|it| {
-                !matches!(
-                    it.meaning,
-                    ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First
-                )
-            });
-            found.add(column.map(|it| &it.heading), self.location(*row), || {
-                let name = other.and(fault.column).map(|at| table.grid.flag_name(at));
-                let flag = name.map(|it| format!(", or add --column '{it}=ignore'"));
-                format!(
-                    "{}. Correct or delete the row{}",
-                    fault.text,
-                    flag.unwrap_or_default()
-                )
-            });
+            if let (RowSkipReason::Invalid(fault), None) = (reason, &self.table_of(*row).native) {
+                groups
+                    .entry((self.table_index(*row), fault.column, fault.kind))
+                    .or_default()
+                    .push((self.location(*row), fault));
+            }
+        }
+        let mut found = Findings::new();
+        for (cause, rows) in groups {
+            let lines: Vec<u64> = rows.iter().map(|(it, _)| it.line).collect();
+            for (location, fault) in rows {
+                found.add(cause, location, || {
+                    format!(
+                        "{}. {}",
+                        fault.text,
+                        self.tables[cause.0].fault_advice(fault, &lines)
+                    )
+                });
+            }
         }
         found.into_messages()
     }
@@ -113,12 +110,11 @@ impl ImportTables {
                     for (span, stops) in
                         self.find_left_free_in_cell(table, row, column, cell, pools)
                     {
-                        let finding = findings
-                            .entry((number, table.grid.flag_name(column), stops))
-                            .or_insert_with(|| {
+                        let finding =
+                            findings.entry((number, column, stops)).or_insert_with(|| {
                                 let mut own = self.row_entries(table.row_number(row)).iter();
                                 let is_alone = own.all(|it| it.column as usize == column);
-                                new_left_free_finding(table, column, stops, is_alone)
+                                new_left_free_finding(table, row, column, stops, is_alone)
                             });
                         if finding.examples.len() < EXAMPLE_ADDRESSES_MAX {
                             let space =
@@ -205,7 +201,9 @@ impl ImportTables {
                     ));
             let refers = *meaning == ColumnMeaning::Reference
                 || (is_prose && only_refers_to_address(cell))
-                || (meaning.is_free_text() && !is_imported);
+                || (!is_imported
+                    && (meaning.is_free_text()
+                        || (table.native.is_some() && *meaning == ColumnMeaning::Ignored)));
             found.push((span, !refers));
         }
         found
@@ -270,35 +268,44 @@ fn may_leave_addresses_free(table: &ClassifiedTable, index: usize) -> bool {
         | ColumnMeaning::Last
         | ColumnMeaning::Reserved
         | ColumnMeaning::Gateway => false,
-        ColumnMeaning::Address => true,
+        ColumnMeaning::Address | ColumnMeaning::Other | ColumnMeaning::Unknown => true,
         // Beside a host it may be the network's address without a length.
         ColumnMeaning::Network => !column.heading.eq_ignore_ascii_case("ScopeId"),
-        _ => column.basis != ClassificationBasis::Flag,
+        _ => !column.is_literal,
     }
 }
 
 /// `is_alone` says that the row has no addresses in other columns.
 fn new_left_free_finding(
     table: &ClassifiedTable,
+    row: usize,
     column: usize,
     is_fatal: bool,
     is_alone: bool,
 ) -> AddressesLeftFree {
     let heading = table.grid.flag_name(column);
     let meaning = table.columns.meaning(column);
-    let advice = if *meaning == ColumnMeaning::Address {
-        "Write it in full, or give it a row of its own".to_owned()
+    let reserved = table.column_setting(column, "reserved");
+    let advice = if matches!(meaning, ColumnMeaning::Address | ColumnMeaning::Network) {
+        format!(
+            "Write it in full, or give it a row of its own{}",
+            table.skipping_advice(&[table.grid.line(row)])
+        )
     } else if is_fatal {
         let is_of_hosts = is_alone && table.is_hand_written() && !meaning.is_free_text();
-        let hosts = is_of_hosts
-            .then(|| format!("Add --column '{heading}=cidr' if it has the hosts of its rows. "));
+        let hosts = is_of_hosts.then(|| {
+            format!(
+                "Use {} if it has the hosts of its rows. ",
+                table.column_setting(column, "cidr")
+            )
+        });
         format!(
-            "{}Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
+            "{}Use {reserved} if such addresses are in use, or {} if they only refer to something else. Other possible fields are gateway, interface, dhcp-range, and first or last for the ends of a range",
             hosts.unwrap_or_default(),
-            column_flag_field_name(table, column)
+            table.setting_without_addresses(column)
         )
     } else {
-        format!("--column '{heading}=reserved' reserves such addresses")
+        format!("{reserved} reserves such addresses")
     };
     AddressesLeftFree {
         is_fatal,
@@ -306,18 +313,5 @@ fn new_left_free_finding(
         omitted_count: 0,
         heading,
         advice,
-    }
-}
-
-/// The field of `--column` that keeps a column as it is read, without its addresses.
-pub(super) fn column_flag_field_name(table: &ClassifiedTable, column: usize) -> String {
-    match table.columns.meaning(column) {
-        ColumnMeaning::Name => "name".to_owned(),
-        ColumnMeaning::Description => "description".to_owned(),
-        ColumnMeaning::Owner => "owner".to_owned(),
-        ColumnMeaning::State => "state".to_owned(),
-        ColumnMeaning::Space => "space".to_owned(),
-        ColumnMeaning::Label(key) => format!("label:{key}"),
-        _ => "ignore".to_owned(),
     }
 }

@@ -3,13 +3,14 @@
 
 use ipam_types::prefix::Address;
 
-use super::cells::RowAddressSpan;
+use super::columns::TableColumn;
+use super::row_addresses::RowAddressSpan;
 use super::table::{ClassifiedTable, RowCells, RowFault};
-use crate::guess::classify::{ClassificationBasis, ClassifiedColumn};
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::vocabulary::EXTRA_INTERFACE_KEYWORDS;
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::formula_escape::is_month;
+use crate::text::sanitize_names::has_foreign_letters;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 impl ClassifiedTable {
@@ -52,6 +53,12 @@ impl ClassifiedTable {
         let is_checked = self.native.is_none() && self.is_hand_written();
         for (at, cell) in cells.non_empty().filter(|_| is_checked) {
             let column = &self.columns.columns[at];
+            if column.meaning == ColumnMeaning::Space && has_foreign_letters(cell) {
+                return Err(RowFault::new(
+                    at,
+                    format!("the space {cell:?} needs a name in Latin letters"),
+                ));
+            }
             // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
             let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
                 && cell.matches(['.', ':']).count() > 1
@@ -61,8 +68,7 @@ impl ClassifiedTable {
                 && !address::is_mac(cell);
             if resembles_address
                 && is_address_column(column)
-                && (column.basis != ClassificationBasis::Content
-                    || column.content.is_majority(column.content.mentions))
+                && (column.is_certain() || column.content.is_majority(column.content.mentions))
             {
                 address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
             }
@@ -123,18 +129,17 @@ const CONVERTED_TO_ERROR: &str = "an error";
 const CONVERTED_TO_NUMBER: &str = "a number";
 
 /// Whether a column is meant for addresses, even if most of its cells were converted.
-fn is_address_column(column: &ClassifiedColumn) -> bool {
+fn is_address_column(column: &TableColumn) -> bool {
     match column.meaning {
         ColumnMeaning::Address
         | ColumnMeaning::Network
+        | ColumnMeaning::Parent
         | ColumnMeaning::First
         | ColumnMeaning::Last
         | ColumnMeaning::Reserved
         | ColumnMeaning::Gateway
         | ColumnMeaning::Other => true,
-        ColumnMeaning::Unknown | ColumnMeaning::Ignored
-            if column.basis == ClassificationBasis::Content =>
-        {
+        ColumnMeaning::Unknown | ColumnMeaning::Ignored if !column.is_certain() => {
             let heading = normalize_heading(&column.heading);
             column.content.addresses > 0
                 || word_list_contains(EXTRA_INTERFACE_KEYWORDS, &heading)

@@ -1,21 +1,79 @@
-//! Recognizes rows that list an address as unused, by their state, their lease or their name.
+//! Recognizes rows that list an address as unused, by their state, their lease, their name or their lack of a holder.
 
 use ctl_core::clock;
 
+use super::row_addresses::RowAddressSpan;
 use super::table::{ClassifiedTable, RowCells};
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
+use crate::mapping::InUse;
 use crate::mapping::field::ColumnMeaning;
+use crate::mapping::vocabulary::{NETWORK_LOCATION_LABELS, known_heading_meaning};
 use crate::text::columns::parse_integer_cell;
 use crate::text::status_words::{
-    is_aws_id, is_dhcp_conflict_status, is_free_status, is_unanswered_arp_status,
+    is_aws_id, is_date_or_time, is_dhcp_conflict_status, is_free_status, is_no, is_status_word,
+    is_unanswered_arp_status, is_yes,
 };
-use crate::text::words::normalize_heading;
+use crate::text::words::{normalize_heading, word_list_contains};
 
 /// A smaller number is not a Unix time, but a lease duration or a spreadsheet's date serial.
 const EXPIRY_UNIX_SECONDS_MIN: u64 = 100_000_000;
 
 impl ClassifiedTable {
+    /// Whether anything in the row suggests that its address is in use. People list unused addresses too.
+    pub(super) fn has_evidence_of_use(&self, cells: &RowCells<'_>, own: RowAddressSpan) -> bool {
+        let columns = &self.columns;
+        let is_evidence = |(index, cell): (usize, &str)| {
+            let column = &columns.columns[index];
+            match &column.meaning {
+                ColumnMeaning::Name => true,
+                _ if is_date_or_time(cell) => false,
+                ColumnMeaning::Description | ColumnMeaning::Owner | ColumnMeaning::State => true,
+                ColumnMeaning::Label(key) => {
+                    self.in_use != InUse::Holder
+                        || !word_list_contains(NETWORK_LOCATION_LABELS, key)
+                }
+                ColumnMeaning::Network => index == own.column,
+                ColumnMeaning::Gateway => is_yes(cell),
+                // A note beside the address.
+                ColumnMeaning::Address => cell.contains(' ') && cell.contains(char::is_alphabetic),
+                // Such as `Assigned`.
+                ColumnMeaning::Ignored if column.has_known_heading && !column.is_literal => {
+                    cell.chars().all(char::is_alphabetic) && !is_no(cell) && !is_free_status(cell)
+                }
+                ColumnMeaning::Unknown | ColumnMeaning::Other if self.in_use != InUse::Holder => {
+                    true
+                }
+                // A number in place of a name.
+                ColumnMeaning::Unknown
+                    if known_heading_meaning(&column.heading) == Some(ColumnMeaning::Name) =>
+                {
+                    true
+                }
+                // That an address is usable does not say that it is used.
+                ColumnMeaning::Unknown if column.key.starts_with("usable") => false,
+                // "Available: no", "In use: 1".
+                ColumnMeaning::Unknown if is_no(cell) => {
+                    is_free_status(&column.heading)
+                        || normalize_heading(&column.heading) == "inactive"
+                }
+                ColumnMeaning::Unknown if is_yes(cell) && is_status_word(&column.heading) => {
+                    !is_free_status(&column.heading)
+                }
+                ColumnMeaning::Unknown | ColumnMeaning::Other
+                    if is_free_status(cell) || is_no(cell) =>
+                {
+                    false
+                }
+                ColumnMeaning::Unknown | ColumnMeaning::Other => {
+                    is_status_word(cell) || !column.content.is_uninformative()
+                }
+                _ => false,
+            }
+        };
+        self.in_use == InUse::All || cells.non_empty().any(is_evidence)
+    }
+
     pub(super) fn reason_row_is_unused(
         &self,
         cells: &RowCells<'_>,

@@ -6,14 +6,14 @@
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name, parse_mac};
 use serde_json::{Map, Value};
 
-use super::cells::AddressRole;
+use super::row_addresses::AddressRole;
 use super::table::{ClassifiedTable, RowCells};
 use super::{AddressEntry, ImportTables};
 use crate::facts::details::Details;
 use crate::grid::TableSource;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::add_annotation;
-use crate::text::words::{heading_has_any_word, normalize_heading};
+use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 /// The annotation that keeps a cell which is not the claim's DNS name.
 pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
@@ -95,15 +95,14 @@ impl ClassifiedTable {
     pub(super) fn native_host_label(&self, index: usize) -> Option<&'static str> {
         let native = self.native.as_ref().filter(|it| !it.is_pool_table)?;
         let column = &self.columns.columns[index];
-        if !native.unknown_headings.contains(&self.grid.headings[index]) {
+        if native.fields[index].is_some() || column.meaning == ColumnMeaning::Ignored {
             None
         } else if column.meaning == label_column_meaning(MAC_LABEL) {
             Some(MAC_LABEL)
         } else {
-            let is_name = matches!(
-                normalize_heading(&column.heading).as_str(),
-                "dnsname" | "fqdn"
-            );
+            let is_name = column.meaning == label_column_meaning(DNS_NAME_LABEL)
+                || (column.meaning == ColumnMeaning::Name
+                    && word_list_contains("dnsname fqdn", &normalize_heading(&column.heading)));
             is_name.then_some(DNS_NAME_LABEL)
         }
     }
@@ -138,6 +137,14 @@ impl ClassifiedTable {
         let (column, written) = cells.with_meaning(&mac_meaning()).next()?;
         let is_read = self.native.is_none() || self.native_host_label(column).is_some();
         (is_read && row_macs(cells).is_none()).then_some(written)
+    }
+
+    /// The cell that is mapped as a DNS name, and is none.
+    pub(super) fn invalid_dns_name<'a>(cells: &RowCells<'a>) -> Option<&'a str> {
+        let (_, written) = cells
+            .with_meaning(&label_column_meaning(DNS_NAME_LABEL))
+            .next()?;
+        parse_dns_name(written).is_err().then_some(written)
     }
 
     /// The first qualified host name. A column that says that it has DNS names goes before other names.

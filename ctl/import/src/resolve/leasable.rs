@@ -3,8 +3,7 @@
 //! A DHCP range keeps ipamd from allocating an address, but not the server from leasing it. So it accounts only for leases, and for
 //! the range itself. Any other address in it must belong to a host, whose claim becomes a fixed host or is refused.
 
-use super::cells::AddressRole;
-use super::coverage::column_flag_field_name;
+use super::row_addresses::AddressRole;
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::args::Task;
 use crate::facts::findings::Findings;
@@ -12,12 +11,9 @@ use crate::facts::origin::Authority;
 use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::text::address::AddressSpan;
+use crate::text::status_words::{STATIC_WORDS, says_only_dynamic};
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
-const DYNAMIC_WORDS: &str = "dhcp dynamic";
-const STATIC_WORDS: &str = "static fixed";
-/// Any other word may reverse the meaning, as in "DHCP disabled".
-const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to";
 /// In a cell or a hand-written heading, these may mean something else, such as a VPN's pool.
 const DYNAMIC_HEADINGS: &str = "pool pools scope";
 
@@ -46,13 +42,15 @@ impl ImportTables {
         let (table, column) = (self.table_of(entry.row), entry.column as usize);
         // Ignoring the column of the rows' own addresses would drop every host.
         let otherwise = if entry.role == AddressRole::Range || self.is_in_own_column(entry) {
-            "delete this row if it stands for DHCP clients".to_owned()
+            format!(
+                "delete this row if it stands for DHCP clients{}",
+                self.skipping_advice(entry.row)
+            )
         } else {
-            let (heading, field) = (
-                table.grid.flag_name(column),
-                column_flag_field_name(table, column),
-            );
-            format!("add --column '{heading}={field}' if that column has no fixed hosts")
+            format!(
+                "use {} if that column has no fixed hosts",
+                table.setting_without_addresses(column)
+            )
         };
         let span = entry.span;
         format!(
@@ -119,6 +117,9 @@ impl ImportTables {
         if !pools.overlaps_dhcp_range(space, entry.span) {
             return false;
         }
+        if entry.is_dhcp {
+            return true;
+        }
         let (cells, column) = (table.cells(row), entry.column as usize);
         let is_range = entry.span.first != entry.span.last;
         // In any other row, a cell "DHCP" may be the role of its hosts.
@@ -135,26 +136,13 @@ impl ImportTables {
         let is_own = self.is_in_own_column(entry);
         let heading = table.grid.heading(column);
         let texts = || cells.non_empty().filter(|(at, _)| is_own || *at == column);
-        // A hand-written row whose own addresses are the range may be a group of hosts, whatever the heading says.
-        let has_dynamic_heading = if table.grid.origin == TableSource::Sheet {
-            !is_own && says_only_dynamic(&heading)
-        } else {
-            word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
-                || says_only_dynamic(&heading)
-        };
+        let has_dynamic_heading = table.grid.origin != TableSource::Sheet
+            && (word_list_contains(DYNAMIC_HEADINGS, &normalize_heading(&heading))
+                || says_only_dynamic(&heading));
         may_be_dynamic
             && !texts().any(|(_, cell)| heading_has_any_word(cell, STATIC_WORDS))
             && (pools.is_dhcp_range(space, entry.span)
                 || has_dynamic_heading
                 || (is_range_bound && texts().any(|(_, cell)| says_only_dynamic(cell))))
     }
-}
-
-fn says_only_dynamic(text: &str) -> bool {
-    let text = text.to_lowercase();
-    let words = text.split(|it: char| !it.is_alphanumeric());
-    let mut words = words
-        .filter(|word| !word.is_empty() && !word_list_contains(NEUTRAL_WORDS, word))
-        .peekable();
-    words.peek().is_some() && words.all(|word| word_list_contains(DYNAMIC_WORDS, word))
 }

@@ -2,9 +2,8 @@
 
 use ipam_types::prefix::Prefix;
 
-use super::cells::{AddressRole, RowAddressSpan};
+use super::row_addresses::{AddressRole, RowAddressSpan};
 use super::table::{ClassifiedTable, RowCells, RowFault};
-use crate::guess::classify::ClassificationBasis;
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::vocabulary::{RESERVED_RANGE_KEYWORDS, guess_heading_meaning};
 use crate::text::address::{self, AddressItem, AddressSpan};
@@ -31,7 +30,7 @@ impl ClassifiedTable {
             .filter(|(_, cell)| cell.contains(['.', ':']))
         {
             let column = &self.columns.columns[index];
-            if column.basis == ClassificationBasis::Flag || index == own.column {
+            if column.is_literal || index == own.column {
                 continue;
             }
             let is_text = column.meaning.is_free_text();

@@ -10,52 +10,66 @@
 //! yields the other facts, and [`plan_check`] compares them with the cells.
 
 mod accounting;
+mod advice;
+mod assignment;
 mod authority;
 mod bounds;
 mod cells;
 mod clouds;
+mod columns;
 pub(crate) mod coverage;
 mod damage;
+mod dhcp_ranges;
 mod free_rows;
 mod host_labels;
 mod leasable;
 mod mentions;
 mod names;
+mod native_tables;
+mod network_cells;
 mod network_facts;
 mod networks;
 mod pairs;
 mod plan_check;
+mod remarks;
+mod row_addresses;
 mod rows;
 mod shared_labels;
 mod table;
+mod table_network;
 mod text_rows;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ctl_core::failure::CliError;
 use ipam_types::name::Name;
-use ipam_types::prefix::{Prefix, address_number};
+use ipam_types::prefix::Prefix;
 
-use self::cells::{AddressRole, RowAddressSpan, RowSkipReason};
+use self::columns::TableColumn;
+use self::row_addresses::{AddressRole, RowSkipReason};
 use self::shared_labels::SharedLabels;
 use self::table::{ClassifiedTable, RowCells};
+use self::table_network::{complete_octets, pool_table};
 use crate::args::Task;
 use crate::facts::Fact;
 use crate::facts::intervals::AddressIntervalMap;
-use crate::facts::origin::{Authority, SourceLine};
+use crate::facts::origin::SourceLine;
 use crate::grid::{ImportTable, TableSource};
-use crate::guess::classify::ClassifiedColumn;
-use crate::guess::headings::column_flag_override;
 use crate::inventory::pools::{ImportPoolIndex, PoolBlock};
-use crate::mapping::field::ColumnMeaning;
-use crate::mapping::vocabulary::EXTRA_INTERFACE_KEYWORDS;
+use crate::mapping::column_statistics::ColumnStatistics;
+use crate::mapping::cut::MappedTable;
+use crate::mapping::field::Usage;
+use crate::mapping::write::write_mapping;
 use crate::read::formats::kea;
 use crate::read::parsed_row::ParsedRow;
-use crate::text::address::{self, AddressSpan};
-use crate::text::words::heading_has_any_word;
+use crate::text::address::AddressSpan;
 
 /// Addresses of a row, with their role. There may be millions, so it is small.
 #[derive(Debug, Clone, Copy)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 struct AddressEntry {
     span: AddressSpan,
     /// Among the rows of all tables.
@@ -72,6 +86,8 @@ struct AddressEntry {
     has_plain_name: bool,
     /// Another space has the same name and address, so the space is appended.
     has_space_in_name: bool,
+    /// It is a DHCP range, or marks an end of one.
+    is_dhcp: bool,
     disposition: EntryDisposition,
 }
 
@@ -101,7 +117,7 @@ enum EntryDisposition {
 #[derive(Debug, Default)]
 pub(crate) struct ImportTables {
     tables: Vec<ClassifiedTable>,
-    /// The parts of the files that the readers leave out on purpose.
+    /// The parts of the files that a reader or the mapping leaves out.
     ignored: Vec<ImportTable>,
     /// The first is the space of rows that name none.
     spaces: Vec<Name>,
@@ -114,6 +130,9 @@ pub(crate) struct ImportTables {
     assigned: AddressIntervalMap,
     /// The addresses that rows list as unused.
     listed_free: AddressIntervalMap,
+    /// Parents and the tables' networks, by space, each with the first row that it is for.
+    rowless_networks: BTreeMap<(u32, Prefix), u32>,
+    added_dhcp_ranges: AddressIntervalMap,
     shared_labels: SharedLabels,
     task: Task,
     /// The networks of the other files, in the first space.
@@ -123,43 +142,52 @@ pub(crate) struct ImportTables {
 }
 
 impl ImportTables {
-    /// Classifies the columns.
+    /// # Errors
+    /// A field could have no effect.
     pub(crate) fn new(
-        grids: Vec<ImportTable>,
-        stated: &[(String, String)],
+        mut tables: Vec<MappedTable>,
+        ignored: Vec<ImportTable>,
         space: &Name,
         task: Task,
     ) -> Result<Self, CliError> {
         let mut sheets = Self {
             task,
+            ignored,
             spaces: vec![space.clone()],
             space_indexes: HashMap::from([(String::new(), 0), (space.to_string(), 0)]),
             ..Self::default()
         };
-        let mut titles = None;
-        // A position means the columns without a heading, if any table has one there.
-        let unnamed: Vec<String> = grids
-            .iter()
-            .flat_map(ImportTable::positions_without_heading)
-            .collect();
-        for grid in grids {
-            if grid.origin == TableSource::Ignored || grid.lists_routes() {
-                sheets.ignored.push(grid);
-                continue;
+        for table in &mut tables {
+            if let Some(network) = table.mapping.network {
+                table.grid = complete_octets(&table.grid, &table.mapping, network);
             }
-            let by_position = (0..grid.headings.len()).filter_map(|at| {
-                let position = grid.position(at);
-                let field = column_flag_override(&position, stated)?;
-                (grid.origin == TableSource::Sheet && !unnamed.contains(&position))
-                    .then(|| (grid.flag_name(at), field.to_owned()))
-            });
-            let stated: Vec<_> = by_position.chain(stated.iter().cloned()).collect();
-            let mut table = ClassifiedTable::new(grid, sheets.row_count(), &stated)?;
-            let file = table.grid.file.clone();
-            if table.grid.origin == TableSource::Title {
-                titles = Some((file, table.networks_in_cells()));
-            } else if let Some((_, networks)) = titles.as_ref().filter(|(of, _)| *of == file) {
-                table.title_networks.clone_from(networks);
+        }
+        tables.extend(tables.iter().filter_map(pool_table).collect::<Vec<_>>());
+        let mut contents = Vec::new();
+        for alike in tables.chunk_by(|one, other| one.grid.has_layout_of(&other.grid)) {
+            let grids: Vec<_> = alike.iter().map(|it| &it.grid).collect();
+            contents.extend(std::iter::repeat_n(
+                ColumnStatistics::sample_columns(&grids),
+                alike.len(),
+            ));
+        }
+        for (table, contents) in tables.into_iter().zip(contents) {
+            let mut table = ClassifiedTable::new(table, contents, sheets.row_count())?;
+            if let Some(above) = sheets
+                .tables
+                .last()
+                .filter(|it| it.grid.file == table.grid.file)
+            {
+                let top = table.mapping.heading_row.or(table
+                    .mapping
+                    .rows
+                    .as_ref()
+                    .map(|it| *it.start()));
+                table.title_networks = match above.grid.origin {
+                    TableSource::Title => above
+                        .networks_above(top.unwrap_or_default().saturating_add_signed(table.shift)),
+                    _ => above.title_networks.clone(),
+                };
             }
             for row in 0..table.grid.len() {
                 let space = table.row_space_name(row);
@@ -178,6 +206,14 @@ impl ImportTables {
             sheets.sort_sightings_last();
         }
         Ok(sheets)
+    }
+
+    /// The text of the mapping `file`. From now on, messages refer to its lines.
+    pub(crate) fn written_mapping(&mut self, file: &str) -> String {
+        write_mapping(
+            file,
+            self.tables.iter_mut().map(|it| (&mut it.mapping, &it.grid)),
+        )
     }
 
     pub(crate) fn row_count(&self) -> usize {
@@ -225,10 +261,13 @@ impl ImportTables {
         for table in 0..self.tables.len() {
             self.read_table_entries(table);
         }
+        if !pools.has_forced_pool() {
+            self.add_table_networks();
+        }
         self.drop_replaced_leases();
         self.classify_ambiguous_native_tables(pools);
         self.add_ha_partner_addresses(pools);
-        self.notes.extend(self.column_remarks());
+
         let leases = self.tables.iter().map(ClassifiedTable::lease_expiry_remark);
         self.notes.extend(leases.flatten());
         self.choose_names();
@@ -242,19 +281,6 @@ impl ImportTables {
         self.check_and_summarize_free_text(pools);
     }
 
-    /// Says which columns were guessed, and which are not read.
-    pub(crate) fn column_remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
-        for table in &self.tables {
-            let file = &table.grid.file;
-            remarks.extend(table.remarks().iter().map(|it| format!("{file}: {it}")));
-        }
-        // The tables of one file may have the same remarks.
-        let mut seen = HashSet::new();
-        remarks.retain(|remark| seen.insert(remark.clone()));
-        remarks
-    }
-
     fn read_table_entries(&mut self, table: usize) {
         let table = &self.tables[table];
         // Every host of a network may name its gateway.
@@ -265,41 +291,23 @@ impl ImportTables {
                 Some(text) => text_rows::text_row_addresses(text),
                 None => table.row_addresses(row),
             };
-            let own = record
-                .spans
-                .first()
-                .copied()
-                .filter(|own| own.role == AddressRole::Host);
-            match (record.range_bound, own) {
-                (Some((ColumnMeaning::First, name)), Some(own)) => {
-                    range_starts.insert(name, own.span.first);
-                }
-                (Some((ColumnMeaning::Last, name)), Some(own)) => {
-                    let last = own.span.last;
-                    let span = range_starts
-                        .remove(&name)
-                        .map(|first| AddressSpan { first, last });
-                    let span = span.filter(|span| {
-                        span.first < last
-                            && span.first.is_ipv4() == last.is_ipv4()
-                            && span.smallest_enclosing_block().length() >= 16
-                    });
-                    record.spans.extend(span.map(|span| RowAddressSpan {
-                        role: AddressRole::Reserved,
-                        span,
-                        ..own
-                    }));
-                }
-                _ => {}
-            }
+
+            let is_bound = record.range_bound.is_some();
+            record.add_range_between_rows(&mut range_starts);
             let space = self.space_index_of_row(table, row);
-            let row = table.row_number(row);
+            let (within, row) = (row, table.row_number(row));
             self.skipped_rows
                 .extend(record.skip_reason.map(|unused| (row, unused)));
             for (nth, part) in record.spans.into_iter().enumerate() {
                 let role = match part.role {
                     AddressRole::Network if table.blocks_are_claims(part.column) => {
                         AddressRole::Range
+                    }
+                    AddressRole::Parent => {
+                        self.rowless_networks
+                            .entry((space, part.span.smallest_enclosing_block()))
+                            .or_insert(row);
+                        continue;
                     }
                     role => role,
                 };
@@ -313,6 +321,7 @@ impl ImportTables {
                     is_secondary: nth > 0,
                     has_plain_name: false,
                     has_space_in_name: false,
+                    is_dhcp: table.is_dhcp_range(within, &part, is_bound),
                     disposition: EntryDisposition::Import,
                 };
                 let is_gateway = role == AddressRole::Gateway;
@@ -346,119 +355,9 @@ impl ImportTables {
         }
     }
 
-    /// Decides which entry gets each address.
-    fn assign_addresses(&mut self, pools: &ImportPoolIndex) {
-        let mut order: Vec<u32> = (0..to_u32_index(self.entries.len())).collect();
-        // A narrow range goes before a wide one. In a DHCP range, a listed host goes before a lease.
-        order.sort_by_cached_key(|at| {
-            let entry = &self.entries[*at as usize];
-            let is_host_in_range =
-                entry.role.is_host() && pools.overlaps_dhcp_range(self.space_of(entry), entry.span);
-            let is_dhcp_client = is_host_in_range && self.may_stay_leasable(entry, pools);
-            let role = is_dhcp_client.then_some(AddressRole::Extra);
-            (
-                self.task == Task::Recover
-                    && self.entry_origin(entry, pools).authority == Authority::Sighting,
-                role.unwrap_or(entry.role),
-                is_dhcp_client,
-                is_host_in_range && self.table_of(entry.row).may_have_leases(),
-                std::cmp::Reverse(entry.block().length()),
-            )
-        });
-        for entry in &self.entries {
-            // In a recovery, an expired lease must not outweigh what another file mentions.
-            let is_sighting =
-                || self.task == Task::Recover && self.table_of(entry.row).may_have_leases();
-            if entry.role == AddressRole::Free && !is_sighting() {
-                self.listed_free.assign_gaps(entry.space, entry.span, 0);
-            }
-        }
-        let mut ranges = HashMap::new();
-        for at in order {
-            let entry = self.entries[at as usize];
-            if matches!(entry.role, AddressRole::Network | AddressRole::Free)
-                || entry.disposition == EntryDisposition::Dropped
-            {
-                continue;
-            }
-            let earlier = match entry.role {
-                AddressRole::Range | AddressRole::Reserved => {
-                    Some(*ranges.entry((entry.space, entry.span)).or_insert(at))
-                        .filter(|first| *first != at)
-                }
-                _ => self.assigned.holder(entry.space, entry.span.first),
-            };
-            let disposition = self.disposition_by_pool(at as usize, pools);
-            let disposition = earlier
-                .filter(|_| disposition == EntryDisposition::Import)
-                .map_or(disposition, EntryDisposition::SameAs);
-            if disposition == EntryDisposition::Import {
-                self.assigned.assign_gaps(entry.space, entry.span, at);
-            }
-            self.entries[at as usize].disposition = disposition;
-        }
-    }
-
-    fn disposition_by_pool(&self, at: usize, pools: &ImportPoolIndex) -> EntryDisposition {
-        let entry = &self.entries[at];
-        let pool_of = |entry| self.pool_of(entry, pools).map(|(block, _)| block);
-        let (first, grid) = (entry.span.first, &self.table_of(entry.row).grid);
-        let is_public =
-            || grid.origin == TableSource::Objects && !address::is_private_address(first);
-        let may_be_foreign = grid.origin == TableSource::FreeText;
-        match entry.role {
-            _ if may_be_foreign && pool_of(entry).is_none() => EntryDisposition::Outside,
-            AddressRole::Host
-                if (address::is_special_use_address(first) || is_public())
-                    && pool_of(entry).is_none() =>
-            {
-                EntryDisposition::Outside
-            }
-            // It is all that its row has, so it needs a pool as a host does.
-            AddressRole::Reserved
-                if !entry.is_secondary
-                    && grid.origin == TableSource::Sheet
-                    && !address::is_special_use_address(first) =>
-            {
-                EntryDisposition::Import
-            }
-            AddressRole::Extra | AddressRole::Gateway | AddressRole::Reserved
-                if pool_of(entry).is_none() =>
-            {
-                EntryDisposition::Outside
-            }
-            // A row that calls the address unused outweighs a comment.
-            AddressRole::Mentioned
-                if self.listed_free.holder(entry.space, first).is_some()
-                    || !self.is_in_named_network_or_row_pool(
-                        entry.row,
-                        entry.space,
-                        Prefix::single(first),
-                        pools,
-                    ) =>
-            {
-                EntryDisposition::Dropped
-            }
-            // Two addresses of one pool in a row may be the ends of a range, unless nothing lies between them.
-            AddressRole::Extra if !self.is_further_interface(entry) => {
-                let mut others = self.row_entries(entry.row).iter().filter(|other| {
-                    other.column != entry.column
-                        && address_number(other.span.first).abs_diff(address_number(first)) != 1
-                        && !matches!(other.role, AddressRole::Gateway | AddressRole::Mentioned)
-                });
-                if others.any(|other| pool_of(other) == pool_of(entry)) {
-                    EntryDisposition::Dropped
-                } else {
-                    EntryDisposition::Import
-                }
-            }
-            _ => EntryDisposition::Import,
-        }
-    }
-
-    /// Whether its heading names another interface of the row's host, such as its BMC.
+    /// Whether it is another interface of the row's host, such as its BMC.
     fn is_further_interface(&self, entry: &AddressEntry) -> bool {
-        heading_has_any_word(&self.column_of(entry).heading, EXTRA_INTERFACE_KEYWORDS)
+        self.column_of(entry).usage == Usage::Interface
     }
 
     /// Whether a block is in a network that the files name, or in the same pool as the address of `row`.
@@ -479,6 +378,20 @@ impl ImportTables {
 
     /// The first entry of a row. For a row without any, such as a footnote, the last one above it in its table.
     fn nearest_entry(&self, row: u32) -> Option<&AddressEntry> {
+        let (table, within) = self.locate_row(row);
+        if table.grid.origin == TableSource::Title {
+            let of_file = self.tables[self.table_index(row) + 1..]
+                .iter()
+                .take_while(|it| it.grid.file == table.grid.file);
+            let above = of_file
+                .filter(|it| it.grid.origin == TableSource::Sheet && it.grid.len() > 0)
+                .take_while(|it| it.grid.line(0) < table.grid.line(within))
+                .last();
+            return self
+                .row_entries(row)
+                .first()
+                .or_else(|| self.nearest_entry(above?.row_number(above?.grid.len() - 1)));
+        }
         let own = self.entry_indexes_of_row(row);
         let above = self.entries[..own.start].last();
         let above = above.filter(|above| self.table_index(above.row) == self.table_index(row));
@@ -500,7 +413,7 @@ impl ImportTables {
         table.cells(row)
     }
 
-    fn column_of(&self, entry: &AddressEntry) -> &ClassifiedColumn {
+    fn column_of(&self, entry: &AddressEntry) -> &TableColumn {
         &self.table_of(entry.row).columns.columns[entry.column as usize]
     }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use super::cells::AddressRole;
+use super::row_addresses::AddressRole;
 use super::{AddressEntry, ImportTables};
 use crate::facts::details::BlockNames;
 use crate::text::sanitize_names::sanitize_name;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use ipam_types::prefix::Prefix;
 
-use super::cells::AddressRole;
+use super::row_addresses::AddressRole;
 use super::{AddressEntry, ImportTables};
 use crate::facts::findings::Findings;
 use crate::inventory::pools::{

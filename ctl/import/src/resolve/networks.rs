@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, HashSet};
 
 use ipam_types::prefix::Prefix;
 
-use super::cells::AddressRole;
 use super::network_facts::MergedFacts;
-use super::{AddressEntry, EntryDisposition, ImportTables, to_u32_index};
+use super::row_addresses::AddressRole;
+use super::{EntryDisposition, ImportTables, to_u32_index};
 use crate::facts::details::Details;
 use crate::facts::origin::{Authority, Origin};
 use crate::facts::{Fact, Network, Subject, Subnet};
 use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address;
-use crate::text::sanitize_names::{default_pool_name, sanitize_name};
 
 /// A shorter mask is a placeholder.
 pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
@@ -30,67 +29,6 @@ struct ImportedNetwork {
 }
 
 impl ImportTables {
-    /// A table with only the simplest of ipamd's headings lists networks if no pool has its blocks, except those that an earlier
-    /// import of it created. Otherwise its rows are claims.
-    pub(super) fn classify_ambiguous_native_tables(&mut self, pools: &ImportPoolIndex) {
-        let of_sheets = self
-            .entries
-            .iter()
-            .filter(|entry| self.table_of(entry.row).native.is_none());
-        let networks = of_sheets.filter(|entry| entry.role == AddressRole::Network);
-        let mut declared: HashSet<_> = networks.map(|entry| (entry.space, entry.block())).collect();
-        declared.extend(self.other_networks.iter().map(|it| (0, *it)));
-        for at in 0..self.tables.len() {
-            let table = &self.tables[at];
-            let Some(native) = &table.native else {
-                continue;
-            };
-            let rows = table.row_number(0)..table.row_number(table.grid.len());
-            let entries = self.entry_indexes_of_row(rows.start).start
-                ..self.entry_indexes_of_row(rows.end).start;
-            let own = self.entries[entries.clone()]
-                .iter()
-                .filter(|entry| !entry.is_secondary);
-            let mut networks = own
-                .filter(|entry| entry.role == AddressRole::Network)
-                .peekable();
-            let is_new = |entry: &AddressEntry| {
-                let block = entry.block();
-                let name = sanitize_name(table.row_name(entry.row as usize - table.first_row));
-                let name = name.unwrap_or_else(|| default_pool_name(block));
-                match pools.pool_for_block(self.space_of(entry), block) {
-                    Some((existing, pool)) => existing == block && pool.name.starts_with(&name),
-                    None => !enclosing_blocks(block)
-                        .any(|block| declared.contains(&(entry.space, block))),
-                }
-            };
-            let may_be = native.may_be_network_table()
-                && !pools.has_forced_pool()
-                && networks.peek().is_some();
-            if may_be && networks.clone().all(is_new) {
-                declared.extend(networks.map(|entry| (entry.space, entry.block())));
-                self.tables[at].native = None;
-                continue;
-            }
-            // Its own reader gets the block of each row, and reports what is wrong with it.
-            let is_pool_table = native.is_pool_table;
-            for entry in &mut self.entries[entries] {
-                let is_read = native.fields[entry.column as usize].is_some();
-                entry.subnet = None;
-                entry.role = match entry.role {
-                    // An export must import as it is.
-                    AddressRole::Mentioned => {
-                        entry.disposition = EntryDisposition::Dropped;
-                        AddressRole::Mentioned
-                    }
-                    _ if is_read && !is_pool_table => AddressRole::Native,
-                    AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
-                    _ => AddressRole::Free,
-                };
-            }
-        }
-    }
-
     pub(super) fn networks(&mut self, pools: &ImportPoolIndex) -> Vec<Fact> {
         let mut networks = ImportedNetworks::new();
         for at in 0..self.entries.len() {
@@ -107,6 +45,23 @@ impl ImportTables {
                 if first != at {
                     entry.disposition = EntryDisposition::SameAs(to_u32_index(first));
                 }
+            }
+        }
+        for (&(space, block), &row) in &self.rowless_networks {
+            let inside = pools
+                .pools_within(&self.spaces[space as usize], block)
+                .next();
+            if let Some((_, pool)) = inside.filter(|(it, _)| **it != block) {
+                self.notes.push(format!(
+                    "{}: {block} gets no pool, because pool {} lies in it",
+                    self.location(row).at(),
+                    pool.name
+                ));
+            } else {
+                networks.entry((space, block)).or_insert(ImportedNetwork {
+                    entry: self.entry_indexes_of_row(row).start,
+                    is_implied: true,
+                });
             }
         }
         let others = self.other_networks.iter().map(|it| (0, *it));

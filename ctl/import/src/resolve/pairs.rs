@@ -7,8 +7,8 @@ use std::collections::HashSet;
 
 use ipam_types::prefix::Prefix;
 
-use super::cells::AddressRole;
-use super::table::ClassifiedTable;
+use super::row_addresses::AddressRole;
+
 use super::{AddressEntry, ImportTables};
 use crate::grid::TableSource;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
@@ -26,11 +26,12 @@ impl ImportTables {
         let mut networks: HashSet<Prefix> = self
             .tables
             .iter()
-            .flat_map(ClassifiedTable::networks_in_cells)
+            .flat_map(|it| it.networks_above(u64::MAX))
             .collect();
         // `10.0.0.30/31` looks like a network, and is no evidence for itself.
         networks.retain(|network| network.length() != 31);
         networks.extend(&self.other_networks);
+        networks.extend(self.rowless_networks.keys().map(|(_, it)| it));
         for (at, entry) in self.entries.iter().enumerate() {
             if entry.role == AddressRole::Network {
                 networks.insert(entry.block());

@@ -10,14 +10,14 @@ use api::host_labels::macs_in_label;
 use ipam_types::name::LABEL_VALUE_BYTES_MAX;
 use ipam_types::prefix::Prefix;
 
-use super::cells::AddressRole;
 use super::host_labels::{DNS_NAME_WORDS, mac_meaning};
 use super::networks::IMPLIED_PREFIX_LENGTH_MIN;
+use super::row_addresses::AddressRole;
+use super::table::ClassifiedTable;
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::args::Task;
 use crate::facts::findings::Findings;
 use crate::grid::TableSource;
-use crate::guess::classify::ClassificationBasis;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address::{self, AddressItem};
@@ -39,6 +39,7 @@ enum Deviation {
     /// With the field.
     Cut(String),
     InvalidMac,
+    InvalidDnsName,
     ForeignName,
 }
 
@@ -181,7 +182,7 @@ impl ImportTables {
                 found.add(Deviation::Mask, self.location(host.row), || {
                     let (span, own, count) = (host.span, subnet.length(), others.len());
                     let at = line_of(others[0], host);
-                    format!("{span}/{own} disagrees with {count} hosts of {wider}, such as that in {at}. Correct the mask, or give {subnet} a row of its own")
+                    format!("{span}/{own} disagrees with {count} hosts of {wider}, such as that in {at}. Correct the mask, or give {subnet} a row of its own{}", self.skipping_advice(host.row))
                 });
             }
         }
@@ -204,7 +205,8 @@ impl ImportTables {
                     format!(", or run 'ipamctl pool edit {name} --subnet CIDR'")
                 };
                 let text = format!(
-                    "{span} has the mask /{own}, but pool {name} gives it /{given}{source}. Correct the row{edit}"
+                    "{span} has the mask /{own}, but pool {name} gives it /{given}{source}. Correct the row{edit}{}",
+                    self.skipping_advice(host.row)
                 );
                 found.add(Deviation::Mask, self.location(host.row), || text);
             }
@@ -219,9 +221,9 @@ impl ImportTables {
             return None;
         }
         let describe = |what: &str, planned: &str, own: &str, at: usize| {
-            let heading = table.grid.heading(at);
+            let setting = table.column_setting(at, "label:KEY");
             format!(
-                "{span} would get the {what} {planned}, not {own}. Put an empty column between two tables, or add --column '{heading}=label:KEY' if the row has one host"
+                "{span} would get the {what} {planned}, not {own}. Put an empty column between two tables, or use {setting} if the row has one host"
             )
         };
         // An address of the other family is of the same host.
@@ -269,8 +271,7 @@ impl ImportTables {
                 .first_with_meaning(&ColumnMeaning::Description)
                 .starts_with("range"),
             (AddressRole::Range, TableSource::Sheet) => {
-                column.meaning == ColumnMeaning::First
-                    || column.basis == ClassificationBasis::Content
+                column.meaning == ColumnMeaning::First || !column.is_certain()
             }
             (role, origin) => role == AddressRole::Reserved && *origin == TableSource::Sheet,
         };
@@ -296,9 +297,11 @@ impl ImportTables {
             _ if table.grid.origin == TableSource::FreeText => {
                 "write 'range' at the start of its line".to_owned()
             }
-            ColumnMeaning::First => format!("add --column '{}=first'", column.heading),
-            ColumnMeaning::Reserved => format!("add --column '{}=reserved'", column.heading),
-            _ => format!("add --column '{}=cidr'", column.heading),
+            ColumnMeaning::First | ColumnMeaning::Address => format!(
+                "use {}",
+                table.column_setting(at, &table.mapped_column(at)?.field.to_string())
+            ),
+            _ => format!("use {}", table.column_setting(at, "reserved")),
         };
         Some(format!(
             "{span} would fill pool {}. If these are only its bounds, write the network instead; if they are all in use, {advice}",
@@ -312,6 +315,15 @@ impl ImportTables {
         if let Some(written) = table.invalid_mac(&cells) {
             notes.add(Deviation::InvalidMac, location(), || {
                 format!("{written:?} is not a MAC address, and is kept only as an annotation")
+            });
+        }
+        if let Some(written) =
+            ClassifiedTable::invalid_dns_name(&cells).filter(|_| entry.role == AddressRole::Host)
+        {
+            notes.add(Deviation::InvalidDnsName, location(), || {
+                format!(
+                    "{written:?} is not a DNS name with a domain, and is kept only as an annotation"
+                )
             });
         }
         let name = cells.first_with_meaning(&ColumnMeaning::Name);

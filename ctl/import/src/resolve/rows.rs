@@ -3,9 +3,8 @@
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
-use super::cells::{AddressRole, RowSkipReason};
-use super::coverage::column_flag_field_name;
 use super::network_facts::MergedFacts;
+use super::row_addresses::{AddressRole, RowSkipReason};
 use super::{AddressEntry, EntryDisposition, ImportTables, to_u32_index};
 use crate::args::Task;
 use crate::facts::details::Details;
@@ -47,6 +46,14 @@ impl ImportTables {
                 Some(parsed.into_item(source, tenant))
             }
             (Some(_), _) | (None, Some(RowSkipReason::Invalid(_))) => None,
+            (None, _)
+                if self
+                    .row_entries(number)
+                    .first()
+                    .is_some_and(|it| it.is_dhcp) =>
+            {
+                None
+            }
             (None, cause) => cause.filter(|_| self.is_row_counted(row)).map(skipped),
         };
         let facts = self
@@ -64,8 +71,16 @@ impl ImportTables {
     fn entry_fact(&self, at: usize, pools: &ImportPoolIndex) -> Option<Fact> {
         let entry = &self.entries[at];
         let reservation = |reason| Subject::Reservation(Box::new(self.entry_addresses(at)), reason);
+        let is_leasable = self.is_in_added_dhcp_range(entry);
         let subject = match entry.role {
             AddressRole::Free => return None,
+            AddressRole::Range | AddressRole::Reserved
+                if is_leasable
+                    && entry.is_dhcp
+                    && entry.disposition == EntryDisposition::Import =>
+            {
+                return None;
+            }
             AddressRole::Native if self.task != Task::Compare => return None,
             AddressRole::Network if entry.disposition == EntryDisposition::Import => return None,
             AddressRole::Network => {
@@ -83,13 +98,18 @@ impl ImportTables {
                 note: self.mention_note(entry),
             }),
             role if role.is_host() && entry.span.first == entry.span.last => {
-                Subject::Host(Box::new(self.entry_host(entry)))
+                let mut host = self.entry_host(entry);
+                // In a dry run, the pool has not changed.
+                host.claim.in_dhcp_range =
+                    is_leasable && pools.overlaps_dhcp_range(self.space_of(entry), entry.span);
+                Subject::Host(Box::new(host))
             }
             _ => Subject::Range(Box::new(self.entry_addresses(at))),
         };
         let origin = self.entry_origin(entry, pools);
         let skip = match entry.disposition {
-            EntryDisposition::Import => None,
+            EntryDisposition::Import => (is_leasable && (entry.is_dhcp || origin.is_dynamic))
+                .then(|| Skip::because("it is left to the DHCP server")),
             EntryDisposition::SameAs(first) => {
                 self.skip_repeated(&self.entries[first as usize], entry, pools)
             }
@@ -147,7 +167,7 @@ impl ImportTables {
         }
     }
 
-    fn entry_addresses(&self, at: usize) -> Addresses {
+    pub(super) fn entry_addresses(&self, at: usize) -> Addresses {
         let entry = &self.entries[at];
         let others = self
             .assigned
@@ -194,12 +214,12 @@ impl ImportTables {
 
     fn mention_note(&self, entry: &AddressEntry) -> String {
         let (table, column) = (self.table_of(entry.row), entry.column as usize);
-        let (heading, field) = (
+        let (heading, setting) = (
             table.grid.heading(column),
-            column_flag_field_name(table, column),
+            table.setting_without_addresses(column),
         );
         format!(
-            "{} is reserved because column {heading:?} mentions it; --column '{heading}={field}' leaves such addresses free",
+            "{} is reserved because column {heading:?} mentions it; {setting} leaves such addresses free",
             entry.span
         )
     }
@@ -210,8 +230,11 @@ impl ImportTables {
             [first.row, second.row].map(|row| self.locate_row(row));
         let [kept, skipped] = [first.row, second.row].map(|row| self.location(row));
         let (span, is_network) = (second.span, second.role == AddressRole::Network);
-        if table.first_row != other_table.first_row {
-            let result = if is_network {
+        if table.first_row != other_table.first_row && !table.grid.has_layout_of(&other_table.grid)
+        {
+            let result = if is_network
+                || (table.grid.file == other_table.grid.file && self.adds_labels(first, second))
+            {
                 "; the rows are merged"
             } else {
                 ", which is imported"
@@ -245,7 +268,7 @@ impl ImportTables {
             format!("{both}, which are the same")
         } else {
             let result = if is_network {
-                "they are merged. If a column names routing domains, add --column 'HEADING=space'"
+                "they are merged. If a column names routing domains, give it the field space"
                     .to_owned()
             } else {
                 format!("{unit} {line} is imported")

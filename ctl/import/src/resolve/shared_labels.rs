@@ -9,16 +9,30 @@ use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::facts::details::Details;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address::AddressSpan;
+use crate::text::sanitize_names::is_same_host;
 
 #[derive(Debug, Default)]
 pub(super) struct SharedLabels {
-    /// By space and address, the labels from the rows of later files.
-    of_other_files: HashMap<(u32, AddressSpan), Vec<(&'static str, String)>>,
+    /// By space and address, the labels from the rows of later tables.
+    of_other_tables: HashMap<(u32, AddressSpan), Vec<(&'static str, String)>>,
     /// The deprecated addresses whose DNS name an active one has.
     superseded: HashSet<(u32, AddressSpan)>,
 }
 
 impl ImportTables {
+    /// Whether a `later` row with the same address is of the same host. A lease or a sighting may be of another machine.
+    pub(super) fn adds_labels(&self, first: &AddressEntry, later: &AddressEntry) -> bool {
+        let [(table, row), (other, other_row)] =
+            [first.row, later.row].map(|it| self.locate_row(it));
+        let (name, other_name) = (table.row_name(row), other.row_name(other_row));
+        let names_agree = other_name.is_empty()
+            || is_same_host(name, other_name)
+            || is_same_host(other_name, name);
+        !other.may_have_leases()
+            && (table.grid.file != other.grid.file
+                || (table.grid.headings != other.grid.headings && names_agree))
+    }
+
     pub(super) fn find_shared_labels(&self) -> SharedLabels {
         let mut shared = SharedLabels::default();
         let hosts = self
@@ -30,12 +44,10 @@ impl ImportTables {
                 continue;
             };
             let (table, row) = self.locate_row(entry.row);
-            let other = self.locate_row(self.entries[first as usize].row).0;
-            // A lease or a sighting may be of another machine.
-            if table.grid.file != other.grid.file && !table.may_have_leases() {
+            if self.adds_labels(&self.entries[first as usize], entry) {
                 let cells = table.cells(row);
                 let labels = shared
-                    .of_other_files
+                    .of_other_tables
                     .entry((entry.space, entry.span))
                     .or_default();
                 labels.extend(table.row_dns_name(&cells).map(|it| (DNS_NAME_LABEL, it)));
@@ -75,7 +87,7 @@ impl SharedLabels {
     /// Corrects the labels of a host.
     pub(super) fn apply(&self, entry: &AddressEntry, details: &mut Details) {
         let key = (entry.space, entry.span);
-        for (label, value) in self.of_other_files.get(&key).into_iter().flatten() {
+        for (label, value) in self.of_other_tables.get(&key).into_iter().flatten() {
             details
                 .labels
                 .entry((*label).to_owned())

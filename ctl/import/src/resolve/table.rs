@@ -5,14 +5,17 @@
 
 use std::collections::BTreeMap;
 
+use api::host_labels::DNS_NAME_LABEL;
 use ctl_core::failure::CliError;
 use ipam_types::prefix::Prefix;
 
+use super::columns::TableColumns;
 use crate::facts::details::Details;
 use crate::grid::{ImportTable, TableSource};
-use crate::guess::classify::{ClassificationBasis, ClassifiedColumns, parse_column_meaning};
-use crate::mapping::field::ColumnMeaning;
-use crate::mapping::native_headings::has_native_headings;
+use crate::mapping::column_statistics::ColumnStatistics;
+use crate::mapping::cut::MappedTable;
+use crate::mapping::field::{ColumnMeaning, Usage};
+use crate::mapping::{InUse, TableFormat, TableMapping};
 use crate::read::native_format;
 use crate::text::address::{self, AddressItem};
 use crate::text::columns::parse_integer_cell;
@@ -21,14 +24,14 @@ use crate::text::sanitize_names::sanitize_name;
 use crate::text::status_words::is_empty_or_placeholder;
 use crate::text::words::{heading_has_any_word, normalize_heading};
 
-/// The DHCP server goes on renewing them: a claim that ended with its lease would free an address in use.
-const LEASE_EXPIRY_NOTE: &str =
-    "lease expiry times are not imported: each claim lasts until it is released";
-
 #[derive(Debug)]
 pub(super) struct ClassifiedTable {
     pub(super) grid: ImportTable,
-    pub(super) columns: ClassifiedColumns,
+    pub(super) mapping: TableMapping,
+    /// See [`MappedTable::shift`].
+    pub(super) shift: i64,
+    pub(super) in_use: InUse,
+    pub(super) columns: TableColumns,
     /// How its rows are read if it has ipamd's own headings.
     pub(super) native: Option<native_format::NativeColumns>,
     /// The number of its first row among those of all tables.
@@ -46,7 +49,8 @@ pub(super) struct ClassifiedTable {
 /// The cells of a row; placeholders such as "n/a" are empty.
 #[derive(Debug)]
 pub(super) struct RowCells<'a> {
-    columns: &'a ClassifiedColumns,
+    columns: &'a TableColumns,
+    mapping: &'a TableMapping,
     texts: Vec<&'a str>,
     pub(super) is_too_wide: bool,
 }
@@ -57,12 +61,42 @@ pub(super) struct RowFault {
     /// `None` if the row is wrong as a whole.
     pub(super) column: Option<usize>,
     pub(super) text: String,
+    pub(super) kind: FaultKind,
+}
+
+/// The faults that have a remedy of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FaultKind {
+    NoNetwork,
+    NoLength,
+    HostBits,
+    Other,
 }
 
 impl RowFault {
+    pub(super) fn of_row(text: String) -> Self {
+        Self {
+            column: None,
+            text,
+            kind: FaultKind::Other,
+        }
+    }
+
     pub(super) fn new(column: usize, text: String) -> Self {
-        let column = Some(column);
-        Self { column, text }
+        Self {
+            column: Some(column),
+            ..Self::of_row(text)
+        }
+    }
+
+    pub(super) fn without_length(column: usize, cell: &str) -> Self {
+        Self {
+            kind: FaultKind::NoLength,
+            ..Self::new(
+                column,
+                format!("{cell} is a network without a length or mask"),
+            )
+        }
     }
 }
 
@@ -73,7 +107,7 @@ impl<'a> RowCells<'a> {
 
     /// The cells that are not empty, each with its column.
     pub(super) fn non_empty(&self) -> impl Iterator<Item = (usize, &'a str)> {
-        let cells = self.texts.iter().copied().enumerate();
+        let cells = self.columns.order.iter().map(|at| (*at, self.at(*at)));
         cells.filter(|(_, cell)| !cell.is_empty())
     }
 
@@ -135,39 +169,68 @@ impl<'a> RowCells<'a> {
         is_first: bool,
     ) -> Result<Vec<AddressItem>, RowFault> {
         let mask = self.mask_column(column, is_first);
-        address::parse_address_cell(text, mask.map_or("", |mask| self.at(mask))).map_err(|reason| {
-            let mask = mask.filter(|_| address::parse_address_cell(text, "").is_ok());
-            RowFault::new(mask.unwrap_or(column), reason)
-        })
+        let items = address::parse_address_cell(text, mask.map_or("", |mask| self.at(mask)))
+            .map_err(|reason| {
+                let mask = mask.filter(|_| address::parse_address_cell(text, "").is_ok());
+                RowFault::new(mask.unwrap_or(column), reason)
+            })?;
+        Ok(items
+            .into_iter()
+            .map(|it| self.with_table_mask(it, column))
+            .collect())
+    }
+
+    fn with_table_mask(&self, item: AddressItem, column: usize) -> AddressItem {
+        let span = item.span();
+        let length = if span.first.is_ipv4() {
+            self.mapping.ipv4_mask
+        } else {
+            self.mapping.ipv6_mask
+        };
+        let subnet = length
+            .and_then(|it| Prefix::around(span.first, it))
+            .filter(|it| it.contains_address(span.last));
+        match (item, self.columns.meaning(column)) {
+            (_, ColumnMeaning::Parent) => item,
+            (AddressItem::Host(host, None), ColumnMeaning::Address | ColumnMeaning::Network) => {
+                AddressItem::host_or_network(host, subnet)
+            }
+            (AddressItem::Host(host, None), _) => AddressItem::Host(host, subnet),
+            (AddressItem::Range(span, None), _) => AddressItem::Range(span, subnet),
+            _ => item,
+        }
     }
 }
 
 impl ClassifiedTable {
     pub(super) fn new(
-        grid: ImportTable,
+        MappedTable {
+            grid,
+            mapping,
+            shift,
+        }: MappedTable,
+        contents: Vec<ColumnStatistics>,
         first_row: usize,
-        stated: &[(String, String)],
     ) -> Result<Self, CliError> {
-        let stated = if grid.origin == TableSource::FreeText {
-            &[]
-        } else {
-            stated
-        };
-        let columns = ClassifiedColumns::classify(&grid, stated);
-        // Infoblox and others call the length `cidr`.
-        let has_blocks = columns.columns.iter().any(|column| {
-            match normalize_heading(&column.heading).as_str() {
-                "cidr" => !matches!(column.meaning, ColumnMeaning::Mask | ColumnMeaning::Network),
-                other => other == "cidrs",
-            }
-        });
-        let may_be_own = matches!(grid.origin, TableSource::Sheet | TableSource::Objects);
-        let native = (may_be_own && has_blocks && has_native_headings(&grid.headings))
-            .then(|| native_format::NativeColumns::from_headings(&grid.headings, stated))
-            .transpose()
-            .map_err(|reason| CliError::File(format!("{}: {reason}", grid.file)))?;
+        let columns = TableColumns::new(&grid, &mapping, contents)?;
+        let mut fields = vec![None; grid.headings.len()];
+        for column in &mapping.columns {
+            fields[column.index - grid.first_column].clone_from(&column.api_field);
+        }
+        let native = matches!(
+            mapping.format,
+            TableFormat::Ipamd | TableFormat::IpamdOrNetworks
+        )
+        .then(|| native_format::NativeColumns::new(&grid.headings, fields))
+        .transpose()
+        .map_err(|reason| mapping.error(&grid.file, 0, &reason))?;
         let mut table = Self {
-            is_kea: grid.has_heading_with("validlifetime"),
+            is_kea: grid.has_kea_headings(),
+            in_use: mapping.in_use.unwrap_or(InUse::of_meanings(
+                columns.columns.iter().map(|it| &it.meaning),
+            )),
+            mapping,
+            shift,
             has_lease_heading: grid.has_heading_with("lease clientid addressstate"),
             is_all_available: false,
             unknown_labels: &[],
@@ -177,10 +240,20 @@ impl ClassifiedTable {
             native,
             first_row,
         };
-        table.is_all_available = (0..table.grid.len()).all(|row| {
-            let state = table.cells(row).first_with_meaning(&ColumnMeaning::State);
-            state.eq_ignore_ascii_case("available")
-        });
+        table.is_all_available = table
+            .columns
+            .indexes_with(&[ColumnMeaning::State])
+            .next()
+            .is_some_and(|at| {
+                let content = &table.columns.columns[at].content;
+                content.distinct_not_free == 0
+                    && !content.has_gaps
+                    && (0..table.grid.len())
+                        .all(|row| table.cells(row).at(at).eq_ignore_ascii_case("available"))
+            });
+        for at in 0..table.columns.columns.len() {
+            table.columns.columns[at].networks = table.prevailing_networks(at);
+        }
         table.unknown_labels = table.find_unknown_labels();
         Ok(table)
     }
@@ -200,6 +273,7 @@ impl ClassifiedTable {
         }
         RowCells {
             columns: &self.columns,
+            mapping: &self.mapping,
             texts: cells,
             is_too_wide,
         }
@@ -241,7 +315,8 @@ impl ClassifiedTable {
             .file
             .rsplit_once(", ")
             .map_or("", |(_, list)| list);
-        let is_address = column.basis == ClassificationBasis::Heading
+        let is_address = column.has_known_heading
+            && !column.is_literal
             && normalize_heading(&column.heading) == "address";
         self.is_lease_log()
             || (self.grid.origin == TableSource::Objects
@@ -255,7 +330,12 @@ impl ClassifiedTable {
     /// The space that a row names; empty for the default.
     pub(super) fn row_space_name(&self, row: usize) -> String {
         if !self.columns.has_column_meaning(&ColumnMeaning::Space) {
-            return String::new();
+            return self
+                .mapping
+                .space
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default();
         }
         let space = self.cells(row).first_with_meaning(&ColumnMeaning::Space);
         match normalize_heading(space).as_str() {
@@ -266,12 +346,22 @@ impl ClassifiedTable {
 
     /// The name of a row, as it was written.
     pub(super) fn row_name(&self, row: usize) -> &str {
-        self.cells(row).first_with_meaning(&ColumnMeaning::Name)
+        let cells = self.cells(row);
+        let dns_names = cells.non_empty().filter(|(at, _)| {
+            let column = &self.columns.columns[*at];
+            column.usage == Usage::Own
+                && matches!(&column.meaning, ColumnMeaning::Label(key) if key == DNS_NAME_LABEL)
+        });
+        cells
+            .with_meaning(&ColumnMeaning::Name)
+            .chain(dns_names)
+            .next()
+            .map_or("", |(_, cell)| cell)
     }
 
-    /// All networks that its cells name.
-    pub(super) fn networks_in_cells(&self) -> Vec<Prefix> {
-        let cells = (0..self.grid.len()).flat_map(|row| self.grid.cells(row));
+    /// All networks that its cells name above a line.
+    pub(super) fn networks_above(&self, line: u64) -> Vec<Prefix> {
+        let cells = (0..self.grid.index_of_line(line)).flat_map(|row| self.grid.cells(row));
         let items = cells.flat_map(|cell| address::scan_for_addresses(cell).items);
         let networks = items.filter_map(|item| match item {
             AddressItem::Network(block) => Some(block),
@@ -320,7 +410,7 @@ impl ClassifiedTable {
                     is_network || !address::scan_for_addresses(cell).has_only_addresses()
                 }
                 ColumnMeaning::Network | ColumnMeaning::Gateway => {
-                    is_network && column.basis != ClassificationBasis::Content
+                    is_network && column.is_certain()
                 }
                 _ => false,
             };
@@ -337,94 +427,5 @@ impl ClassifiedTable {
             labels.insert(key.clone(), text);
         }
         labels
-    }
-
-    /// Messages about its columns.
-    pub(super) fn remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
-        if matches!(self.grid.origin, TableSource::Title | TableSource::FreeText) {
-            return remarks;
-        }
-        let (mut ignored, mut guessed) = (Vec::new(), Vec::new());
-        for (index, column) in self.columns.columns.iter().enumerate() {
-            let heading = column.heading.as_str();
-            let field = column.flag.as_deref();
-            let read_as = match (&self.native, &column.meaning) {
-                _ if self.is_native_column(index) || self.native_host_label(index).is_some() => {
-                    continue;
-                }
-                (_, ColumnMeaning::Gateway) => "gateways",
-                (_, ColumnMeaning::Reserved) => "reserved addresses",
-                (_, ColumnMeaning::First) => "first addresses",
-                (_, ColumnMeaning::Last) => "last addresses",
-                (None, ColumnMeaning::Address) => "addresses",
-                (None, ColumnMeaning::Network) => "networks",
-                (None, ColumnMeaning::Mask) => "masks",
-                (None, ColumnMeaning::Name) => "names",
-                (None, ColumnMeaning::State)
-                    if self.is_hand_written() && column.content.distinct_not_free > 1 =>
-                {
-                    remarks.push(format!("the states in column {heading} are not stored"));
-                    ""
-                }
-                // Its heading is for addresses, but it has something else.
-                (None, ColumnMeaning::Ignored)
-                    if column.basis == ClassificationBasis::Content
-                        && column.content.cells > 0
-                        && self.columns.count != Some(index) =>
-                {
-                    ignored.push(heading);
-                    ""
-                }
-                (Some(_), _) | (None, ColumnMeaning::Unknown | ColumnMeaning::Reference) => {
-                    let is_blank =
-                        self.grid.headings[index].is_empty() && column.content.distinct == 0;
-                    if field != Some("ignore") && !is_blank {
-                        ignored.push(heading);
-                    }
-                    ""
-                }
-                (None, _) => "",
-            };
-            if column.basis == ClassificationBasis::Content && !read_as.is_empty() {
-                guessed.push(format!("{heading} as {read_as}"));
-            }
-            if let Some(field) = field.filter(|field| parse_column_meaning(field).is_none()) {
-                remarks.push(format!(
-                    "--column '{heading}={field}' has no effect: a sheet has no such field"
-                ));
-            }
-        }
-        if !guessed.is_empty() {
-            remarks.push(format!(
-                "columns recognized by their content: {}",
-                guessed.join(", ")
-            ));
-        }
-        if !ignored.is_empty() {
-            let ignored = ignored.join(", ");
-            let name = if self.columns.has_column_meaning(&ColumnMeaning::Name) {
-                ""
-            } else {
-                "'HEADING=name' or "
-            };
-            remarks.push(format!(
-                "ignored columns: {ignored}; --column {name}'HEADING=label:KEY' imports one"
-            ));
-        }
-        let native = self
-            .native
-            .as_ref()
-            .and_then(native_format::NativeColumns::table_note);
-        remarks.extend(native.map(str::to_owned));
-        remarks
-    }
-
-    pub(super) fn lease_expiry_remark(&self) -> Option<String> {
-        let mut ends = self
-            .columns
-            .indexes_with(&[ColumnMeaning::Expires, ColumnMeaning::ExpiresText]);
-        (self.native.is_none() && ends.next().is_some())
-            .then(|| format!("{}: {LEASE_EXPIRY_NOTE}", self.grid.file))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ipam_types::prefix::Prefix;
 
-use super::cells::{AddressRole, RowAddressSpan, RowAddresses, RowSkipReason};
+use super::row_addresses::{AddressRole, RowAddressSpan, RowAddresses, RowSkipReason};
 use super::table::RowFault;
 use super::{EntryDisposition, ImportTables};
 use crate::facts::skip_reason::SkipReason;
@@ -73,10 +73,7 @@ impl ImportTables {
                         "{lower} and {span} may be the ends of a range; write {lower}-{span}, or put each on its own line"
                     )
                 };
-                invalid.push((
-                    entry.row,
-                    RowSkipReason::Invalid(RowFault { column: None, text }),
-                ));
+                invalid.push((entry.row, RowSkipReason::Invalid(RowFault::of_row(text))));
             }
             if entry.disposition == EntryDisposition::Import && shown.len() <= ADDRESSES_SHOWN_MAX {
                 let text = format!(

@@ -22,7 +22,7 @@ pub(crate) const OTHER_TENANT_LABEL: &str = "ipamd/other-tenant";
 pub(crate) const OTHER_TENANT_NAME_PREFIX: &str = "other-tenant-";
 
 /// The maximum length of a generated name, which leaves room for an address suffix.
-const NAME_BYTES_MAX: usize = 200;
+pub(crate) const NAME_BYTES_MAX: usize = 200;
 
 /// The closest valid name to a text: accents are removed, and invalid characters become dashes.
 pub(crate) fn sanitize_name(text: &str) -> Option<String> {
@@ -31,6 +31,14 @@ pub(crate) fn sanitize_name(text: &str) -> Option<String> {
     });
     let name = name.trim_start_matches(|character: char| !character.is_ascii_alphanumeric());
     (!name.is_empty()).then(|| name.to_owned())
+}
+
+/// Whether the name for a text lacks its end.
+pub(crate) fn is_name_shortened(text: &str) -> bool {
+    let letters = |text: &str| text.bytes().filter(u8::is_ascii_alphanumeric).count();
+    text.len() > NAME_BYTES_MAX
+        && sanitize_name(text)
+            .is_some_and(|it| it.len() >= NAME_BYTES_MAX || letters(&it) < letters(text))
 }
 
 /// Whether a text has letters that no name can stand for.

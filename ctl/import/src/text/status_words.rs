@@ -94,3 +94,21 @@ pub(crate) fn is_unanswered_arp_status(cell: &str) -> bool {
             .trim_matches(['(', ')', '<', '>'])
             .eq_ignore_ascii_case("incomplete")
 }
+
+const DYNAMIC_WORDS: &str = "dhcp dynamic";
+
+/// Any other word may reverse the meaning, as in "DHCP disabled".
+const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to begin stop v ipv von bis anfang ende";
+
+/// Whether a text says that a DHCP server leases its addresses, and nothing else.
+pub(crate) fn says_only_dynamic(text: &str) -> bool {
+    let text = text.to_lowercase().replace("dhcp", " dhcp ");
+    let words = text.split(|it: char| !it.is_alphabetic());
+    let mut words = words
+        .filter(|word| !word.is_empty() && !word_list_contains(NEUTRAL_WORDS, word))
+        .peekable();
+    words.peek().is_some() && words.all(|word| word_list_contains(DYNAMIC_WORDS, word))
+}
+
+/// Words that say that no DHCP server leases the addresses.
+pub(crate) const STATIC_WORDS: &str = "static fixed";

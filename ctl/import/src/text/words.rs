@@ -3,6 +3,8 @@
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
+use super::sanitize_names::sanitize_name;
+
 /// A heading without case, accents, spaces and marks: `IP Address *` is `ipaddress`.
 pub(crate) fn normalize_heading(heading: &str) -> String {
     let characters = heading
@@ -41,4 +43,11 @@ pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
 pub(crate) fn is_same_heading(one: &str, other: &str) -> bool {
     let plain = normalize_heading(one);
     one == other || (!plain.is_empty() && plain == normalize_heading(other))
+}
+
+/// A heading as the key of a label.
+pub(crate) fn label_key(heading: &str) -> String {
+    let mut key = sanitize_name(heading).unwrap_or_else(|| normalize_heading(heading));
+    key.truncate(key.floor_char_boundary(ipam_types::name::LABEL_KEY_BYTES_MAX));
+    key.to_lowercase()
 }

@@ -1,6 +1,7 @@
 //! Sends the steps of an import, and prints the counts.
 
 mod batches;
+mod dhcp_ranges;
 mod existing;
 mod exported_pool;
 mod hosts;

@@ -123,10 +123,12 @@ impl ImportRun<'_> {
             Err(error) => return Err(error.into()),
         }
         self.report.record_outcome(location, RowOutcome::Created);
-        self.report.implied_counts.0 += u64::from(location.origin.is_implied);
+        let blocks = pool.cidrs.iter().map(|one| one.cidr.as_str());
+        let blocks: Vec<&str> = blocks.chain(pool.cidr.as_deref()).collect();
+        self.report
+            .implied_pools
+            .extend(location.origin.is_implied.then(|| blocks.join(" ")));
         if is_dry {
-            let blocks = pool.cidrs.iter().map(|one| one.cidr.as_str());
-            let blocks: Vec<&str> = blocks.chain(pool.cidr.as_deref()).collect();
             self.print_dry_run_row(
                 location,
                 &format!("{} would be pool {}", blocks.join(" "), pool.name),

@@ -75,8 +75,10 @@ pub(crate) struct ImportReport {
     reasons: Vec<(String, String)>,
     /// For each cause of refusals: its first row, and how many more it has.
     refusals: BTreeMap<(String, String), (String, u64)>,
-    /// Pools and reservations that were created, and have no rows of their own.
-    pub(crate) implied_counts: (u64, u64),
+    /// The blocks of the new pools that have no rows of their own.
+    pub(crate) implied_pools: Vec<String>,
+    /// The number of such reservations.
+    pub(crate) implied_reservations: u64,
     /// Skipped rows that were explained one by one.
     explained_skips: u64,
     /// The highest exit code of a row.
@@ -107,7 +109,8 @@ impl ImportReport {
             outcomes: Vec::new(),
             reasons: Vec::new(),
             refusals: BTreeMap::new(),
-            implied_counts: (0, 0),
+            implied_pools: Vec::new(),
+            implied_reservations: 0,
             explained_skips: 0,
             exit_code_max: 0,
             printed_count: 0,
@@ -284,7 +287,8 @@ impl ImportReport {
         match counts.refused {
             0 if counts.rows > 0
                 && counts.skipped == counts.rows
-                && self.implied_counts == (0, 0) =>
+                && self.implied_pools.is_empty()
+                && self.implied_reservations == 0 =>
             {
                 Err(CliError::File(
                     "nothing was imported: every row was skipped".to_owned(),

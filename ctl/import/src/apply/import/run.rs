@@ -153,20 +153,22 @@ impl<'a> ImportRun<'a> {
     }
 
     pub(super) fn print_summary(&self) {
-        let (pools, reservations) = self.report.implied_counts;
+        let (pools, reservations) = (&self.report.implied_pools, self.report.implied_reservations);
         let verb = if self.import.dry_run.dry_run {
             "would be created"
         } else {
             "created"
         };
-        let implied = [
-            (pools, "pool", "subnets"),
-            (reservations, "reservation", "addresses"),
-        ];
-        for (count, kind, what) in implied.into_iter().filter(|(count, ..)| *count > 0) {
-            let count = counted(count, kind);
+        if !pools.is_empty() {
+            let (count, blocks) = (counted(pools.len(), "pool"), pools.join(", "));
             self.progress.note(&format!(
-                "{count} {verb} for {what} that have no rows of their own"
+                "{count} {verb} for subnets that have no rows of their own: {blocks}"
+            ));
+        }
+        if reservations > 0 {
+            let count = counted(reservations, "reservation");
+            self.progress.note(&format!(
+                "{count} {verb} for addresses that have no rows of their own"
             ));
         }
         for line in self.report.reason_lines() {
@@ -194,7 +196,7 @@ impl<'a> ImportRun<'a> {
 
     pub(super) fn record_created_claim(&mut self, location: &RowRef) {
         self.report.record_outcome(location, RowOutcome::Created);
-        self.report.implied_counts.1 += u64::from(location.origin.is_implied);
+        self.report.implied_reservations += u64::from(location.origin.is_implied);
         if self.import.dry_run.dry_run {
             let RowRef { name, cidr, .. } = location;
             self.print_dry_run_row(location, &format!("{cidr} would be claim {name}"));

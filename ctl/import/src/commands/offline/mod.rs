@@ -12,12 +12,14 @@ use crate::args::Task;
 use crate::facts::Item;
 use crate::facts::server_hosts::merge_hosts;
 use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::parse::parse_mapping;
 use crate::plan::import::plan_import;
 use crate::plan::options::PlanOptions;
 use crate::plan::server_hosts::{HostPlanner, HostStep, SpaceContent};
 use crate::plan::step::ImportStep;
 use crate::read::open::read_import_file;
-use crate::read::text_file::{FreeTextMode, ReadOptions};
+use crate::read::options::{FreeTextMode, ReadOptions};
+use crate::read::tables::map_tables;
 use crate::resolve::ImportTables;
 
 /// What a file asks of an empty tenant.
@@ -36,6 +38,12 @@ pub struct OfflinePlan {
 impl OfflinePlan {
     /// Reads a file of any format that `ipamctl compare` recognizes.
     pub fn of_file(path: &Path) -> Result<Self, CliError> {
+        Ok(Self::with_mapping(path, None)?.0)
+    }
+
+    /// The same with the text of a mapping. Without one, it also returns the guessed mapping.
+    pub fn with_mapping(path: &Path, mapping: Option<&str>) -> Result<(Self, String), CliError> {
+        let stated = mapping.map(|it| parse_mapping("mapping", it)).transpose()?;
         // With a pool for all claims, the hosts outside the file's networks are planned too.
         let any_pool = PoolRef {
             tenant: None,
@@ -48,6 +56,7 @@ impl OfflinePlan {
         let PlanOptions { tenant, space, .. } = &options;
         let reading = ReadOptions {
             text: FreeTextMode::Fallback,
+            mapping: stated.map(|it| [(path.to_owned(), it)].into()),
             ..ReadOptions::new(tenant.clone())
         };
         let mut items = Vec::new();
@@ -56,7 +65,8 @@ impl OfflinePlan {
             true
         })?;
         file.servers.resolve_all_names().map_err(CliError::File)?;
-        let mut tables = ImportTables::new(file.grids, &[], space, Task::Import)?;
+        let mapped = map_tables(vec![(path.to_owned(), file.cells)], &reading)?;
+        let mut tables = ImportTables::new(mapped.tables, mapped.left_out, space, Task::Import)?;
         let pools = resolve_tables(
             &mut tables,
             &mut items,
@@ -112,7 +122,8 @@ impl OfflinePlan {
                 plan.add(step);
             }
         }
-        Ok(plan)
+        let guessed = mapping.is_none().then(|| tables.written_mapping("mapping"));
+        Ok((plan, guessed.unwrap_or_default()))
     }
 
     fn add(&mut self, step: ImportStep) {
@@ -141,5 +152,7 @@ impl OfflinePlan {
     }
 }
 
+#[cfg(test)]
+mod mapping_tests;
 #[cfg(test)]
 mod tests;

@@ -11,12 +11,17 @@ fn check_table_import(text: &str, expected: &Expect) {
         .map(|(heading, field)| (heading.to_owned(), field.to_owned()));
     let (tenant, space) = (Name::new("acme").unwrap(), Name::new("default").unwrap());
     let options = ReadOptions {
-        columns: stated.to_vec(),
+        columns: stated
+            .into_iter()
+            .filter(|(heading, _)| text.contains(heading))
+            .collect(),
         ..ReadOptions::new(tenant.clone())
     };
-    let grids =
+    let cells =
         read_text_file(Path::new("f"), text.as_bytes(), &options, &mut |_, _| true).unwrap();
-    let mut sheets = ImportTables::new(grids, &stated, &space, Task::Import).unwrap();
+    let mapped = map_tables(vec![("f".into(), cells)], &options).unwrap();
+    let mut sheets =
+        ImportTables::new(mapped.tables, mapped.left_out, &space, Task::Import).unwrap();
     let (mut items, servers) = (Vec::new(), crate::facts::servers::ServerFacts::default());
     let pools = resolve_tables(
         &mut sheets,
@@ -41,7 +46,7 @@ fn check_table_import(text: &str, expected: &Expect) {
         &options,
     );
     let stops = sheets.check_plan(&pools);
-    let mut messages = sheets.notes.clone();
+    let mut messages = [sheets.column_remarks(), sheets.notes.clone()].concat();
     messages.extend(stops);
     messages.extend(
         sheets
@@ -92,7 +97,7 @@ fn hand_written_sheet_yields_pools_and_claims() {
          10.1.0.0/16;Köln;;;\r\n10.1.2.0/24;Büro 2. OG;12;Drucker und Rechner;\r\n10.1.2.1;Router;12;;1/0/1\r\n\
          10.1.2.5;Drucker;12;;\r\n10.1.2.6;Drucker;12;Farbe;\r\n10.1.2.7;;;;\r\n10.1.2.300;x;;;\r\n",
         &expect![[r#"
-            stop: f, line 10: "10.1.2.300" is not an address, a network or a range FIRST-LAST. Correct or delete the row
+            stop: f, line 10: "10.1.2.300" is not an address, a network or a range FIRST-LAST. Correct or delete the row, or use skip-rows = [10] in a mapping
             4 pool {"annotations":{"writtenName":"Köln"},"cidrs":["10.1.0.0/16"],"name":"Koln"}
             5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true}
             6 claim {"cidr":"10.1.2.1/32","labels":{"port":"1/0/1","vlan":"12"},"name":"Router"}
@@ -108,7 +113,7 @@ fn vlan_numbers_and_gateways_are_normalized() {
         "Subnet,VLAN,Gateway,Comment\n10.1.0.0/24,30.0,10.1.0.1/24,a\n10.2.0.0/24,3.1E+01,10.2.0.1 (fw),b\n\
          10.3.0.0/24,Lab,fw-3,c\n10.4.0.0/24,,10.4.0.O1,d\n",
         &expect![[r#"
-            stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row, or add --column 'Gateway=ignore'
+            stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row, or use --column 'Gateway=ignore', or use skip-rows = [5] in a mapping
             2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
             3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
             4 pool {"cidrs":["10.3.0.0/24"],"description":"c","labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}"#]],
@@ -139,7 +144,7 @@ fn range_becomes_claim_or_pool_depending_on_column() {
     check_table_import(
         "IP,Comment\n10.41.0.80-10.41.0.95,DHCP\n10.41.0.100 - 10.41.0.110,\n10.41.0.9-10.41.0.7,x\n",
         &expect![[r#"
-            stop: f, line 4: "10.41.0.9-10.41.0.7" ends before it begins. Correct or delete the row
+            stop: f, line 4: "10.41.0.9-10.41.0.7" ends before it begins. Correct or delete the row, or use skip-rows = [4] in a mapping
             2 claim {"cidr":"10.41.0.80/28","description":"DHCP","name":"import-10.41.0.80-28"}
             3 skipped: it names no holder"#]],
     );
@@ -153,7 +158,7 @@ fn range_becomes_claim_or_pool_depending_on_column() {
     check_table_import(
         "Subnet,Comment\n10.42.0.0-10.42.0.255,Lab\n10.43.0.0-10.43.0.99,odd\n",
         &expect![[r#"
-            stop: f, line 3: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row
+            stop: f, line 3: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row, or use skip-rows = [3] in a mapping
             2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}"#]],
     );
 }
@@ -200,7 +205,7 @@ fn row_shifted_by_unquoted_comma_stops_import() {
     check_table_import(
         "Host,Comment,IP,Gateway\nw1,\"old, spare\",10.1.0.6,10.1.0.1\nw2,old, 10.1.0.9,10.1.0.7,10.1.0.1\nw3,,10.1.0.8,,,\n",
         &expect![[r#"
-            stop: f, line 3: it has 5 cells, and there are 4 columns: text that contains the delimiter must be in quotes. Correct or delete the row
+            stop: f, line 3: it has 5 cells, and there are 4 columns: text that contains the delimiter must be in quotes. Correct or delete the row, or use skip-rows = [3] in a mapping
             2 claim {"cidr":"10.1.0.6/32","description":"old, spare","name":"w1"}
             4 claim {"cidr":"10.1.0.8/32","name":"w3"}"#]],
     );

@@ -11,13 +11,14 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
+use elements::{ROOT_ELEMENT_INDEX, TextStatement};
+use facts::{HostFacts, Liveness, UniqueValue};
+use roles::{FreeTextAddress, FreeTextAddressCollector, KeywordRole};
+
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::{ImportTable, TableSource, TextRow, check_row_limit};
 use crate::scanner;
 use crate::text::address::AddressItem;
-use elements::{ROOT_ELEMENT_INDEX, TextStatement};
-use facts::{HostFacts, Liveness, UniqueValue};
-use roles::{FreeTextAddress, FreeTextAddressCollector, KeywordRole};
 
 /// The largest text: it is held in memory.
 pub(crate) const INPUT_BYTES_MAX: usize = 256 << 20;

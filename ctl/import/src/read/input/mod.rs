@@ -2,6 +2,7 @@
 
 pub(crate) mod comments;
 pub(crate) mod json;
+pub(crate) mod markdown;
 mod ods_merges;
 pub(crate) mod table;
 pub(crate) mod workbook;

@@ -100,7 +100,7 @@ impl AddressItem {
         }
     }
 
-    fn host_or_network(address: Address, subnet: Option<Prefix>) -> Self {
+    pub(crate) fn host_or_network(address: Address, subnet: Option<Prefix>) -> Self {
         match subnet {
             Some(block) if !block.is_single() && block.first() == address => Self::Network(block),
             _ => Self::Host(address, subnet),
@@ -496,8 +496,23 @@ fn parse_ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
     let is_other = next.is_some_and(u8::is_ascii_alphanumeric)
         || run.split(':').all(|group| group.len() == 2)
         || (run == "::" && next != Some(&b'/'));
-    let address = run.parse().ok().filter(|_| !is_other)?;
+    let address = run
+        .parse()
+        .ok()
+        .filter(|it| !is_other && !follows_placeholder(&text[..at], *it))?;
     Some((address, at + run.len()))
+}
+
+/// Whether an address is only the rest of one whose prefix is left open, as in `$SITE:70::1` or `2001:db8:xxxx:70::`.
+pub(crate) fn follows_placeholder(before: &str, address: Ipv6Addr) -> bool {
+    let Some(before) = before.strip_suffix([':', '}']) else {
+        return false;
+    };
+    let word = before.trim_end_matches(|it: char| it.is_ascii_alphanumeric() || it == '_');
+    // No unicast address begins lower.
+    address.segments()[0] < 0x2000
+        || word.ends_with(['$', '{', '}', '>', '%'])
+        || before[word.len()..].to_ascii_lowercase().contains("xx")
 }
 
 fn parse_u8_at(text: &str, at: usize) -> Option<(u8, usize)> {

@@ -1,0 +1,353 @@
+//! Applies a mapping: cuts its tables out of a sheet, and collects the cells that no table has.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::mem::take;
+
+use ctl_core::failure::CliError;
+
+use super::locate::{TablePlace, locate_tables};
+use super::sheet::Sheet;
+use super::{TableFormat, TableMapping};
+use crate::grid::{ImportTable, TableSource};
+use crate::text::address::{expand_octet_shorthand, scan_for_addresses};
+
+/// The heading of all cells outside the tables, for `--column`.
+pub(crate) const TITLE_CELLS_HEADING: &str = "title";
+
+#[derive(Debug)]
+pub(crate) struct MappedTable {
+    /// It has no rows if the table is skipped.
+    pub(crate) grid: ImportTable,
+    pub(crate) mapping: TableMapping,
+    /// The number of lines by which it has moved down since the mapping was written.
+    pub(crate) shift: i64,
+}
+
+/// The tables of all files.
+#[derive(Debug, Default)]
+pub(crate) struct MappedTables {
+    pub(crate) tables: Vec<MappedTable>,
+    /// The cells that a reader or the mapping leaves out.
+    pub(crate) left_out: Vec<ImportTable>,
+    pub(crate) notes: Vec<String>,
+    /// The errors that wait until the mapping is written.
+    pub(crate) stops: Vec<String>,
+}
+
+impl MappedTables {
+    pub(crate) fn add_sheet(
+        &mut self,
+        sheet: &Sheet,
+        mappings: Vec<TableMapping>,
+    ) -> Result<(), CliError> {
+        let (rows, first) = (&sheet.rows, self.tables.len());
+        let places = locate_tables(sheet, &mappings)?;
+        let stated = mappings
+            .iter()
+            .filter(|it| it.at.is_some() && !it.is_skipped);
+        if let Some((table, column)) = stated
+            .filter_map(|it| Some((it, it.columns.last()?)))
+            .max_by_key(|(_, it)| it.index)
+            && (0..rows.len()).all(|row| rows.cells(row).len() <= column.index)
+        {
+            return Err(table.error(
+                &rows.file,
+                column.line,
+                &format!("{} has no column {}", rows.file, column.index + 1),
+            ));
+        }
+        // Each row with the tables that have it.
+        let mut owners: Vec<(usize, usize)> = Vec::new();
+        // The columns that a table has of each row. Only the rest is text.
+        let mut taken = vec![0..0; rows.len()];
+        let mut cut: Vec<_> = mappings.into_iter().zip(places).zip(first..).collect();
+        cut.sort_by_key(|((it, _), _)| it.format == TableFormat::Text);
+        let mut tables = BTreeMap::new();
+        for ((mapping, place), number) in cut {
+            let headings = place.heading.map(|at| rows.cells(at));
+            let (mut table, mut own) = new_table(sheet, mapping, &place)?;
+            let columns = table.mapping.column_range();
+            if table.mapping.format == TableFormat::Text {
+                own.retain(|row| {
+                    taken[*row].end <= columns.start || columns.end <= taken[*row].start
+                });
+            }
+            for row in own.iter().chain(&place.heading) {
+                taken[*row] = columns.clone();
+            }
+            own.retain(|row| headings.as_ref() != Some(&rows.cells(*row)));
+            self.copy_rows(rows, &mut own, headings.map(|it| it.len()), &mut table)?;
+            owners.extend(
+                own.into_iter()
+                    .chain(place.heading.filter(|_| !table.mapping.is_skipped))
+                    .map(|row| (row, number)),
+            );
+            if place.shift != 0 && !table.mapping.is_skipped {
+                let (at, shift) = (table.mapping.place(0).unwrap_or_default(), place.shift);
+                self.notes.push(format!(
+                    "{at}: the table has moved, so its row numbers are shifted by {shift}"
+                ));
+            }
+            tables.insert(number, table);
+        }
+        self.tables.extend(tables.into_values());
+        self.collect_left_out(rows, owners, first);
+        Ok(())
+    }
+
+    /// The order of a list's keys may change, so its columns are found by their headings.
+    pub(crate) fn add_list(
+        &mut self,
+        list: ImportTable,
+        mut mappings: Vec<TableMapping>,
+    ) -> Result<(), CliError> {
+        if let Some(mapping) = mappings.pop_if(|it| it.at.is_none()) {
+            self.tables.push(MappedTable {
+                grid: list,
+                mapping,
+                shift: 0,
+            });
+            return Ok(());
+        }
+        let (mut owners, first) = (Vec::new(), self.tables.len());
+        for mut mapping in mappings {
+            for mut column in take(&mut mapping.columns) {
+                let heading = column.heading.clone().unwrap_or_default();
+                let found = list.headings.iter().position(|it| *it == heading);
+                let reason = format!("{} has no key {heading:?}", list.file);
+                column.index =
+                    found.ok_or_else(|| mapping.error(&list.file, column.line, &reason))?;
+                mapping.columns.push(column);
+            }
+            mapping.columns.sort_by_key(|it| it.index);
+            let mut grid = list.with_headings(&list.headings[mapping.column_range()]);
+            grid.first_column = mapping.column_range().start;
+            let (mut table, mut own) = (
+                MappedTable {
+                    grid,
+                    mapping,
+                    shift: 0,
+                },
+                (0..list.len()).collect(),
+            );
+            self.copy_rows(&list, &mut own, None, &mut table)?;
+            owners.extend(own.into_iter().map(|row| (row, self.tables.len())));
+            self.tables.push(table);
+        }
+        self.collect_left_out(&list, owners, first);
+        Ok(())
+    }
+
+    /// Fills a table, and removes the skipped rows from `own`. Cells beyond the `width` of the headings stay in their row, which
+    /// they make invalid.
+    fn copy_rows(
+        &mut self,
+        source: &ImportTable,
+        own: &mut Vec<usize>,
+        width: Option<usize>,
+        table: &mut MappedTable,
+    ) -> Result<(), CliError> {
+        let MappedTable {
+            grid,
+            mapping,
+            shift,
+        } = table;
+        if mapping.is_skipped {
+            own.clear();
+            return Ok(());
+        }
+        let written = |row: &usize| source.line(*row).saturating_sub_signed(*shift);
+        if let Some(rows) = mapping
+            .skipped_rows
+            .iter()
+            .find(|rows| !own.iter().any(|it| rows.contains(&written(it))))
+        {
+            let reason = format!(
+                "skip-rows has {}, which is not a row of this table",
+                rows.start()
+            );
+            return Err(mapping.error(&source.file, 0, &reason));
+        }
+        own.retain(|row| {
+            !mapping
+                .skipped_rows
+                .iter()
+                .any(|it| it.contains(&written(row)))
+        });
+        let (range, mut replaced) = (mapping.column_range(), HashSet::new());
+        for &row in &*own {
+            let (all, mut cells) = (source.cells(row), vec![Cow::from(""); range.len()]);
+            for column in &mapping.columns {
+                let cell = &mut cells[column.index - range.start];
+                *cell = all.get(column.index).copied().unwrap_or_default().into();
+                for (old, new) in &column.replacements {
+                    if cell.contains(old) {
+                        *cell = cell.replace(old, new).into();
+                        replaced.insert((column.index, old));
+                    }
+                }
+            }
+            cells.truncate(all.len().saturating_sub(range.start));
+            cells.extend(
+                all.iter()
+                    .skip(width.unwrap_or(usize::MAX).max(range.end))
+                    .map(|it| Cow::from(*it)),
+            );
+            if cells.iter().any(|it| !it.is_empty()) {
+                grid.push(source.line(row), &cells);
+            }
+        }
+        for column in &mapping.columns {
+            let unused = column
+                .replacements
+                .iter()
+                .filter(|(old, _)| !replaced.contains(&(column.index, old)));
+            let at = mapping.place(column.line).unwrap_or_default();
+            self.notes
+                .extend(unused.map(|(old, _)| format!("{at}: no cell has {old:?} to replace")));
+        }
+        Ok(())
+    }
+
+    /// `owners` has each row with its tables, which are those from `first` on.
+    fn collect_left_out(
+        &mut self,
+        source: &ImportTable,
+        mut owners: Vec<(usize, usize)>,
+        first: usize,
+    ) {
+        let is_stated = self.tables[first..]
+            .iter()
+            .all(|it| it.mapping.at.is_some());
+        let origin = if is_stated {
+            TableSource::Unmapped
+        } else {
+            TableSource::Ignored
+        };
+        let (mut rest, mut unlisted) = (
+            ImportTable::new(&source.file, origin, &[""]),
+            BTreeMap::new(),
+        );
+        owners.sort_unstable();
+        let mut owners = owners.chunk_by(|one, other| one.0 == other.0).peekable();
+        for row in 0..source.len() {
+            let (mut cells, mut replaced) = (source.cells(row), Vec::new());
+            let tables = owners.next_if(|it| it[0].0 == row).unwrap_or_default();
+            for column in tables
+                .iter()
+                .flat_map(|(_, table)| &self.tables[*table].mapping.columns)
+            {
+                let cell = cells.get_mut(column.index).map(take).unwrap_or_default();
+                replaced.extend(
+                    column
+                        .replacements
+                        .iter()
+                        .any(|(old, _)| cell.contains(old))
+                        .then_some(cell),
+                );
+            }
+            for (column, _) in (1_usize..)
+                .zip(&cells)
+                .filter(|(_, it)| is_stated && !tables.is_empty() && !it.is_empty())
+            {
+                unlisted.entry(column).or_insert(row);
+            }
+            cells.extend(replaced);
+            if cells.iter().any(|it| !it.is_empty()) {
+                rest.push(source.line(row), &cells);
+            }
+        }
+        if let Some(row) = unlisted.values().min() {
+            let columns: Vec<String> = unlisted.keys().map(|it| source.heading(it - 1)).collect();
+            self.notes.push(format!(
+                "{}: left out by the mapping: {}",
+                source.location(*row).at(),
+                columns.join(", ")
+            ));
+        }
+        self.left_out.push(rest);
+    }
+}
+
+/// A table without cells, and the indexes of its rows.
+fn new_table(
+    sheet: &Sheet,
+    mapping: TableMapping,
+    place: &TablePlace,
+) -> Result<(MappedTable, Vec<usize>), CliError> {
+    let rows = &sheet.rows;
+    let own = rows.index_of_line(place.lines.start)..rows.index_of_line(place.lines.end);
+    let written = place.heading.map(|at| rows.cells(at)).unwrap_or_default();
+    let range = mapping.column_range();
+    let mut grid = rows.with_headings(&vec![""; range.len()]);
+    grid.first_column = range.start;
+    for column in &mapping.columns {
+        let heading = written
+            .get(column.index)
+            .copied()
+            .or(column.heading.as_deref());
+        heading
+            .unwrap_or_default()
+            .clone_into(&mut grid.headings[column.index - range.start]);
+    }
+    let own = match mapping.format {
+        _ if place.lines.is_empty() => Vec::new(),
+        TableFormat::Text => {
+            grid.origin = TableSource::Title;
+            grid.headings.fill(TITLE_CELLS_HEADING.to_owned());
+            own.filter(|row| {
+                (!sheet.is_markdown() || sheet.is_paragraph(*row))
+                    && may_mention_addresses(&rows.cells(*row))
+            })
+            .collect()
+        }
+        TableFormat::Infoblox => {
+            let reason = "the format infoblox needs a heading-row with a cell header-KIND";
+            let (column, kind) =
+                infoblox_header(&written).ok_or_else(|| mapping.error(&rows.file, 0, reason))?;
+            let has = |row: &usize, text: &str| {
+                rows.cells(*row)
+                    .get(column)
+                    .is_some_and(|it| it.trim().to_lowercase() == text)
+            };
+            let header = format!("header-{kind}");
+            let own = own
+                .take_while(|row| !has(row, &header))
+                .filter(|row| has(row, &kind))
+                .collect();
+            grid.origin = TableSource::Infoblox(kind);
+            own
+        }
+        _ => own.filter(|row| !sheet.is_paragraph(*row)).collect(),
+    };
+    Ok((
+        MappedTable {
+            grid,
+            mapping,
+            shift: place.shift,
+        },
+        own,
+    ))
+}
+
+/// Infoblox has a row `header-KIND` for each kind of object, and that cell of every other row names its kind. Returns the column
+/// and the kind.
+pub(crate) fn infoblox_header(cells: &[impl AsRef<str>]) -> Option<(usize, String)> {
+    cells.iter().enumerate().find_map(|(column, cell)| {
+        let (start, kind) = cell.as_ref().split_at_checked("header-".len())?;
+        start
+            .eq_ignore_ascii_case("header-")
+            .then(|| (column, kind.trim_end().to_lowercase()))
+    })
+}
+
+/// Whether any cell has an address, or a last octet such as `.81`.
+pub(crate) fn may_mention_addresses(cells: &[impl AsRef<str>]) -> bool {
+    let any_host = Some([10, 0, 0, 1].into());
+    cells.iter().any(|it| {
+        !scan_for_addresses(&expand_octet_shorthand(it.as_ref(), any_host))
+            .items
+            .is_empty()
+    })
+}

@@ -1,0 +1,177 @@
+//! Finds the rows of each mapped table in a sheet that may have grown since the mapping was written.
+
+use std::ops::Range;
+
+use ctl_core::failure::CliError;
+
+use super::sheet::{RowsByText, Sheet};
+use super::{OPEN_END, RowAnchor, TableFormat, TableMapping};
+use crate::text::words::is_same_heading;
+
+/// The present place of a table.
+#[derive(Debug, Default)]
+pub(super) struct TablePlace {
+    /// The number of lines by which it has moved down.
+    pub(super) shift: i64,
+    /// The index of its heading row.
+    pub(super) heading: Option<usize>,
+    pub(super) lines: Range<u64>,
+    /// The first line that is not of the table above.
+    top: u64,
+}
+
+pub(super) fn locate_tables(
+    sheet: &Sheet,
+    tables: &[TableMapping],
+) -> Result<Vec<TablePlace>, CliError> {
+    let texts = tables
+        .iter()
+        .flat_map(|it| it.anchor.iter().map(|it| &it.text).chain(&it.ends_before));
+    let found = sheet.find_rows(texts);
+    let places = tables
+        .iter()
+        .map(|table| match locate_table(sheet, table, &found) {
+            // The user may have deleted it since.
+            Err(_) if table.is_skipped => Ok(TablePlace::default()),
+            place => place,
+        });
+    let mut places = places.collect::<Result<Vec<_>, _>>()?;
+
+    let mut order: Vec<usize> = (0..tables.len())
+        .filter(|at| {
+            !matches!(
+                tables[*at].format,
+                TableFormat::Text | TableFormat::Infoblox
+            )
+        })
+        .collect();
+    order.sort_by_key(|at| places[*at].lines.start);
+    for (nth, &at) in order
+        .iter()
+        .enumerate()
+        .filter(|(_, at)| is_open(&tables[**at]))
+    {
+        let (own, first) = (tables[at].column_range(), places[at].lines.start);
+        let below = order[nth..].iter().find(|other| {
+            let columns = tables[**other].column_range();
+            places[**other].lines.start > first
+                && (columns.is_empty() || (columns.start < own.end && own.start < columns.end))
+        });
+        // The sections of one table share its headings.
+        let below = below.map(|it| &places[*it]).map(|it| {
+            if it.top < first {
+                it.lines.start
+            } else {
+                it.top
+            }
+        });
+        let ends = below
+            .into_iter()
+            .chain(sheet.underlined.range(first + 1..).next().copied());
+        places[at].lines.end = ends.fold(places[at].lines.end, u64::min);
+    }
+    Ok(places)
+}
+
+fn is_open(table: &TableMapping) -> bool {
+    table.rows.as_ref().is_none_or(|it| *it.end() == OPEN_END)
+}
+
+fn locate_table(
+    sheet: &Sheet,
+    table: &TableMapping,
+    found: &RowsByText,
+) -> Result<TablePlace, CliError> {
+    let file = &sheet.rows.file;
+    let wrong = |reason: String| table.error(file, 0, &reason);
+    if table.is_of_list() {
+        return Err(wrong("the table needs heading-row or rows".to_owned()));
+    }
+    let mut place = TablePlace::default();
+    if let Some(RowAnchor {
+        row,
+        text,
+        occurrence,
+    }) = &table.anchor
+    {
+        let (lines, (nth, count)) = (found.lines(text), occurrence.unwrap_or((1, 1)));
+        match lines.get(nth.wrapping_sub(1)) {
+            Some(line) if line == row || lines.len() == count => {
+                place.shift = line.wrapping_sub(*row).cast_signed();
+            }
+            // The headings themselves are checked below.
+            None if lines.is_empty() && table.heading_row == Some(*row) => {}
+            _ => {
+                return Err(wrong(format!(
+                    "{file} has the row {text:?} {} times, not {count}. Correct or delete anchor",
+                    lines.len()
+                )));
+            }
+        }
+    }
+    let moved = |line: u64| line.saturating_add_signed(place.shift);
+    if let Some(line) = table.heading_row {
+        // A section can move away from its headings.
+        let is_section = table.anchor.as_ref().is_some_and(|it| it.row > line);
+        let nearest = || {
+            (0..sheet.rows.index_of_line(moved(line).max(line) + 1))
+                .rfind(|at| check_headings(sheet, table, sheet.rows.line(*at)).is_ok())
+        };
+        place.heading = match check_headings(sheet, table, moved(line)) {
+            Err(error) if is_section && place.shift != 0 => Some(nearest().ok_or(error)?),
+            index => Some(index?),
+        };
+    }
+    let below_headings = table.heading_row.unwrap_or_default() + 1..=OPEN_END;
+    let (first, last) = table.rows.clone().unwrap_or(below_headings).into_inner();
+    let (first, mut end) = (moved(first), moved(last).saturating_add(1));
+    if let Some(text) = table.ends_before.as_ref().filter(|_| is_open(table)) {
+        let lines = found.lines(text);
+        let next = lines.get(lines.partition_point(|it| *it < first));
+        end = *next.ok_or_else(|| {
+            wrong(format!(
+                "{file} has no row {text:?} from line {first} on. Correct or delete ends-before"
+            ))
+        })?;
+    }
+    place.top = place.heading.map_or(first, |at| sheet.rows.line(at));
+    place.lines = first..end;
+    Ok(place)
+}
+
+/// Returns the index of the row.
+fn check_headings(sheet: &Sheet, table: &TableMapping, line: u64) -> Result<usize, CliError> {
+    let (rows, index) = (&sheet.rows, sheet.rows.index_of_line(line));
+    let file = &rows.file;
+    if index == rows.len() || rows.line(index) != line {
+        return Err(table.error(
+            file,
+            0,
+            &format!("{file} has no headings in line {line}. Correct heading-row"),
+        ));
+    }
+    let cells = rows.cells(index);
+    for column in &table.columns {
+        let found = cells.get(column.index).copied().unwrap_or_default();
+        if let Some(heading) = column
+            .heading
+            .as_ref()
+            .filter(|it| !is_same_heading(it, found))
+        {
+            let reason = format!(
+                "column {} of {file}, line {line} is {found:?}, not {heading:?}. Correct the mapping, or write a new one",
+                column.index + 1
+            );
+            return Err(table.error(file, column.line, &reason));
+        }
+    }
+    Ok(index)
+}
+
+impl TableMapping {
+    /// From its first column to its last.
+    pub(super) fn column_range(&self) -> Range<usize> {
+        self.columns.first().map_or(0, |it| it.index)
+            ..self.columns.last().map_or(0, |it| it.index + 1)
+    }
+}

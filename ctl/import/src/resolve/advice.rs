@@ -1,0 +1,143 @@
+//! Words the remedy for a stop: a line of the mapping or, without one, a flag.
+
+use super::ImportTables;
+use super::table::{ClassifiedTable, FaultKind, RowFault};
+use crate::mapping::field::{ColumnMeaning, Field, Usage};
+use crate::mapping::{ColumnMapping, OPEN_END};
+
+/// The number of rows that the advice to skip them lists.
+const SKIPPED_ROWS_SHOWN_MAX: usize = 30;
+
+impl ClassifiedTable {
+    /// The setting that gives a column a field, to follow the verb "use".
+    pub(super) fn column_setting(&self, column: usize, field: &str) -> String {
+        let line = self.mapped_column(column).map_or(0, |it| it.line);
+        let Some(at) = self.mapping.place(line) else {
+            return format!("--column '{}={field}'", self.grid.flag_name(column));
+        };
+        // A column that keeps its meaning only loses the precautions.
+        let needs_literal = field != "ignore"
+            && field.parse().is_ok_and(|it: Field| {
+                let has_words = self
+                    .columns
+                    .columns
+                    .get(column)
+                    .is_some_and(|it| it.content.addresses < it.content.cells);
+                matches!(field, "cidr" | "network")
+                    || (it.meaning == *self.columns.meaning(column) && it.usage != Usage::Gateway)
+                    || (it.meaning == ColumnMeaning::Reserved && has_words)
+            });
+        let literal = if needs_literal {
+            ", literal = true"
+        } else {
+            ""
+        };
+        format!("field = \"{field}\"{literal} ({at})")
+    }
+
+    /// The same for a key of the whole table.
+    pub(super) fn table_setting(&self, setting: &str) -> String {
+        match self.mapping.place(0) {
+            Some(at) => format!("{setting} (below {at})"),
+            None => format!("{setting} in a mapping"),
+        }
+    }
+
+    /// A clause that offers to leave out the rows in these lines; empty if no mapping can.
+    pub(super) fn skipping_advice(&self, lines: &[u64]) -> String {
+        if self.mapping.file.is_empty() {
+            return self
+                .mapping
+                .place(0)
+                .map(|at| format!(", or edit the table at {at}"))
+                .unwrap_or_default();
+        }
+        let earlier = self
+            .mapping
+            .skipped_rows
+            .iter()
+            .map(|it| match (it.start(), it.end()) {
+                (first, last) if first == last => first.to_string(),
+                (first, &OPEN_END) => format!("\"{first}-\""),
+                (first, last) => format!("\"{first}-{last}\""),
+            });
+        let rows = lines
+            .iter()
+            .take(SKIPPED_ROWS_SHOWN_MAX)
+            .map(|it| it.saturating_sub_signed(self.shift).to_string());
+        let setting = format!(
+            "skip-rows = [{}]",
+            earlier.chain(rows).collect::<Vec<_>>().join(", ")
+        );
+        format!(", or use {}", self.table_setting(&setting))
+    }
+
+    pub(super) fn mapped_column(&self, column: usize) -> Option<&ColumnMapping> {
+        let found = self
+            .mapping
+            .columns
+            .binary_search_by_key(&(self.grid.first_column + column), |it| it.index);
+        Some(&self.mapping.columns[found.ok()?])
+    }
+
+    /// The setting that keeps a column as it is read, without its addresses.
+    pub(super) fn setting_without_addresses(&self, column: usize) -> String {
+        let kept = self.mapped_column(column).map(|it| &it.field).filter(|it| {
+            self.native.is_none()
+                && (it.meaning.is_free_text()
+                    || matches!(it.meaning, ColumnMeaning::State | ColumnMeaning::Space))
+        });
+        self.column_setting(column, &kept.map_or("ignore".to_owned(), Field::to_string))
+    }
+
+    /// The sentence after a fault that the rows in these lines share.
+    pub(super) fn fault_advice(&self, fault: &RowFault, lines: &[u64]) -> String {
+        let (skip, at) = (
+            self.skipping_advice(lines),
+            fault.column.unwrap_or_default(),
+        );
+        let is_own = matches!(
+            self.columns.meaning(at),
+            ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First
+        );
+        let network = self.table_setting("network = \"CIDR\"");
+        match fault.kind {
+            FaultKind::NoNetwork if is_own => format!("Use --pool, or {network}"),
+            FaultKind::NoNetwork => format!(
+                "Use {} and {network}, or {}",
+                self.column_setting(at, "cidr"),
+                self.column_setting(at, "ignore")
+            ),
+            FaultKind::NoLength => format!(
+                "Use {}, or {} if the column has hosts",
+                self.table_setting("mask = LENGTH"),
+                self.column_setting(at, "cidr")
+            ),
+            FaultKind::HostBits => format!(
+                "Correct the row{skip}. If such cells are gateways, use {}; if they are hosts, {}",
+                self.column_setting(at, "network-gateway"),
+                self.column_setting(at, "cidr")
+            ),
+            // Ignoring the rows' own addresses would drop them all.
+            FaultKind::Other if fault.column.is_some() && !is_own => format!(
+                "Correct or delete the row, or use {}{skip}",
+                self.column_setting(at, "ignore")
+            ),
+            FaultKind::Other => format!("Correct or delete the row{skip}"),
+        }
+    }
+}
+
+impl ImportTables {
+    pub(super) fn skipping_advice(&self, row: u32) -> String {
+        self.table_of(row)
+            .skipping_advice(&[self.location(row).line])
+    }
+
+    /// Whether a mapping could describe a table that has none.
+    pub(crate) fn has_guessed_table(&self) -> bool {
+        self.tables
+            .iter()
+            .any(|it| it.mapping.at.is_none() && !it.mapping.file.is_empty())
+    }
+}

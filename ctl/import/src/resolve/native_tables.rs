@@ -1,0 +1,124 @@
+//! Decides from the pools whether a table `name,cidr` has networks or claims, and records that in its mapping.
+
+use std::collections::HashSet;
+
+use api::host_labels::DNS_NAME_LABEL;
+
+use super::row_addresses::AddressRole;
+use super::table::ClassifiedTable;
+use super::{AddressEntry, EntryDisposition, ImportTables};
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
+use crate::mapping::field::{ColumnMeaning, Field, Usage};
+use crate::mapping::native_headings::goes_with_api_fields;
+use crate::mapping::{ColumnMapping, TableFormat};
+use crate::text::sanitize_names::{default_pool_name, sanitize_name};
+
+impl ImportTables {
+    /// A table with only the simplest of ipamd's headings lists networks if no pool has its blocks, except those that an earlier
+    /// import of it created. Otherwise its rows are claims.
+    pub(super) fn classify_ambiguous_native_tables(&mut self, pools: &ImportPoolIndex) {
+        let of_sheets = self
+            .entries
+            .iter()
+            .filter(|entry| self.table_of(entry.row).native.is_none());
+        let networks = of_sheets.filter(|entry| entry.role == AddressRole::Network);
+        let mut declared: HashSet<_> = networks.map(|entry| (entry.space, entry.block())).collect();
+        declared.extend(self.other_networks.iter().map(|it| (0, *it)));
+        for at in 0..self.tables.len() {
+            let table = &self.tables[at];
+            let Some(native) = &table.native else {
+                continue;
+            };
+            let rows = table.row_number(0)..table.row_number(table.grid.len());
+            let entries = self.entry_indexes_of_row(rows.start).start
+                ..self.entry_indexes_of_row(rows.end).start;
+            let own = self.entries[entries.clone()]
+                .iter()
+                .filter(|entry| !entry.is_secondary);
+            let mut networks = own
+                .filter(|entry| entry.role == AddressRole::Network)
+                .peekable();
+            let is_new = |entry: &AddressEntry| {
+                let block = entry.block();
+                let name = sanitize_name(table.row_name(entry.row as usize - table.first_row));
+                let name = name.unwrap_or_else(|| default_pool_name(block));
+                match pools.pool_for_block(self.space_of(entry), block) {
+                    Some((existing, pool)) => existing == block && pool.name.starts_with(&name),
+                    None => !enclosing_blocks(block)
+                        .any(|block| declared.contains(&(entry.space, block))),
+                }
+            };
+            let may_be = table.mapping.format == TableFormat::IpamdOrNetworks
+                && !pools.has_forced_pool()
+                && networks.peek().is_some();
+            if may_be && networks.clone().all(is_new) {
+                declared.extend(networks.map(|entry| (entry.space, entry.block())));
+                self.tables[at].native = None;
+                self.tables[at].settle_format();
+                continue;
+            }
+            self.rowless_networks.retain(|_, row| !rows.contains(row));
+            // Its own reader gets the block of each row, and reports what is wrong with it.
+            let is_pool_table = native.is_pool_table;
+            for entry in &mut self.entries[entries] {
+                let is_read = native.fields[entry.column as usize].is_some();
+                entry.subnet = None;
+                entry.role = match entry.role {
+                    // An export must import as it is.
+                    AddressRole::Mentioned => {
+                        entry.disposition = EntryDisposition::Dropped;
+                        AddressRole::Mentioned
+                    }
+                    _ if is_read && !is_pool_table => AddressRole::Native,
+                    AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
+                    _ if is_read => AddressRole::Free,
+                    // The coverage check decides whether another column's address may stay free.
+                    _ => {
+                        entry.disposition = EntryDisposition::Dropped;
+                        AddressRole::Mentioned
+                    }
+                };
+            }
+            self.tables[at].settle_format();
+        }
+    }
+}
+
+impl ClassifiedTable {
+    /// Leaves each column only the field that has an effect.
+    fn settle_format(&mut self) {
+        if self.mapping.format == TableFormat::IpamdOrNetworks {
+            self.mapping.format = if self.native.is_some() {
+                TableFormat::Ipamd
+            } else {
+                TableFormat::Table
+            };
+        }
+        for nth in 0..self.mapping.columns.len() {
+            let at = self.mapping.columns[nth].index - self.grid.first_column;
+            let label = self.native_host_label(at);
+            let ColumnMapping {
+                field,
+                api_field,
+                is_fallback,
+                ..
+            } = &mut self.mapping.columns[nth];
+            if self.native.is_none() {
+                *api_field = None;
+            } else if label == Some(DNS_NAME_LABEL) {
+                *field = Field {
+                    meaning: ColumnMeaning::Label(DNS_NAME_LABEL.to_owned()),
+                    usage: Usage::Own,
+                };
+            } else if api_field.is_none() && !goes_with_api_fields(field) {
+                let meaning = if field.meaning.is_free_text() {
+                    ColumnMeaning::Ignored
+                } else {
+                    ColumnMeaning::Unknown
+                };
+                self.columns.columns[at].meaning = meaning.clone();
+                (*field, *is_fallback) = (meaning.into(), false);
+            }
+        }
+    }
+}

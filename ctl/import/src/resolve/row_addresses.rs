@@ -1,0 +1,136 @@
+//! The addresses that one row yields, and their roles.
+
+use std::collections::HashMap;
+
+use ipam_types::prefix::{Address, Prefix};
+
+use super::table::RowFault;
+use crate::facts::skip_reason::SkipReason;
+use crate::mapping::field::ColumnMeaning;
+use crate::text::address::AddressSpan;
+
+/// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum AddressRole {
+    Network,
+    /// The block of a row with ipamd's own headings.
+    Native,
+    Host,
+    /// An address of the same host, from a column that is not known.
+    Extra,
+    Gateway,
+    Range,
+    Reserved,
+    /// A comment or an unknown column mentions the address, so it may be in use.
+    Mentioned,
+    /// The row lists them, and they are not in use.
+    Free,
+    /// The network around the row's. It gets no entry.
+    Parent,
+}
+
+impl AddressRole {
+    /// Whether the addresses are claimed as they are, whatever else the cluster has there.
+    pub(super) fn is_host(self) -> bool {
+        matches!(self, Self::Native | Self::Host | Self::Extra)
+    }
+
+    /// Whether the addresses have no row of their own, and become reservations.
+    pub(super) fn is_implied_reservation(self) -> bool {
+        matches!(self, Self::Gateway | Self::Reserved | Self::Mentioned)
+    }
+
+    /// Whether the addresses are claimed around the allocations that exist in them.
+    pub(super) fn skips_existing_allocations(self) -> bool {
+        matches!(self, Self::Range | Self::Reserved | Self::Mentioned)
+    }
+}
+
+/// Some addresses of a row.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RowAddressSpan {
+    pub(super) role: AddressRole,
+    pub(super) span: AddressSpan,
+    /// The subnet that the row puts them in.
+    pub(super) subnet: Option<Prefix>,
+    pub(super) column: usize,
+}
+
+impl RowAddressSpan {
+    /// Addresses whose subnet the row does not state.
+    pub(super) fn new(role: AddressRole, span: AddressSpan, column: usize) -> Self {
+        Self {
+            role,
+            span,
+            subnet: None,
+            column,
+        }
+    }
+}
+
+/// Why a row is not imported. It may still name a gateway.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum RowSkipReason {
+    /// It says that its addresses are free.
+    Free(String),
+    Skipped(SkipReason),
+    Invalid(RowFault),
+}
+
+impl RowSkipReason {
+    pub(super) fn text(&self) -> &str {
+        match self {
+            Self::Free(text) | Self::Invalid(RowFault { text, .. }) => text,
+            Self::Skipped(reason) => reason.text(),
+        }
+    }
+}
+
+/// The parts of a row, its own first.
+#[derive(Debug, Default)]
+pub(super) struct RowAddresses {
+    pub(super) spans: Vec<RowAddressSpan>,
+    pub(super) skip_reason: Option<RowSkipReason>,
+    /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does, and the
+    /// name that the other end must have. It is empty if the text itself speaks of a range.
+    pub(super) range_bound: Option<(ColumnMeaning, String)>,
+}
+
+pub(super) fn push_unique_span(parts: &mut Vec<RowAddressSpan>, part: RowAddressSpan) {
+    if !parts.iter().any(|existing| existing.span == part.span) {
+        parts.push(part);
+    }
+}
+
+impl RowAddresses {
+    /// Remembers a row that starts a range, and adds the range to the row that ends it.
+    pub(super) fn add_range_between_rows(&mut self, starts: &mut HashMap<String, Address>) {
+        let own = self
+            .spans
+            .first()
+            .copied()
+            .filter(|own| own.role == AddressRole::Host);
+        match (self.range_bound.take(), own) {
+            (Some((ColumnMeaning::First, name)), Some(own)) => {
+                starts.insert(name, own.span.first);
+            }
+            (Some((ColumnMeaning::Last, name)), Some(own)) => {
+                let last = own.span.last;
+                let span = starts
+                    .remove(&name)
+                    .map(|first| AddressSpan { first, last });
+                let span = span.filter(|span| {
+                    span.first < last
+                        && span.first.is_ipv4() == last.is_ipv4()
+                        && span.smallest_enclosing_block().length() >= 16
+                });
+                self.spans.extend(span.map(|span| RowAddressSpan {
+                    role: AddressRole::Reserved,
+                    span,
+                    ..own
+                }));
+            }
+            _ => {}
+        }
+    }
+}

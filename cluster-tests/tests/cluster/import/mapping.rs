@@ -281,3 +281,27 @@ async fn the_printed_commands_convert_the_reservations_of_an_earlier_release() -
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn converting_one_range_of_a_pool_keeps_the_other() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    fixture.write(
+        "two.csv",
+        "Subnet,DHCP\n10.5.0.0/24,10.5.0.16-31; 10.5.0.64-79\n",
+    )?;
+    fixture.run_ok("import two.csv --column DHCP=reserved")?;
+    for command in fixture
+        .run_ok("import two.csv")?
+        .stderr
+        .split('\'')
+        .filter_map(|it| it.strip_prefix("ipamctl "))
+    {
+        fixture.run_ok(command)?;
+    }
+    assert_eq!(
+        fixture.export("pools")?[0]["status"]["leasableRanges"],
+        json!(["10.5.0.16/28", "10.5.0.64/28"])
+    );
+    Ok(())
+}

@@ -166,6 +166,8 @@ async fn both_read_a_sheet_as_its_mapping_says() -> Result<()> {
     terminal.write("hosts.csv", "till,9\n")?;
     terminal.write("m.toml", "[[table]]\nrows = '1-'\nnetwork = '10.3.0.x'\ncolumn.1.field = 'name'\ncolumn.2.field = 'cidr'")?;
     assert_eq!(recover_twice(&terminal, "hosts.csv")?, 1);
+    terminal.write("wider.csv", "till,9,10.3.0.8\n")?;
+    assert_eq!(recover_twice(&terminal, "wider.csv --mapping m.toml")?, 1);
     assert_eq!(recover_twice(&terminal, "hosts.csv --mapping m.toml")?, 0);
     assert!(
         terminal

@@ -79,9 +79,9 @@ async fn apply_all(
         }
     };
     run.apply_networks().await?;
-    for (source, range) in &ranges {
-        if run.add_dhcp_range(source.clone(), range).await? {
-            rows.tables.mark_dhcp_range_added(range);
+    for range in &ranges {
+        if run.add_dhcp_range(range, &ranges).await? {
+            rows.tables.mark_dhcp_range_added(&range.1);
         }
     }
     if !ranges.is_empty() && !import.dry_run.dry_run {

@@ -55,6 +55,21 @@ impl Input {
         files: ImportInputs,
         loader: &mut Loader<'a>,
     ) -> Result<Self, CliError> {
+        if let Some(at) = &files.tables.first_unmapped {
+            let text = format!(
+                "{} has an address that the mapping does not mention",
+                at.at()
+            );
+            // Its pool would be opened with that address free.
+            if task == Task::Recover {
+                return Err(CliError::File(format!(
+                    "{text}. Map its table and column, or leave them out with skip = true or the field ignore. Nothing was changed"
+                )));
+            }
+            files
+                .progress
+                .note(&format!("warning: {text}; all such addresses are left out"));
+        }
         let (tenant, mut servers) = (context.tenant()?, files.servers);
         let tables = ImportTables::new(
             files.tables.tables,
@@ -95,8 +110,9 @@ impl Input {
         }
         let (mut planned, mut held_mentions) = (ImportPoolIndex::default(), Vec::new());
         let scanned = &files.scanned;
-        let has_cells =
-            !rows.tables.spaces().is_empty() || scanned.iter().any(|it| !it.found.is_empty());
+        let has_cells = rows.tables.row_count() > 0
+            || import.write_mapping.is_some()
+            || scanned.iter().any(|it| !it.found.is_empty());
         if has_cells {
             for space in rows.tables.spaces() {
                 loader.load(space).await?;

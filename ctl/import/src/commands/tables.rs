@@ -151,7 +151,7 @@ impl TableCheck<'_> {
         } else {
             self.tables
                 .notes
-                .extend(self.tables.table_network_remarks(self.pools));
+                .extend(self.tables.row_remarks(self.pools));
             stops.extend(self.tables.check_plan(self.pools));
             head.extend(account.summary.into_iter().map(Item::Note));
         }

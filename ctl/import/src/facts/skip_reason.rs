@@ -31,6 +31,8 @@ pub(crate) enum SkipReason {
     Mentioned,
     /// It only shows where its network begins or ends.
     NetworkBounds,
+    /// Other rows hold all its addresses.
+    Covered,
     /// The row is above the first table.
     OutsideTable,
     /// The row has only text.
@@ -52,7 +54,8 @@ impl SkipReason {
             Self::Reference => "a name server or another reference",
             Self::NetworkInText => "a network in a text may be a route or an access list",
             Self::IgnoredByFlag => "ignored by --column",
-            Self::Unmapped => "left out by the mapping",
+            Self::Unmapped => "left out or replaced by the mapping",
+            Self::Covered => "held by other rows",
             Self::LeftOut => "in a route, rule, option or replaced entry",
             Self::Broadcast => "it is a broadcast address",
             Self::Comment => "it is in a comment",
@@ -71,7 +74,7 @@ impl SkipReason {
         }
     }
 
-    /// Whether the address only describes a network, so that nobody would look for its host.
+    /// Whether the address only describes a network or a range, so that nobody would look for its host.
     pub(crate) fn describes_network(self) -> bool {
         matches!(
             self,
@@ -80,6 +83,7 @@ impl SkipReason {
                 | Self::Broadcast
                 | Self::ScanTarget
                 | Self::NetworkBounds
+                | Self::Covered
         )
     }
 }

@@ -36,7 +36,10 @@ pub(crate) fn propose_columns(
             usage: classified.usage(column, grid),
         }),
         // Under such a heading, a range is in use even if it fills its network.
-        is_literal: column.stated.is_some()
+        is_literal: column
+            .stated
+            .as_ref()
+            .is_some_and(|it| *it != ColumnMeaning::Ignored.into())
             || (column.meaning == ColumnMeaning::Address
                 && column.content.ranges > 0
                 && says_in_use(column, grid)),

@@ -79,11 +79,22 @@ pub(crate) fn propose_for_sheet(
                 .map(|it| place_table(sheet, it, shared.clone())),
         );
     }
-    let texts = mappings
-        .iter()
-        .flat_map(|it| it.anchor.iter().map(|it| &it.text).chain(&it.ends_before));
+    let texts = mappings.iter().flat_map(|it| {
+        it.anchor
+            .iter()
+            .map(|it| &it.text)
+            .chain(&it.ends_before)
+            .chain(&it.caption)
+    });
     let found = sheet.find_rows(texts);
-    for mapping in &mut mappings {
+    for (mapping, table) in mappings.iter_mut().zip(tables) {
+        // Tables with equal headings may change places.
+        if let (Some(anchor), Some(text), None) =
+            (&mut mapping.anchor, &mapping.caption, table.title.line)
+            && let ([row], [_, _, ..]) = (found.lines(text), found.lines(&anchor.text))
+        {
+            (anchor.row, anchor.text) = (*row, text.clone());
+        }
         leave_room_for_rows(sheet, mapping, &found);
     }
     Ok(mappings)
@@ -142,13 +153,14 @@ fn place_table(sheet: &Sheet, table: &FoundTable, mut mapping: TableMapping) -> 
         .line
         .or(table.heading_line)
         .or(sheet.underlined.get(&first).copied());
-    let above = (0..rows.index_of_line(table.heading_line.unwrap_or_default())).rev();
-    let mut titles = above
-        .take_while(|row| count_non_empty_cells(&rows.row(*row).cells) == 1)
-        .take(HEADING_SEARCH_ROWS)
-        .map(|row| sheet.row_text(row));
+    // These have no addresses, and must not pass for a new table later.
+    let doubtful = (rows.index_of_line(first)..rows.index_of_line(last + 1))
+        .filter(|row| sheet.may_begin_table(*row, &mapping));
+    mapping.skipped_rows = doubtful
+        .map(|row| rows.line(row)..=rows.line(row))
+        .collect();
     TableMapping {
-        caption: titles.find(|it| !sheet.is_markdown() || it.starts_with('#')),
+        caption: caption_row(sheet, table).map(|row| sheet.row_text(row)),
         merges_tabs: sheet.merges_tabs,
         anchor: anchor.map(|row| RowAnchor {
             row,
@@ -159,13 +171,18 @@ fn place_table(sheet: &Sheet, table: &FoundTable, mut mapping: TableMapping) -> 
         rows: Some(first..=last),
         network: title.network,
         pool: title.pool.clone(),
-        format: if title.network.is_some() {
-            TableFormat::Table
-        } else {
-            mapping.format
-        },
+
         ..mapping
     }
+}
+
+fn caption_row(sheet: &Sheet, table: &FoundTable) -> Option<usize> {
+    let above = (0..sheet.rows.index_of_line(table.heading_line?))
+        .rev()
+        .take(HEADING_SEARCH_ROWS);
+    let mut titles =
+        above.take_while(|row| count_non_empty_cells(&sheet.rows.row(*row).cells) == 1);
+    titles.find(|row| !sheet.is_markdown() || sheet.rows.cells(*row)[0].starts_with('#'))
 }
 
 /// Gives the rows an open end, if the row below them can be told from them.

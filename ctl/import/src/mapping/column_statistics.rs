@@ -199,7 +199,7 @@ impl ColumnStatistics {
     }
 }
 
-fn is_domain_name(cell: &str) -> bool {
+pub(crate) fn is_domain_name(cell: &str) -> bool {
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
     let last = cell.rsplit_once('.').map_or("", |(_, last)| last);
     cell.chars().all(is_allowed) && last.len() > 1 && last.chars().all(char::is_alphabetic)

@@ -7,8 +7,10 @@ use std::mem::take;
 use ctl_core::failure::CliError;
 
 use super::locate::{TablePlace, locate_tables};
+use super::network::is_partial_address;
 use super::sheet::Sheet;
 use super::{TableFormat, TableMapping};
+use crate::facts::origin::SourceLine;
 use crate::grid::{ImportTable, TableSource};
 use crate::text::address::{expand_octet_shorthand, scan_for_addresses};
 
@@ -30,6 +32,8 @@ pub(crate) struct MappedTables {
     pub(crate) tables: Vec<MappedTable>,
     /// The cells that a reader or the mapping leaves out.
     pub(crate) left_out: Vec<ImportTable>,
+    /// The first row with an address that the mapping neither reads nor skips. It may have been added since.
+    pub(crate) first_unmapped: Option<SourceLine>,
     pub(crate) notes: Vec<String>,
     /// The errors that wait until the mapping is written.
     pub(crate) stops: Vec<String>,
@@ -63,7 +67,7 @@ impl MappedTables {
         let mut taken = vec![0..0; rows.len()];
         let mut cut: Vec<_> = mappings.into_iter().zip(places).zip(first..).collect();
         cut.sort_by_key(|((it, _), _)| it.format == TableFormat::Text);
-        let mut tables = BTreeMap::new();
+        let (mut tables, mut known) = (BTreeMap::new(), HashSet::new());
         for ((mapping, place), number) in cut {
             let headings = place.heading.map(|at| rows.cells(at));
             let (mut table, mut own) = new_table(sheet, mapping, &place)?;
@@ -76,8 +80,16 @@ impl MappedTables {
             for row in own.iter().chain(&place.heading) {
                 taken[*row] = columns.clone();
             }
-            own.retain(|row| headings.as_ref() != Some(&rows.cells(*row)));
-            self.copy_rows(rows, &mut own, headings.map(|it| it.len()), &mut table)?;
+            let title = table
+                .mapping
+                .anchor
+                .as_ref()
+                .map(|it| rows.index_of_line(it.row.saturating_add_signed(place.shift)));
+            let mut skipped = table.remove_skipped_rows(rows, &mut own)?;
+            table.require_no_new_table(sheet, &own)?;
+            skipped.extend(own.extract_if(.., |row| headings.as_ref() == Some(&rows.cells(*row))));
+            known.extend(skipped.into_iter().chain(title).chain(place.heading));
+            self.copy_rows(rows, &own, headings.map(|it| it.len()), &mut table);
             owners.extend(
                 own.into_iter()
                     .chain(place.heading.filter(|_| !table.mapping.is_skipped))
@@ -92,7 +104,7 @@ impl MappedTables {
             tables.insert(number, table);
         }
         self.tables.extend(tables.into_values());
-        self.collect_left_out(rows, owners, first);
+        self.collect_left_out(rows, owners, &known, first);
         Ok(())
     }
 
@@ -110,7 +122,7 @@ impl MappedTables {
             });
             return Ok(());
         }
-        let (mut owners, first) = (Vec::new(), self.tables.len());
+        let (mut owners, mut known, first) = (Vec::new(), HashSet::new(), self.tables.len());
         for mut mapping in mappings {
             for mut column in take(&mut mapping.columns) {
                 let heading = column.heading.clone().unwrap_or_default();
@@ -131,52 +143,29 @@ impl MappedTables {
                 },
                 (0..list.len()).collect(),
             );
-            self.copy_rows(&list, &mut own, None, &mut table)?;
+            known.extend(table.remove_skipped_rows(&list, &mut own)?);
+            self.copy_rows(&list, &own, None, &mut table);
             owners.extend(own.into_iter().map(|row| (row, self.tables.len())));
             self.tables.push(table);
         }
-        self.collect_left_out(&list, owners, first);
+        self.collect_left_out(&list, owners, &known, first);
         Ok(())
     }
 
-    /// Fills a table, and removes the skipped rows from `own`. Cells beyond the `width` of the headings stay in their row, which
-    /// they make invalid.
+    /// Fills a table. Cells beyond the `width` of the headings stay in their row, which they make invalid.
     fn copy_rows(
         &mut self,
         source: &ImportTable,
-        own: &mut Vec<usize>,
+        own: &[usize],
         width: Option<usize>,
         table: &mut MappedTable,
-    ) -> Result<(), CliError> {
-        let MappedTable {
-            grid,
-            mapping,
-            shift,
-        } = table;
+    ) {
+        let MappedTable { grid, mapping, .. } = table;
         if mapping.is_skipped {
-            own.clear();
-            return Ok(());
+            return;
         }
-        let written = |row: &usize| source.line(*row).saturating_sub_signed(*shift);
-        if let Some(rows) = mapping
-            .skipped_rows
-            .iter()
-            .find(|rows| !own.iter().any(|it| rows.contains(&written(it))))
-        {
-            let reason = format!(
-                "skip-rows has {}, which is not a row of this table",
-                rows.start()
-            );
-            return Err(mapping.error(&source.file, 0, &reason));
-        }
-        own.retain(|row| {
-            !mapping
-                .skipped_rows
-                .iter()
-                .any(|it| it.contains(&written(row)))
-        });
         let (range, mut replaced) = (mapping.column_range(), HashSet::new());
-        for &row in &*own {
+        for &row in own {
             let (all, mut cells) = (source.cells(row), vec![Cow::from(""); range.len()]);
             for column in &mapping.columns {
                 let cell = &mut cells[column.index - range.start];
@@ -207,16 +196,17 @@ impl MappedTables {
             self.notes
                 .extend(unused.map(|(old, _)| format!("{at}: no cell has {old:?} to replace")));
         }
-        Ok(())
     }
 
-    /// `owners` has each row with its tables, which are those from `first` on.
+    /// `owners` has each row with its tables, which are those from `first` on. The mapping has named the `known` rows.
     fn collect_left_out(
         &mut self,
         source: &ImportTable,
         mut owners: Vec<(usize, usize)>,
+        known: &HashSet<usize>,
         first: usize,
     ) {
+        let has_octets = self.tables.iter().any(|it| it.mapping.network.is_some());
         let is_stated = self.tables[first..]
             .iter()
             .all(|it| it.mapping.at.is_some());
@@ -253,6 +243,14 @@ impl MappedTables {
             {
                 unlisted.entry(column).or_insert(row);
             }
+            if is_stated
+                && self.first_unmapped.is_none()
+                && !known.contains(&row)
+                && (may_mention_addresses(&cells)
+                    || (has_octets && cells.iter().any(|it| is_partial_address(it))))
+            {
+                self.first_unmapped = Some(source.location(row));
+            }
             cells.extend(replaced);
             if cells.iter().any(|it| !it.is_empty()) {
                 rest.push(source.line(row), &cells);
@@ -267,6 +265,54 @@ impl MappedTables {
             ));
         }
         self.left_out.push(rest);
+    }
+}
+
+impl MappedTable {
+    /// Returns them.
+    fn remove_skipped_rows(
+        &self,
+        source: &ImportTable,
+        own: &mut Vec<usize>,
+    ) -> Result<Vec<usize>, CliError> {
+        if self.mapping.is_skipped {
+            return Ok(take(own));
+        }
+        let (written, mut skipped) = (
+            |row: &usize| source.line(*row).saturating_sub_signed(self.shift),
+            HashSet::new(),
+        );
+        for rows in &self.mapping.skipped_rows {
+            let inside = &own[own.partition_point(|it| written(it) < *rows.start())
+                ..own.partition_point(|it| written(it) <= *rows.end())];
+            if inside.is_empty() {
+                return Err(self.mapping.error(
+                    &source.file,
+                    0,
+                    &format!(
+                        "skip-rows has {}, which is not a row of this table",
+                        rows.start()
+                    ),
+                ));
+            }
+            skipped.extend(inside.iter().copied());
+        }
+        Ok(own.extract_if(.., |row| skipped.contains(row)).collect())
+    }
+
+    fn require_no_new_table(&self, sheet: &Sheet, own: &[usize]) -> Result<(), CliError> {
+        let mapping = &self.mapping;
+        let mut checked = own
+            .iter()
+            .filter(|_| mapping.at.is_some() && mapping.has_open_end());
+        let Some(at) = checked
+            .find(|row| sheet.may_begin_table(**row, mapping))
+            .map(|row| sheet.rows.location(*row))
+        else {
+            return Ok(());
+        };
+        let skip = mapping.skip_rows_with([at.line.saturating_sub_signed(self.shift)].into_iter());
+        Err(mapping.error(&at.file, 0, &format!("{} may have the headings of a further table. Give that a [[table]] of its own, or use {skip} if this one goes on", at.at())))
     }
 }
 

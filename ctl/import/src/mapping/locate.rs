@@ -49,7 +49,7 @@ pub(super) fn locate_tables(
     for (nth, &at) in order
         .iter()
         .enumerate()
-        .filter(|(_, at)| is_open(&tables[**at]))
+        .filter(|(_, at)| tables[**at].has_open_end())
     {
         let (own, first) = (tables[at].column_range(), places[at].lines.start);
         let below = order[nth..].iter().find(|other| {
@@ -71,10 +71,6 @@ pub(super) fn locate_tables(
         places[at].lines.end = ends.fold(places[at].lines.end, u64::min);
     }
     Ok(places)
-}
-
-fn is_open(table: &TableMapping) -> bool {
-    table.rows.as_ref().is_none_or(|it| *it.end() == OPEN_END)
 }
 
 fn locate_table(
@@ -125,7 +121,7 @@ fn locate_table(
     let below_headings = table.heading_row.unwrap_or_default() + 1..=OPEN_END;
     let (first, last) = table.rows.clone().unwrap_or(below_headings).into_inner();
     let (first, mut end) = (moved(first), moved(last).saturating_add(1));
-    if let Some(text) = table.ends_before.as_ref().filter(|_| is_open(table)) {
+    if let Some(text) = table.ends_before.as_ref().filter(|_| table.has_open_end()) {
         let lines = found.lines(text);
         let next = lines.get(lines.partition_point(|it| *it < first));
         end = *next.ok_or_else(|| {

@@ -10,6 +10,7 @@ pub(crate) mod field;
 mod locate;
 pub(crate) mod native_headings;
 pub(crate) mod network;
+mod new_tables;
 pub(crate) mod parse;
 pub(crate) mod sheet;
 pub(crate) mod vocabulary;
@@ -133,6 +134,29 @@ impl TableMapping {
     pub(crate) fn place(&self, line: u64) -> Option<String> {
         let at = self.at.as_ref()?;
         Some(SourceLine::new(&at.file, at.line.max(line)).at())
+    }
+
+    /// The key `skip-rows`, with further rows.
+    pub(crate) fn skip_rows_with(&self, further: impl Iterator<Item = u64>) -> String {
+        let earlier = self
+            .skipped_rows
+            .iter()
+            .map(|it| match (it.start(), it.end()) {
+                (first, last) if first == last => first.to_string(),
+                (first, &OPEN_END) => format!("\"{first}-\""),
+                (first, last) => format!("\"{first}-{last}\""),
+            });
+        format!(
+            "skip-rows = [{}]",
+            earlier
+                .chain(further.map(|it| it.to_string()))
+                .collect::<Vec<_>>()
+                .join(", ")
+        )
+    }
+
+    pub(crate) fn has_open_end(&self) -> bool {
+        self.rows.as_ref().is_none_or(|it| *it.end() == OPEN_END)
     }
 
     /// Whether it maps a list of records, which has no rows to choose.

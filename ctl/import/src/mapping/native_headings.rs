@@ -138,3 +138,12 @@ pub(crate) fn may_be_network_table(fields: &[Option<String>]) -> bool {
         .flatten()
         .all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
 }
+
+/// What a column with a field of the API means for the checks of its row.
+pub(crate) fn field_of_api_name(name: &str) -> Field {
+    match name {
+        "cidrs" => ColumnMeaning::Network.into(),
+        "parent" => Field::default(),
+        name => name.parse().unwrap_or_default(),
+    }
+}

@@ -10,12 +10,12 @@ use serde::Deserialize;
 use toml::{Spanned, Value};
 
 use super::field::{ColumnMeaning, Field, Usage};
-use super::native_headings::{goes_with_api_fields, is_api_field};
+use super::native_headings::{field_of_api_name, goes_with_api_fields, is_api_field};
 use super::network::is_partial_address;
 use super::{ColumnMapping, InUse, OPEN_END, RowAnchor, RowRange, TableFormat, TableMapping};
 use crate::facts::origin::SourceLine;
-use crate::text::address::has_address_cell;
 use crate::text::address::parse_length_or_netmask;
+use crate::text::address::scan_for_addresses;
 
 /// As many as a workbook has.
 const COLUMNS_MAX: usize = 16_384;
@@ -120,14 +120,22 @@ impl MappingSource {
             });
             let reason = "pool takes name, description, owner, gateway, dhcp-range, reserved and \"label:KEY\"";
             let field = field.ok_or_else(|| self.error(name.span().start, reason))?;
-            if !field.meaning.is_free_text()
-                && !has_address_cell(&[&text])
-                && !is_partial_address(&text)
-            {
-                return Err(self.error(
-                    name.span().start,
-                    &format!("{field} is {text:?}, which is no address or range"),
-                ));
+            if let Some(network) = table.network.filter(|_| !field.meaning.is_free_text()) {
+                let full = network
+                    .complete(&text)
+                    .filter(|_| is_partial_address(&text));
+                let scan = scan_for_addresses(full.as_ref().unwrap_or(&text));
+                if !scan.has_only_addresses()
+                    || !scan
+                        .items
+                        .iter()
+                        .all(|it| network.block.contains(it.span().smallest_enclosing_block()))
+                {
+                    return Err(self.error(
+                        name.span().start,
+                        &format!("{field} is {text:?}, which is no address or range of {network}"),
+                    ));
+                }
             }
             table.pool.push((field, text));
         }
@@ -151,8 +159,7 @@ impl MappingSource {
             let (name, is_native) = (&written.field, table.format == TableFormat::Ipamd);
             let api_field = (is_native && is_api_field(name, &names)).then(|| name.clone());
             let field = match name.parse::<Field>() {
-                _ if api_field.is_some() && name == "cidrs" => ColumnMeaning::Network.into(),
-                field if api_field.is_some() => field.unwrap_or_default(),
+                _ if api_field.is_some() => field_of_api_name(name),
                 Ok(field) if is_native && !goes_with_api_fields(&field) => {
                     return Err(wrong(&format!(
                         "the format ipamd has no field {name}; delete the line 'format' to read an ordinary table"
@@ -212,34 +219,41 @@ impl MappingSource {
 
 fn contradiction(table: &TableMapping) -> Option<&'static str> {
     let has_masks = table.ipv4_mask.or(table.ipv6_mask).is_some();
-    let has_settings =
-        has_masks || table.network.is_some() || table.space.is_some() || table.in_use.is_some();
+    let has_settings = has_masks
+        || (table.network.is_some() && table.format == TableFormat::Text)
+        || table.space.is_some()
+        || table.in_use.is_some();
     let first_row = table.rows.as_ref().map(|it| *it.start());
-    Some(if table.columns.is_empty() && !table.is_skipped {
-        "the table has no columns"
-    } else if first_row.is_some() && first_row <= table.heading_row {
-        "rows must begin below heading-row"
-    } else if !table.pool.is_empty() && !table.network.is_some_and(|it| it.has_length) {
-        "pool needs a network with a length"
-    } else if has_settings && matches!(table.format, TableFormat::Text | TableFormat::Ipamd) {
-        "this format takes no network, mask, space or in-use; delete the line 'format' to read an ordinary table"
-    } else if table.space.is_some()
-        && table
-            .columns
-            .iter()
-            .any(|it| it.field.meaning == ColumnMeaning::Space)
-    {
-        "the table has both a space and a column of spaces"
-    } else if table.is_of_list()
-        && (table.anchor.is_some()
-            || table.ends_before.is_some()
-            || table.merges_tabs
-            || matches!(table.format, TableFormat::Text | TableFormat::Infoblox))
-    {
-        "the table needs heading-row or rows"
-    } else {
-        return None;
-    })
+    Some(
+        if table.columns.is_empty()
+            && !table.is_skipped
+            && (table.pool.is_empty() || !table.is_of_list())
+        {
+            "the table has no columns"
+        } else if first_row.is_some() && first_row <= table.heading_row {
+            "rows must begin below heading-row"
+        } else if !table.pool.is_empty() && !table.network.is_some_and(|it| it.has_length) {
+            "pool needs a network with a length"
+        } else if has_settings && matches!(table.format, TableFormat::Text | TableFormat::Ipamd) {
+            "this format takes no mask, space or in-use, and text no network; delete the line 'format' to read an ordinary table"
+        } else if table.space.is_some()
+            && table
+                .columns
+                .iter()
+                .any(|it| it.field.meaning == ColumnMeaning::Space)
+        {
+            "the table has both a space and a column of spaces"
+        } else if table.is_of_list()
+            && (table.anchor.is_some()
+                || table.ends_before.is_some()
+                || table.merges_tabs
+                || matches!(table.format, TableFormat::Text | TableFormat::Infoblox))
+        {
+            "the table needs heading-row or rows"
+        } else {
+            return None;
+        },
+    )
 }
 
 fn parse_rows(text: &str) -> Result<RowRange, String> {

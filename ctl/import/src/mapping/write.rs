@@ -1,4 +1,4 @@
-//! Writes a guessed mapping, with comments. A guess has no masks, spaces, skipped rows or replacements.
+//! Writes a guessed mapping, with comments. A guess has no masks, spaces or replacements.
 
 use serde::Serialize;
 use serde_json::json;
@@ -92,6 +92,7 @@ fn place_lines(table: &TableMapping) -> Vec<Option<String>> {
             .ends_before
             .as_ref()
             .map(|it| format!("ends-before = {}", quoted(it))),
+        (!table.skipped_rows.is_empty()).then(|| table.skip_rows_with(std::iter::empty())),
         Some(format!(
             "{}skip = true",
             if table.is_skipped { "" } else { "# " }
@@ -100,15 +101,14 @@ fn place_lines(table: &TableMapping) -> Vec<Option<String>> {
 }
 
 fn setting_lines(table: &TableMapping) -> Vec<Option<String>> {
-    if !matches!(table.format, TableFormat::Table | TableFormat::Infoblox) {
-        return Vec::new();
-    }
-    let has_hosts = table.columns.iter().any(|it| {
-        matches!(
-            it.field.meaning,
-            ColumnMeaning::Address | ColumnMeaning::First
-        )
-    });
+    let is_ordinary = matches!(table.format, TableFormat::Table | TableFormat::Infoblox);
+    let has_hosts = is_ordinary
+        && table.columns.iter().any(|it| {
+            matches!(
+                it.field.meaning,
+                ColumnMeaning::Address | ColumnMeaning::First
+            )
+        });
     let usual = InUse::of_meanings(table.columns.iter().map(|it| &it.field.meaning));
     let pool: Vec<String> = table
         .pool
@@ -122,7 +122,7 @@ fn setting_lines(table: &TableMapping) -> Vec<Option<String>> {
         has_hosts.then(|| "# mask = 24".to_owned()),
         table
             .in_use
-            .filter(|it| *it != usual)
+            .filter(|it| is_ordinary && *it != usual)
             .map(|it| format!("in-use = {}", quoted(&it))),
     ]
 }

@@ -45,7 +45,7 @@ pub(super) fn read_csv_file(
         )
     };
     let mut rows = CsvReader::new(source, score).map_err(wrong)?;
-    if let Some(table) = mapping.first() {
+    if let Some(table) = mapping.iter().find(|it| !it.columns.is_empty()) {
         rows.aligned_cell_count = rows
             .aligned_cell_count
             .or(Some(table.columns.len()))
@@ -136,8 +136,8 @@ fn streamed_columns(
     let can_stream = (has_export_headings(headings) || has_native_headings(headings))
         && headings.iter().zip(&usual).all(|(heading, field)| field.is_some() || heading.is_empty() || is_counted(heading))
         && !may_be_network_table(&usual)
-        // A written mapping must keep the flags.
-        && stated.iter().flatten().all(|it| !options.writes_mapping && (*it == "ignore" || is_api_field(it, headings)));
+        // A written mapping lets the user correct any table but an export, and keeps the flags.
+&& (!options.writes_mapping || (has_export_headings(headings) && stated.iter().all(Option::is_none))) && stated.iter().flatten().all(|it| *it == "ignore" || is_api_field(it, headings));
     if !can_stream {
         return Ok(None);
     }

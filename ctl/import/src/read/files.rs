@@ -101,6 +101,7 @@ impl ImportInputs {
                 _ => FreeTextMode::Never,
             },
             mapping: mapping.transpose()?,
+            checks_all_sheets: task == Task::Recover,
             writes_mapping: import.write_mapping.is_some(),
             columns: import.columns.clone(),
             encoding: import.encoding,

@@ -287,7 +287,7 @@ fn choose_sheets(
     let (file, mapping) = (text::named(path), options.mapping_of(path));
     let mapped = mapping
         .iter()
-        .filter(|it| !it.is_skipped)
+        .filter(|it| !it.is_skipped && !it.columns.is_empty())
         .map(|it| (it.sheet.as_deref(), Some(it)));
     let wanted: Vec<_> = options
         .sheets
@@ -299,11 +299,11 @@ fn choose_sheets(
         .iter()
         .find(|(wanted, _)| !names.iter().any(|it| is_same_sheet(Some(it), *wanted)))
     {
-        let reason = format!(
-            "{file} has no sheet {:?}. Its sheets are {}",
-            missing.unwrap_or_default(),
-            names.join(", ")
+        let what = missing.map_or(
+            "is a workbook, so the table needs the key sheet".to_owned(),
+            |it| format!("has no sheet {it:?}"),
         );
+        let reason = format!("{file} {what}. Its sheets are {}", names.join(", "));
         return Err(table
             .map(|it| it.error(&file, 0, &reason))
             .unwrap_or(CliError::File(reason)));
@@ -312,9 +312,14 @@ fn choose_sheets(
         return Ok(names);
     }
     let (chosen, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|it| {
-        wanted
-            .iter()
-            .any(|(wanted, _)| is_same_sheet(Some(it), *wanted))
+        let is_new = !mapping.is_empty()
+            && !mapping
+                .iter()
+                .any(|table| is_same_sheet(Some(it), table.sheet.as_deref()));
+        (is_new && options.checks_all_sheets)
+            || wanted
+                .iter()
+                .any(|(wanted, _)| is_same_sheet(Some(it), *wanted))
     });
     if !mapping.is_empty() && !others.is_empty() {
         each(

@@ -33,6 +33,8 @@ pub(crate) struct ReadOptions {
     /// The tables of `--mapping`, by their file.
     pub(crate) mapping: Option<BTreeMap<PathBuf, Vec<TableMapping>>>,
     pub(crate) writes_mapping: bool,
+    /// The sheets that the mapping does not name are searched for addresses.
+    pub(crate) checks_all_sheets: bool,
     pub(crate) encoding: Option<&'static Encoding>,
     /// The sheets of `--sheet`; all if there are none.
     pub(crate) sheets: Vec<String>,
@@ -52,6 +54,7 @@ impl ReadOptions {
             streamed_headings: Mutex::default(),
             mapping: None,
             writes_mapping: false,
+            checks_all_sheets: false,
             encoding: None,
             sheets: Vec::new(),
             origins: Vec::new(),

@@ -13,7 +13,7 @@ use crate::guess::flags::ColumnFlags;
 use crate::guess::propose::{find_tables, propose_blank, propose_for_sheet};
 use crate::guess::tables::FoundTable;
 use crate::mapping::TableMapping;
-use crate::mapping::cut::MappedTables;
+use crate::mapping::cut::{MappedTable, MappedTables};
 use crate::mapping::parse::parse_mapping;
 use crate::mapping::sheet::Sheet;
 
@@ -158,7 +158,10 @@ fn map_as_stated(
         mapped.add_sheet(
             &sheet,
             stated
-                .extract_if(.., |it| is_same_sheet(it.sheet.as_deref(), name))
+                .extract_if(.., |it| {
+                    is_same_sheet(it.sheet.as_deref(), name)
+                        && !(it.columns.is_empty() && it.is_of_list())
+                })
                 .collect(),
         )?;
     }
@@ -170,6 +173,14 @@ fn map_as_stated(
         mapped.add_list(list, own)?;
     }
     let file = text::named(path);
+    // These state only a pool.
+    for mapping in stated.extract_if(.., |it| it.columns.is_empty()) {
+        mapped.tables.push(MappedTable {
+            grid: ImportTable::new(&file.as_str().into(), TableSource::Sheet, &[""]),
+            mapping,
+            shift: 0,
+        });
+    }
     stated
         .iter()
         .find(|it| !it.is_skipped)

@@ -31,6 +31,8 @@ enum AddressOutcome {
     Gateway,
     Reservation,
     DhcpRange,
+    /// Its row will be refused.
+    WithoutPool,
     /// It is in a field of ipamd's own format.
     Native,
     Skipped(SkipReason),
@@ -67,6 +69,8 @@ struct ImportedAddresses {
     outcomes: Vec<AddressOutcome>,
     pools: BTreeSet<Prefix>,
     broadcasts: HashSet<Address>,
+    /// The outcome of each range itself, whatever lies in it.
+    ranges: HashMap<AddressSpan, AddressOutcome>,
 }
 
 impl ImportTables {
@@ -78,7 +82,17 @@ impl ImportTables {
         lists_skipped: bool,
     ) -> AddressOutcomeReport {
         let ledger = self.imported_addresses(pools);
-        let items = self.distinct_items(scanned, &ledger, pools);
+        let items = self.distinct_items(scanned, &ledger);
+        let stated: HashSet<_> = items
+            .iter()
+            .filter(|it| it.3 == Some(AddressOutcome::Pool))
+            .map(|it| it.2.span())
+            .collect();
+        let unstated = ledger
+            .pools
+            .iter()
+            .filter(|it| !stated.contains(&(**it).into()) && !self.other_networks.contains(it))
+            .count();
         let open = items.iter().filter(|(.., outcome)| outcome.is_none());
         let open = open.flat_map(|(_, _, item, _)| [item.span().first, item.span().last]);
         let explained = self.explain_unimported(&open.collect(), &ledger, pools);
@@ -115,6 +129,12 @@ impl ImportTables {
             }
         }
         self.summarize_outcomes(&groups, networks, &mut account);
+        if let (Some(found), 1..) = (account.summary.first_mut(), unstated) {
+            *found = format!(
+                "{found}; and {} that no cell states",
+                counted(unstated, "pool")
+            );
+        }
         account
     }
 
@@ -124,7 +144,6 @@ impl ImportTables {
         &'a self,
         scanned: &'a [ScannedAddresses],
         ledger: &ImportedAddresses,
-        pools: &ImportPoolIndex,
     ) -> Vec<CountedItem<'a>> {
         // Each span, with whether a row has it.
         let (mut items, mut seen) = (Vec::new(), HashMap::new());
@@ -148,9 +167,10 @@ impl ImportTables {
             let is_counted = if entry.role == AddressRole::Free {
                 seen.contains_key(&span) || span.first != span.last
             } else {
-                seen.insert(span, true) == Some(false)
+                seen.insert(span, true)
+                    .is_some_and(|has_row| !has_row || self.spaces.len() == 1)
             };
-            if is_counted || !table.is_hand_written() {
+            if is_counted || table.native.is_some() {
                 continue;
             }
             let item = match entry.role {
@@ -169,23 +189,30 @@ impl ImportTables {
                 line: table.grid.line(row),
                 is_comment: false,
             };
-            let reason = if self.pool_of(entry, pools).is_some() {
-                SkipReason::Mentioned
-            } else {
-                SkipReason::NoPool
-            };
+
             items.push((
                 &table.grid.file,
                 one,
                 item,
                 ledger
                     .item_outcome(item)
-                    .or(Some(AddressOutcome::Skipped(reason))),
+                    .or(Some(AddressOutcome::WithoutPool)),
             ));
         }
         items.retain(|(_, _, item, _)| {
             !ends.contains(&item.span()) || seen.get(&item.span()) != Some(&false)
         });
+        for (_, _, item, outcome) in &mut items {
+            if matches!(
+                outcome,
+                Some(
+                    AddressOutcome::Claim | AddressOutcome::Reservation | AddressOutcome::DhcpRange
+                )
+            ) && seen.get(&item.span()) == Some(&false)
+            {
+                *outcome = Some(AddressOutcome::Skipped(SkipReason::Covered));
+            }
+        }
         items
     }
 
@@ -213,7 +240,7 @@ impl ImportTables {
             let pool = self.pool_of(entry, pools);
             let reserved = self
                 .reservation_reason(entry, pools)
-                .filter(|_| !entry.role.skips_existing_allocations());
+                .filter(|_| entry.span.first == entry.span.last);
             let outcome = match (entry.role, entry.disposition) {
                 (AddressRole::Native, _) => AddressOutcome::Native,
                 (AddressRole::Free, _) if self.table_of(entry.row).native.is_none() => {
@@ -221,13 +248,19 @@ impl ImportTables {
                 }
                 (AddressRole::Network | AddressRole::Free, _)
                 | (_, EntryDisposition::Outside | EntryDisposition::Dropped) => continue,
-                _ if pool.is_none() && !pools.has_forced_pool() => continue,
+                _ if pool.is_none() && !pools.has_forced_pool() => AddressOutcome::WithoutPool,
                 _ if reserved == Some(SkipReason::PoolGateway) => AddressOutcome::Gateway,
                 _ if reserved.is_some() => AddressOutcome::Skipped(SkipReason::NetworkBounds),
                 _ if entry.is_dhcp && !entry.role.is_host() => AddressOutcome::DhcpRange,
                 (role, _) if role.is_implied_reservation() => AddressOutcome::Reservation,
                 _ => AddressOutcome::Claim,
             };
+            if entry.span.first != entry.span.last
+                && entry.disposition == EntryDisposition::Import
+                && entry.role != AddressRole::Free
+            {
+                ledger.ranges.insert(entry.span, outcome);
+            }
             assigned.push((entry, outcome));
         }
         let unused = AddressOutcome::Skipped(SkipReason::Unused);
@@ -425,6 +458,7 @@ impl ImportTables {
                 AddressOutcome::Pool => results.push(counted(*count, "pool")),
                 AddressOutcome::Claim | AddressOutcome::Native => results.push(counted(*count, "claim")),
                 AddressOutcome::DhcpRange => results.push(counted(*count, "DHCP range")),
+AddressOutcome::WithoutPool => results.push(format!("{count} without a pool")),
 AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
                 AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
                 AddressOutcome::Skipped(reason) => {
@@ -471,7 +505,7 @@ impl ImportedAddresses {
             .rev()
             .take_while(|block| block.first() == single.first());
         let networks: Vec<AddressItem> = starting
-            .filter(|_| matches!(item, AddressItem::Host(_, None)))
+            .filter(|it| matches!(item, AddressItem::Host(_, None)) && !it.is_single())
             .map(|block| AddressItem::Network(*block))
             .collect();
         if networks.is_empty() {
@@ -488,6 +522,9 @@ impl ImportedAddresses {
             && AddressSpan::from(block) == span
         {
             return Some(AddressOutcome::Pool);
+        }
+        if let Some(outcome) = self.ranges.get(&span) {
+            return Some(*outcome);
         }
         if self.assigned.gaps(0, span).is_empty() {
             let outcomes = self

@@ -2,8 +2,8 @@
 
 use super::ImportTables;
 use super::table::{ClassifiedTable, FaultKind, RowFault};
+use crate::mapping::ColumnMapping;
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
-use crate::mapping::{ColumnMapping, OPEN_END};
 
 /// The number of rows that the advice to skip them lists.
 const SKIPPED_ROWS_SHOWN_MAX: usize = 30;
@@ -52,23 +52,11 @@ impl ClassifiedTable {
                 .map(|at| format!(", or edit the table at {at}"))
                 .unwrap_or_default();
         }
-        let earlier = self
-            .mapping
-            .skipped_rows
-            .iter()
-            .map(|it| match (it.start(), it.end()) {
-                (first, last) if first == last => first.to_string(),
-                (first, &OPEN_END) => format!("\"{first}-\""),
-                (first, last) => format!("\"{first}-{last}\""),
-            });
         let rows = lines
             .iter()
             .take(SKIPPED_ROWS_SHOWN_MAX)
-            .map(|it| it.saturating_sub_signed(self.shift).to_string());
-        let setting = format!(
-            "skip-rows = [{}]",
-            earlier.chain(rows).collect::<Vec<_>>().join(", ")
-        );
+            .map(|it| it.saturating_sub_signed(self.shift));
+        let setting = self.mapping.skip_rows_with(rows);
         format!(", or use {}", self.table_setting(&setting))
     }
 
@@ -102,7 +90,14 @@ impl ClassifiedTable {
         );
         let network = self.table_setting("network = \"CIDR\"");
         match fault.kind {
-            FaultKind::NoNetwork if is_own => format!("Use --pool, or {network}"),
+            FaultKind::NoNetwork if is_own => format!(
+                "Use --pool, or {network}; if it is no address, {}",
+                self.column_setting(at, "ignore")
+            ),
+            FaultKind::WideNetwork => format!(
+                "State the first three octets with {}",
+                self.table_setting("network = \"A.B.C.x\"")
+            ),
             FaultKind::NoNetwork => format!(
                 "Use {} and {network}, or {}",
                 self.column_setting(at, "cidr"),
@@ -110,7 +105,7 @@ impl ClassifiedTable {
             ),
             FaultKind::NoLength => format!(
                 "Use {}, or {} if the column has hosts",
-                self.table_setting("mask = LENGTH"),
+                self.table_setting("mask or ipv6-mask = LENGTH"),
                 self.column_setting(at, "cidr")
             ),
             FaultKind::HostBits => format!(
@@ -123,6 +118,15 @@ impl ClassifiedTable {
                 "Correct or delete the row, or use {}{skip}",
                 self.column_setting(at, "ignore")
             ),
+            FaultKind::Other
+                if let Some(at) = fault
+                    .column
+                    .and_then(|it| self.mapping.place(self.mapped_column(it)?.line)) =>
+            {
+                format!(
+                    "Correct the row, or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at}){skip}"
+                )
+            }
             FaultKind::Other => format!("Correct or delete the row{skip}"),
         }
     }

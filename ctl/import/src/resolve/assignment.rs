@@ -92,6 +92,20 @@ impl ImportTables {
             {
                 EntryDisposition::Outside
             }
+            // A sentence that names a pool does not set it aside.
+            AddressRole::Reserved
+                if entry.span == entry.block().into()
+                    && pools
+                        .pools_within(self.space_of(entry), entry.block())
+                        .next()
+                        .is_some()
+                    && (grid.origin == TableSource::Title
+                        || !address::has_address_cell(&[self
+                            .cells_of(entry.row)
+                            .at(entry.column as usize)])) =>
+            {
+                EntryDisposition::Dropped
+            }
             // It is all that its row has, so it needs a pool as a host does.
             AddressRole::Reserved
                 if !entry.is_secondary

@@ -120,12 +120,14 @@ impl ClassifiedTable {
         let around = around.flatten();
         self.read_primary_addresses(cells, around, parts)?;
         // A parent has a row of its own if that has no other network.
-        let column = column.or(cells
+        let parent = cells
             .with_meaning(&ColumnMeaning::Parent)
             .next()
-            .map(|(at, _)| at));
-        if let (true, Some(column)) = (parts.is_empty(), column) {
-            self.read_network_cell(cells, column, parts)?;
+            .map(|(at, _)| at);
+        for column in column.into_iter().chain(parent) {
+            if parts.is_empty() {
+                self.read_network_cell(cells, column, parts)?;
+            }
         }
         self.read_secondary_addresses(cells, parts);
         for part in parts
@@ -155,12 +157,19 @@ impl ClassifiedTable {
             .network
             .filter(|_| *self.columns.meaning(column) == ColumnMeaning::Address);
         match around.or(stated.map(|it| it.block)) {
-            Some(block) if block.length() < 24 || !block.first().is_ipv4() => RowFault::new(
-                column,
-                format!(
-                    "{cell} is only a last octet, which needs a /24 or smaller network, not {block}"
-                ),
-            ),
+            Some(block) if block.length() < 24 || !block.first().is_ipv4() => RowFault {
+                kind: if around.is_some() {
+                    FaultKind::Other
+                } else {
+                    FaultKind::WideNetwork
+                },
+                ..RowFault::new(
+                    column,
+                    format!(
+                        "{cell} is only a last octet, which needs a /24 or smaller network, not {block}"
+                    ),
+                )
+            },
             Some(block) => RowFault::new(
                 column,
                 format!(
@@ -273,6 +282,11 @@ impl ClassifiedTable {
         let further = cells.with_meaning(&ColumnMeaning::Network);
         for (column, cell) in further.chain(cells.with_meaning(&ColumnMeaning::Other)) {
             let source = &self.columns.columns[column];
+            let near = parts
+                .first()
+                .filter(|_| source.usage == Usage::Interface)
+                .map(|it| it.span.first);
+            let cell = &*address::expand_octet_shorthand(cell, near);
             // The row's network may be in any column of networks.
             let is_sure = source.meaning == ColumnMeaning::Network
                 || source.usage != Usage::Plain
@@ -420,6 +434,16 @@ impl ClassifiedTable {
             for item in items {
                 let part = item_to_row_span(item, column, &self.columns.columns[column]);
                 let (role, span) = (AddressRole::Reserved, item.span());
+                if let Some(block) = around.filter(|it| {
+                    it.first().is_ipv4() == span.first.is_ipv4()
+                        && !it.contains(span.smallest_enclosing_block())
+                }) && self.columns.columns[column].usage == Usage::Dhcp
+                {
+                    return Err(RowFault::new(
+                        column,
+                        format!("the DHCP range {span} is outside {block}"),
+                    ));
+                }
                 if !around.is_some_and(|block| self.shows_only_bounds(cells, column, span, block)) {
                     parts.push(RowAddressSpan { role, span, ..part });
                 }

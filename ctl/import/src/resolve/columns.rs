@@ -40,13 +40,11 @@ pub(super) struct TableColumns {
 }
 
 impl TableColumns {
-    /// # Errors
-    /// The field of a column could have no effect.
     pub(super) fn new(
         grid: &ImportTable,
         mapping: &TableMapping,
         contents: Vec<ColumnStatistics>,
-    ) -> Result<Self, CliError> {
+    ) -> Self {
         let columns = contents.into_iter().enumerate().map(|(at, content)| {
             let heading = grid.heading(at);
             TableColumn {
@@ -90,16 +88,26 @@ impl TableColumns {
         }
         all.pairs.sort_unstable();
         all.find_companions();
-        for (column, &at) in mapped.iter().zip(&all.order) {
-            if let Some(reason) = all.reason_without_effect(at, column, mapping.format) {
+        all
+    }
+
+    /// Fails if the field of a column could have no effect.
+    pub(super) fn require_effects(
+        &self,
+        grid: &ImportTable,
+        mapping: &TableMapping,
+    ) -> Result<(), CliError> {
+        for column in mapping.columns.iter().filter(|_| !mapping.is_skipped) {
+            let at = column.index - grid.first_column;
+            if let Some(reason) = self.reason_without_effect(at, column, mapping.format) {
                 let reason = format!(
                     "column {:?} has the field {}, but {reason}",
-                    all.columns[at].heading, column.field
+                    self.columns[at].heading, column.field
                 );
                 return Err(mapping.error(&grid.file, column.line, &reason));
             }
         }
-        Ok(all)
+        Ok(())
     }
 
     fn reason_without_effect(

@@ -6,9 +6,9 @@ use super::row_addresses::RowAddressSpan;
 use super::table::{ClassifiedTable, RowCells};
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
-use crate::mapping::InUse;
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::vocabulary::{NETWORK_LOCATION_LABELS, known_heading_meaning};
+use crate::mapping::{InUse, TableFormat};
 use crate::text::columns::parse_integer_cell;
 use crate::text::status_words::{
     is_aws_id, is_date_or_time, is_dhcp_conflict_status, is_free_status, is_no, is_status_word,
@@ -71,7 +71,9 @@ impl ClassifiedTable {
                 _ => false,
             }
         };
-        self.in_use == InUse::All || cells.non_empty().any(is_evidence)
+        self.in_use == InUse::All
+            || self.mapping.format == TableFormat::Ipamd
+            || cells.non_empty().any(is_evidence)
     }
 
     pub(super) fn reason_row_is_unused(

@@ -11,6 +11,7 @@ use super::table::{ClassifiedTable, RowCells};
 use super::{AddressEntry, ImportTables};
 use crate::facts::details::Details;
 use crate::grid::TableSource;
+use crate::mapping::column_statistics::is_domain_name;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::add_annotation;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
@@ -139,12 +140,16 @@ impl ClassifiedTable {
         (is_read && row_macs(cells).is_none()).then_some(written)
     }
 
-    /// The cell that is mapped as a DNS name, and is none.
-    pub(super) fn invalid_dns_name<'a>(cells: &RowCells<'a>) -> Option<&'a str> {
+    /// The cell that is mapped as a DNS name or resembles one, if the row has no valid one.
+    pub(super) fn invalid_dns_name<'a>(&self, cells: &RowCells<'a>) -> Option<&'a str> {
+        let names = cells.with_meaning(&ColumnMeaning::Name).filter(|(_, it)| {
+            self.native.is_none() && it.matches('.').count() > 1 && is_domain_name(it)
+        });
         let (_, written) = cells
             .with_meaning(&label_column_meaning(DNS_NAME_LABEL))
+            .chain(names)
             .next()?;
-        parse_dns_name(written).is_err().then_some(written)
+        self.row_dns_name(cells).is_none().then_some(written)
     }
 
     /// The first qualified host name. A column that says that it has DNS names goes before other names.

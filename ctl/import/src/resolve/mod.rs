@@ -258,14 +258,15 @@ impl ImportTables {
         other_networks: HashSet<Prefix>,
     ) -> Vec<Fact> {
         self.other_networks = other_networks;
-        for table in 0..self.tables.len() {
-            self.read_table_entries(table);
+        self.read_entries();
+        if self.settle_native_tables(pools) {
+            self.read_entries();
         }
+        self.mark_native_entries();
         if !pools.has_forced_pool() {
             self.add_table_networks();
         }
-        self.drop_replaced_leases();
-        self.classify_ambiguous_native_tables(pools);
+
         self.add_ha_partner_addresses(pools);
 
         let leases = self.tables.iter().map(ClassifiedTable::lease_expiry_remark);
@@ -279,6 +280,19 @@ impl ImportTables {
         self.assign_addresses(pools);
         self.shared_labels = self.find_shared_labels();
         self.check_and_summarize_free_text(pools);
+    }
+
+    fn read_entries(&mut self) {
+        (
+            self.entries,
+            self.gateway_cells,
+            self.skipped_rows,
+            self.rowless_networks,
+        ) = Default::default();
+        for table in 0..self.tables.len() {
+            self.read_table_entries(table);
+        }
+        self.drop_replaced_leases();
     }
 
     fn read_table_entries(&mut self, table: usize) {

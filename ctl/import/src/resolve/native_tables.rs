@@ -4,19 +4,21 @@ use std::collections::HashSet;
 
 use api::host_labels::DNS_NAME_LABEL;
 
+use super::columns::TableColumns;
 use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
-use crate::mapping::native_headings::goes_with_api_fields;
+use crate::mapping::native_headings::{field_of_api_name, goes_with_api_fields};
 use crate::mapping::{ColumnMapping, TableFormat};
 use crate::text::sanitize_names::{default_pool_name, sanitize_name};
 
 impl ImportTables {
     /// A table with only the simplest of ipamd's headings lists networks if no pool has its blocks, except those that an earlier
-    /// import of it created. Otherwise its rows are claims.
-    pub(super) fn classify_ambiguous_native_tables(&mut self, pools: &ImportPoolIndex) {
+    /// import of it created. Otherwise its rows are claims. Returns whether the rows have to be read again.
+    pub(super) fn settle_native_tables(&mut self, pools: &ImportPoolIndex) -> bool {
+        let mut has_changed = false;
         let of_sheets = self
             .entries
             .iter()
@@ -26,13 +28,13 @@ impl ImportTables {
         declared.extend(self.other_networks.iter().map(|it| (0, *it)));
         for at in 0..self.tables.len() {
             let table = &self.tables[at];
-            let Some(native) = &table.native else {
+            if table.native.is_none() {
                 continue;
-            };
+            }
             let rows = table.row_number(0)..table.row_number(table.grid.len());
             let entries = self.entry_indexes_of_row(rows.start).start
                 ..self.entry_indexes_of_row(rows.end).start;
-            let own = self.entries[entries.clone()]
+            let own = self.entries[entries]
                 .iter()
                 .filter(|entry| !entry.is_secondary);
             let mut networks = own
@@ -54,12 +56,22 @@ impl ImportTables {
             if may_be && networks.clone().all(is_new) {
                 declared.extend(networks.map(|entry| (entry.space, entry.block())));
                 self.tables[at].native = None;
-                self.tables[at].settle_format();
-                continue;
             }
-            self.rowless_networks.retain(|_, row| !rows.contains(row));
-            // Its own reader gets the block of each row, and reports what is wrong with it.
-            let is_pool_table = native.is_pool_table;
+            has_changed |= self.tables[at].settle_format();
+        }
+        has_changed
+    }
+
+    /// The reader of ipamd's own format gets the block of each of its rows, and reports what is wrong with it.
+    pub(super) fn mark_native_entries(&mut self) {
+        for table in &self.tables {
+            let Some(native) = &table.native else {
+                continue;
+            };
+            let entries = self.entry_indexes_of_row(table.row_number(0)).start
+                ..self
+                    .entry_indexes_of_row(table.row_number(table.grid.len()))
+                    .start;
             for entry in &mut self.entries[entries] {
                 let is_read = native.fields[entry.column as usize].is_some();
                 entry.subnet = None;
@@ -69,7 +81,7 @@ impl ImportTables {
                         entry.disposition = EntryDisposition::Dropped;
                         AddressRole::Mentioned
                     }
-                    _ if is_read && !is_pool_table => AddressRole::Native,
+                    _ if is_read && !native.is_pool_table => AddressRole::Native,
                     AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
                     _ if is_read => AddressRole::Free,
                     // The coverage check decides whether another column's address may stay free.
@@ -79,14 +91,13 @@ impl ImportTables {
                     }
                 };
             }
-            self.tables[at].settle_format();
         }
     }
 }
 
 impl ClassifiedTable {
-    /// Leaves each column only the field that has an effect.
-    fn settle_format(&mut self) {
+    /// Leaves each column only the field that has an effect. Returns whether that may change the addresses of a row.
+    fn settle_format(&mut self) -> bool {
         if self.mapping.format == TableFormat::IpamdOrNetworks {
             self.mapping.format = if self.native.is_some() {
                 TableFormat::Ipamd
@@ -105,20 +116,40 @@ impl ClassifiedTable {
             } = &mut self.mapping.columns[nth];
             if self.native.is_none() {
                 *api_field = None;
+            } else if let Some(name) = api_field {
+                *field = field_of_api_name(name);
             } else if label == Some(DNS_NAME_LABEL) {
                 *field = Field {
                     meaning: ColumnMeaning::Label(DNS_NAME_LABEL.to_owned()),
                     usage: Usage::Own,
                 };
-            } else if api_field.is_none() && !goes_with_api_fields(field) {
+            } else if !goes_with_api_fields(field) {
                 let meaning = if field.meaning.is_free_text() {
                     ColumnMeaning::Ignored
                 } else {
                     ColumnMeaning::Unknown
                 };
-                self.columns.columns[at].meaning = meaning.clone();
                 (*field, *is_fallback) = (meaning.into(), false);
             }
         }
+        if self.native.is_none() {
+            return false;
+        }
+        let contents = self
+            .columns
+            .columns
+            .iter()
+            .map(|it| it.content.clone())
+            .collect();
+        let before = std::mem::replace(
+            &mut self.columns,
+            TableColumns::new(&self.grid, &self.mapping, contents),
+        )
+        .columns;
+        (0..before.len()).any(|at| {
+            !self.is_native_column(at)
+                || before[at].meaning != *self.columns.meaning(at)
+                || !before[at].networks.is_empty()
+        })
     }
 }

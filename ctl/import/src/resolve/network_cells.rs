@@ -8,6 +8,7 @@ use ipam_types::prefix::Prefix;
 use super::columns::TableColumn;
 use super::row_addresses::{AddressRole, RowAddressSpan, push_unique_span};
 use super::table::{ClassifiedTable, FaultKind, RowCells, RowFault};
+use crate::mapping::TableFormat;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::text::address::AddressItem;
 use crate::text::words::word_list_contains;
@@ -135,7 +136,10 @@ impl ClassifiedTable {
                 ));
             }
         }
-        parts.extend(found);
+        // Without a subject, the accounting stops at them.
+        if !parts.is_empty() {
+            parts.extend(found);
+        }
         Ok(())
     }
 
@@ -168,6 +172,7 @@ impl ClassifiedTable {
             column.has_known_heading && !word_list_contains("cidr ipv4 ipv6", &column.key);
         if column.is_literal
             || is_for_hosts
+            || self.mapping.format == TableFormat::Ipamd
             || !self.is_hand_written()
             || !matches!(
                 column.meaning,

@@ -13,7 +13,7 @@ use ipam_types::prefix::Prefix;
 use super::host_labels::{DNS_NAME_WORDS, mac_meaning};
 use super::networks::IMPLIED_PREFIX_LENGTH_MIN;
 use super::row_addresses::AddressRole;
-use super::table::ClassifiedTable;
+
 use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::args::Task;
 use crate::facts::findings::Findings;
@@ -317,12 +317,13 @@ impl ImportTables {
                 format!("{written:?} is not a MAC address, and is kept only as an annotation")
             });
         }
-        if let Some(written) =
-            ClassifiedTable::invalid_dns_name(&cells).filter(|_| entry.role == AddressRole::Host)
+        if let Some(written) = table
+            .invalid_dns_name(&cells)
+            .filter(|_| entry.role == AddressRole::Host)
         {
             notes.add(Deviation::InvalidDnsName, location(), || {
                 format!(
-                    "{written:?} is not a DNS name with a domain, and is kept only as an annotation"
+                    "{written:?} is not a valid host name with a domain, so the claim gets no DNS name"
                 )
             });
         }

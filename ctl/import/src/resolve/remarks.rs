@@ -1,10 +1,14 @@
-//! Reports the columns that were guessed, or are not imported.
+//! Reports the columns that were guessed, or are not imported, and the rows that may mean something else.
 
 use std::collections::HashSet;
 
-use super::ImportTables;
+use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
+use super::{AddressEntry, EntryDisposition, ImportTables};
+use crate::facts::findings::Findings;
 use crate::grid::TableSource;
+use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::InUse;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::read::native_format;
 
@@ -13,6 +17,138 @@ const LEASE_EXPIRY_NOTE: &str =
     "lease expiry times are not imported: each claim lasts until it is released";
 
 impl ImportTables {
+    /// One message for each table and kind of doubt.
+    pub(crate) fn row_remarks(&self, pools: &ImportPoolIndex) -> Vec<String> {
+        let mut found = Findings::new();
+        for entry in self.entries.iter().filter(|it| {
+            it.disposition == EntryDisposition::Import
+                && !self.table_of(it.row).mapping.file.is_empty()
+                || it.role == AddressRole::Gateway
+        }) {
+            let remark = if entry.role == AddressRole::Host {
+                self.host_remark(entry, pools)
+            } else {
+                self.block_remark(entry, pools)
+            };
+            if let Some((kind, text)) = remark {
+                found.add(
+                    (self.table_index(entry.row), kind),
+                    self.location(entry.row),
+                    || format!("{} {text}", entry.span),
+                );
+            }
+        }
+        found.into_messages()
+    }
+
+    fn host_remark(
+        &self,
+        entry: &AddressEntry,
+        pools: &ImportPoolIndex,
+    ) -> Option<(&'static str, String)> {
+        let ((table, row), host) = (self.locate_row(entry.row), entry.span.first);
+        let network = table
+            .mapping
+            .network
+            .filter(|it| it.block.first().is_ipv4() == host.is_ipv4());
+        if let Some(network) = network.filter(|it| !it.block.contains_address(host)) {
+            return Some((
+                "network",
+                format!("is outside {network}, the network of its table"),
+            ));
+        }
+        if entry.subnet.is_none()
+            && !pools.has_forced_pool()
+            && self.pool_of(entry, pools).is_none()
+        {
+            let mask = if host.is_ipv4() {
+                "mask = LENGTH"
+            } else {
+                "ipv6-mask = LENGTH"
+            };
+            return Some((
+                mask,
+                format!(
+                    "has no pool; to create one for each subnet, use {}",
+                    table.table_setting(mask)
+                ),
+            ));
+        }
+        // Its row counts as imported.
+        if let Some(reason) = self.reservation_reason(entry, pools) {
+            let hosts = self
+                .row_entries(entry.row)
+                .iter()
+                .filter(|it| it.role.is_host());
+            return (hosts.count() > 1)
+                .then(|| (reason.text(), format!("gets no claim: {}", reason.text())));
+        }
+        let may_be_unused = table.in_use != InUse::Holder
+            && table.is_hand_written()
+            && table.columns.has_column_meaning(&ColumnMeaning::Name)
+            && table.row_name(row).is_empty();
+        may_be_unused.then(|| {
+            (
+                "in-use",
+                format!(
+                    "is claimed although it has no name; to leave such addresses free, use {}",
+                    table.table_setting("in-use = \"holder\"")
+                ),
+            )
+        })
+    }
+
+    fn block_remark(
+        &self,
+        entry: &AddressEntry,
+        pools: &ImportPoolIndex,
+    ) -> Option<(&'static str, String)> {
+        let (table, column) = (self.table_of(entry.row), entry.column as usize);
+        match entry.role {
+            AddressRole::Gateway => {
+                let (own, (block, pool)) =
+                    (self.row_entries(entry.row)[0], self.pool_of(entry, pools)?);
+                (own.role == AddressRole::Network
+                    && own.block() != block
+                    && own.block().contains(block))
+                .then(|| {
+                    (
+                        "gateway",
+                        format!(
+                            "lies in pool {}, so it cannot be the gateway of {}",
+                            pool.name, own.span
+                        ),
+                    )
+                })
+            }
+            _ if entry.block().is_single() => None,
+            AddressRole::Native
+                if !pools.has_forced_pool() && !table.grid.has_heading_with("pool") =>
+            {
+                let remedy = table.mapping.place(0).map_or_else(
+                    || format!("use {}", table.column_setting(column, "network")),
+                    |at| format!("delete format below {at}"),
+                );
+                Some((
+                    "format",
+                    format!("is read as a claim; if it is a network, {remedy}"),
+                ))
+            }
+            AddressRole::Range | AddressRole::Reserved
+                if !entry.is_dhcp
+                    && !pools.overlaps_dhcp_range(self.space_of(entry), entry.span) =>
+            {
+                let cells = self.cells_of(entry.row);
+                let own = cells
+                    .non_empty()
+                    .filter(|(at, _)| !entry.is_secondary || *at == column)
+                    .map(|(_, it)| it);
+                own.chain([self.column_of(entry).heading.as_str()]).any(|it| it.to_lowercase().contains("dhcp")).then(|| ("dhcp", "is claimed, and is no DHCP range of its pool; for that, map it as dhcp-range, or dhcp-first and dhcp-last".to_owned()))
+            }
+            _ => None,
+        }
+    }
+
     /// Says which columns were guessed, and which are not read.
     pub(crate) fn column_remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();

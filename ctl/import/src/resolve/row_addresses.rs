@@ -39,11 +39,6 @@ impl AddressRole {
     pub(super) fn is_implied_reservation(self) -> bool {
         matches!(self, Self::Gateway | Self::Reserved | Self::Mentioned)
     }
-
-    /// Whether the addresses are claimed around the allocations that exist in them.
-    pub(super) fn skips_existing_allocations(self) -> bool {
-        matches!(self, Self::Range | Self::Reserved | Self::Mentioned)
-    }
 }
 
 /// Some addresses of a row.

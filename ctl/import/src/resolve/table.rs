@@ -3,7 +3,7 @@
 //! If two columns have the same meaning, the first non-empty one counts. The other one becomes a label with its heading as
 //! the key. Descriptions are joined.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::host_labels::DNS_NAME_LABEL;
 use ctl_core::failure::CliError;
@@ -68,6 +68,7 @@ pub(super) struct RowFault {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FaultKind {
     NoNetwork,
+    WideNetwork,
     NoLength,
     HostBits,
     Other,
@@ -192,7 +193,12 @@ impl<'a> RowCells<'a> {
             .filter(|it| it.contains_address(span.last));
         match (item, self.columns.meaning(column)) {
             (_, ColumnMeaning::Parent) => item,
-            (AddressItem::Host(host, None), ColumnMeaning::Address | ColumnMeaning::Network) => {
+            (AddressItem::Host(host, None), meaning)
+                if *meaning == ColumnMeaning::Network
+                    || self.columns.columns[column]
+                        .content
+                        .has_networks_without_length() =>
+            {
                 AddressItem::host_or_network(host, subnet)
             }
             (AddressItem::Host(host, None), _) => AddressItem::Host(host, subnet),
@@ -212,7 +218,8 @@ impl ClassifiedTable {
         contents: Vec<ColumnStatistics>,
         first_row: usize,
     ) -> Result<Self, CliError> {
-        let columns = TableColumns::new(&grid, &mapping, contents)?;
+        let columns = TableColumns::new(&grid, &mapping, contents);
+        columns.require_effects(&grid, &mapping)?;
         let mut fields = vec![None; grid.headings.len()];
         for column in &mapping.columns {
             fields[column.index - grid.first_column].clone_from(&column.api_field);
@@ -359,15 +366,27 @@ impl ClassifiedTable {
             .map_or("", |(_, cell)| cell)
     }
 
-    /// All networks that its cells name above a line.
+    /// The networks that its cells name above a line. Of nested ones in one cell, any could be the hosts'.
     pub(super) fn networks_above(&self, line: u64) -> Vec<Prefix> {
         let cells = (0..self.grid.index_of_line(line)).flat_map(|row| self.grid.cells(row));
-        let items = cells.flat_map(|cell| address::scan_for_addresses(cell).items);
-        let networks = items.filter_map(|item| match item {
-            AddressItem::Network(block) => Some(block),
-            AddressItem::Host(..) | AddressItem::Range(..) => None,
+        let networks = cells.map(|cell| {
+            let blocks = address::scan_for_addresses(cell)
+                .items
+                .into_iter()
+                .filter_map(|item| match item {
+                    AddressItem::Network(block) => Some(block),
+                    AddressItem::Host(..) | AddressItem::Range(..) => None,
+                });
+            blocks.collect::<BTreeSet<_>>()
         });
-        networks.collect()
+        networks
+            .filter(|all| {
+                !all.iter()
+                    .zip(all.iter().skip(1))
+                    .any(|(one, next)| one.overlaps(*next))
+            })
+            .flatten()
+            .collect()
     }
 
     /// The owner, description and labels of a row.

@@ -2,10 +2,10 @@
 
 use ipam_types::prefix::Prefix;
 
+use super::ImportTables;
 use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
-use super::{EntryDisposition, ImportTables};
-use crate::facts::findings::Findings;
+
 use crate::grid::{ImportTable, InputRow, TableSource};
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::cut::MappedTable;
@@ -190,73 +190,5 @@ impl ImportTables {
                     .or_insert(entry.row);
             }
         }
-    }
-
-    /// Names the hosts that are outside their table's network, or in no pool, and the blocks that may be meant as networks.
-    pub(crate) fn table_network_remarks(&self, pools: &ImportPoolIndex) -> Vec<String> {
-        let mut found = Findings::new();
-        for entry in self.entries.iter().filter(|it| {
-            it.role == AddressRole::Native && !it.block().is_single() && !pools.has_forced_pool()
-        }) {
-            let table = self.table_of(entry.row);
-            if table.columns.has_column_meaning(&ColumnMeaning::Address)
-                && !table.grid.has_heading_with("pool")
-            {
-                found.add(
-                    (table.first_row, "format"),
-                    self.location(entry.row),
-                    || {
-                        let remedy = table.mapping.place(0).map_or_else(
-                            || {
-                                format!(
-                                    "use {}",
-                                    table.column_setting(entry.column as usize, "network")
-                                )
-                            },
-                            |at| format!("delete format below {at}"),
-                        );
-                        format!(
-                            "{} is read as a claim; if it is a network, {remedy}",
-                            entry.span
-                        )
-                    },
-                );
-            }
-        }
-        for entry in self
-            .entries
-            .iter()
-            .filter(|it| it.role == AddressRole::Host && it.disposition == EntryDisposition::Import)
-        {
-            let (table, span) = (self.table_of(entry.row), entry.span);
-            let network = table
-                .mapping
-                .network
-                .filter(|it| it.block.first().is_ipv4() == span.first.is_ipv4());
-            if let Some(network) = network.filter(|it| !it.block.contains_address(span.first)) {
-                found.add(
-                    (table.first_row, "network"),
-                    self.location(entry.row),
-                    || format!("{span} is outside {network}, the network of its table"),
-                );
-            } else if entry.subnet.is_none()
-                && !table.mapping.file.is_empty()
-                && !pools.has_forced_pool()
-                && self.pool_of(entry, pools).is_none()
-            {
-                let mask = if span.first.is_ipv4() {
-                    "mask = LENGTH"
-                } else {
-                    "ipv6-mask = LENGTH"
-                };
-                found.add((table.first_row, mask), self.location(entry.row), || {
-                    format!(
-                        "{span} has no pool; to create one for each subnet, use {}",
-                        table.table_setting(mask)
-                    )
-                });
-            }
-        }
-        found.into_messages()
     }
 }

@@ -19,10 +19,10 @@ impl ImportRun<'_> {
     /// Returns whether the pool got the range. Otherwise its free addresses have to be claimed.
     pub(crate) async fn add_dhcp_range(
         &mut self,
-        source: SourceLine,
-        range: &Addresses,
+        (source, range): &(SourceLine, Addresses),
+        all: &[(SourceLine, Addresses)],
     ) -> Result<bool, CliError> {
-        let (location, span) = (RowRef::of_line(source), range.span);
+        let (location, span) = (RowRef::of_line(source.clone()), range.span);
         self.report.record_outcome(&location, RowOutcome::Unchanged);
         let pools = self.loader.load(&range.space).await?;
         let Some(Ok(name)) = pools
@@ -48,7 +48,7 @@ impl ImportRun<'_> {
             } else if !claims.is_empty() {
                 Some(format!(
                     "claims of an earlier import stand for it. To convert them, run {}",
-                    conversion_commands(&pool, &missing, &claims)
+                    conversion_commands(&pool, &range.space, all, &claims)
                 ))
             } else if missing.is_empty() {
                 return Ok(false);
@@ -75,9 +75,13 @@ impl ImportRun<'_> {
                 range_texts(&range.parts).join(", ")
             ),
         );
-        if self.report.outcome(location.origin.source.row) != Some(RowOutcome::Created) {
-            self.report.record_outcome(&location, RowOutcome::Changed);
+        if range.parts != [span] {
+            self.print_note(&format!(
+                "{}: other ranges and reservations are cut out of the DHCP range {span}",
+                location.at()
+            ));
         }
+        self.report.record_outcome(&location, RowOutcome::Created);
         Ok(true)
     }
 
@@ -129,12 +133,29 @@ impl ImportRun<'_> {
     }
 }
 
-fn conversion_commands(pool: &Pool, missing: &[AddressSpan], claims: &[String]) -> String {
+/// An edit replaces all ranges of a pool, so it names each that the files have for it.
+fn conversion_commands(
+    pool: &Pool,
+    space: &Name,
+    all: &[(SourceLine, Addresses)],
+    claims: &[String],
+) -> String {
+    let present = PoolDhcpRanges::of(pool).whole;
+    let own = all.iter().filter(|(_, it)| {
+        it.space == *space
+            && pool
+                .allocated_cidrs()
+                .any(|block| block.contains_address(it.span.first))
+    });
+    let missing: Vec<_> = own
+        .flat_map(|(_, it)| &it.parts)
+        .flat_map(|it| it.without(present.iter().copied()))
+        .collect();
     let release = format!("'ipamctl claim release {} --yes'", claims.join(" "));
     if missing.is_empty() {
         return release;
     }
-    let ranges = [pool.dhcp_ranges.clone(), range_texts(missing)]
+    let ranges = [pool.dhcp_ranges.clone(), range_texts(&missing)]
         .concat()
         .join(" --dhcp-range ");
     format!(

@@ -183,6 +183,25 @@ fn each_statement_has_its_effect() {
             "column.2.literal = true",
             "10.1.0.0/24, 10.1.0.5",
         ),
+        (
+            "10.1.0.0,a\n10.1.0.1,b",
+            "cidr name",
+            "mask = 24",
+            "10.1.0.0/24, b 10.1.0.1",
+        ),
+        (
+            "10.1.0.5,a",
+            "cidr name",
+            "[[table]]\nnetwork = '10.1.0.0/23'\npool.name = 'lan'",
+            "lan 10.1.0.0/23, a 10.1.0.5",
+        ),
+        (
+            "10.1.0.0/24,NAS 10.1.0.5 in 10.1.0.0/24",
+            "network reserved",
+            "column.2.literal = true",
+            "10.1.0.0/24, 10.1.0.5",
+        ),
+        ("10.1.0.0/24,10.2.0.5-9", "network dhcp-range", "", "stop"),
         ("10.1.0.8,4", "cidr count", "", "10.1.0.8/30"),
         ("10.1.0.0/30,1,2", "network first last", "", "10.1.0.0/30"),
         (
@@ -225,6 +244,12 @@ fn a_statement_without_effect_is_refused_with_its_line() {
             "0 times",
         ),
         ("cidr name", "column.9.field = 'mac'", 5, "has no column 9"),
+        (
+            "cidr name",
+            "network = '10.1.0.0/24'\npool.reserved = '10.2.0.1'",
+            6,
+            "no address or range of",
+        ),
         ("cidr name name", "", 5, "fallback = true"),
         ("cidr space", "space = 'a'", 1, "both"),
         ("dhcp-first name", "", 3, "no column has dhcp-last"),
@@ -246,6 +271,10 @@ fn a_guess_invents_no_network() {
         ("Subnet,Name\n10.1.0.0/24,lan\n\nIP,Name\n.2,a", "stop"),
         ("10.1.0.x\nIP,Name\n.2,a\nCameras\nIP,Name\n.3,b", "stop"),
         ("10.1.0.x\n10.2.0.x\nIP,Name\n.2,a", "stop"),
+        (
+            "LAN 10.1.0.0/23 with static 10.1.0.0/24\nIP,Name\n10.1.0.2,a",
+            "a 10.1.0.2",
+        ),
         ("Subnet,IP,Name\n10.1.0.0/26,.200,a", "stop"),
         (
             "10.1.0.x\nIP,Name\n.2,a\nIP,Name\n.3,b",
@@ -266,6 +295,32 @@ fn a_guess_invents_no_network() {
         ),
     ] {
         assert_eq!(import(sheet, None).0, expected, "{sheet}");
+    }
+}
+
+#[test]
+fn a_new_or_moved_table_never_gets_the_network_of_another() {
+    let (office, lab) = ("Office\nIP,Name\n.2,a\n\n", "Lab\nIP,Name\n.3,b\n\n");
+    let (_, guessed) = import(&[office, lab].concat(), None);
+    let mapping = [1, 2].iter().fold(guessed, |text, it| {
+        text.replacen(
+            "# network = \"CIDR\"",
+            &format!("network = '10.1.{it}.x'"),
+            1,
+        )
+    });
+    assert_eq!(
+        import(&[office, lab].concat(), Some(&mapping)).0,
+        "a 10.1.1.2, b 10.1.2.3"
+    );
+    for tables in [
+        [lab, office, ""],
+        [office, lab, "Voice\nIP,Name\n.4,c"],
+        [office, "Wo,Was\n.4,c\n", lab],
+        [office, lab.trim(), "\nAddress,Owner\n.4,c"],
+    ] {
+        let (error, _) = import(&tables.concat(), Some(&mapping));
+        assert!(error.starts_with("mapping, line "), "{tables:?}: {error}");
     }
 }
 

@@ -192,3 +192,11 @@ async fn a_flag_reaches_one_column_of_one_table() {
         assert_claims(&text, "--column Old=ignore", "3.5 a, 3.6 b").await;
     }
 }
+
+#[tokio::test]
+async fn the_paragraphs_of_markdown_are_the_title_and_the_first_column() {
+    let text = "| IP | Name |\n|--|--|\n| 10.2.3.5 | a |\n\nThe NAS has 10.2.3.9\n";
+    assert_says(text, 1, &["--column 'title=ignore'"]).await;
+    assert_claims(text, "--column title=ignore", "3.5 a").await;
+    assert_claims(text, "--column column1=reserved", "3.5 a, 3.9").await;
+}

@@ -55,9 +55,9 @@ impl Input {
         files: ImportInputs,
         loader: &mut Loader<'a>,
     ) -> Result<Self, CliError> {
-        if let Some(at) = &files.tables.first_unmapped {
+        if let Some((at, cell)) = &files.tables.first_unmapped {
             let text = format!(
-                "{} has an address that the mapping does not mention",
+                "{}: the mapping does not mention {cell:?}, which may have an address",
                 at.at()
             );
             // Its pool would be opened with that address free.
@@ -68,7 +68,7 @@ impl Input {
             }
             files
                 .progress
-                .note(&format!("warning: {text}; all such addresses are left out"));
+                .note(&format!("warning: {text}; all such cells are left out"));
         }
         let (tenant, mut servers) = (context.tenant()?, files.servers);
         let tables = ImportTables::new(

@@ -14,6 +14,8 @@ pub(crate) struct ColumnFlags<'a> {
     /// A position means the columns without a heading, if any table has one there.
     unnamed: HashSet<String>,
     used: HashSet<usize>,
+    /// The current sheet is Markdown, whose paragraphs 0.5.0 called `column 1`.
+    pub(super) has_paragraphs: bool,
 }
 
 impl<'a> ColumnFlags<'a> {
@@ -28,6 +30,7 @@ impl<'a> ColumnFlags<'a> {
             stated,
             unnamed: unnamed.collect(),
             used: HashSet::new(),
+            has_paragraphs: false,
         }
     }
 
@@ -39,8 +42,17 @@ impl<'a> ColumnFlags<'a> {
             if stated.is_empty() || grid.origin == TableSource::FreeText {
                 return None;
             }
-            let position = Some(grid.position(at))
-                .filter(|it| grid.origin == TableSource::Sheet && !self.unnamed.contains(it));
+            let position = Some(grid.position(at)).filter(|it| match grid.origin {
+                TableSource::Sheet => !self.unnamed.contains(it),
+                TableSource::Title => {
+                    self.has_paragraphs
+                        && matches!(
+                            column_flag_override(it, stated),
+                            Some("ignore" | "reserved")
+                        )
+                }
+                _ => false,
+            });
             let names: Vec<_> = position
                 .into_iter()
                 .chain([grid.flag_name(at), grid.heading(at)])

@@ -2,7 +2,7 @@
 //!
 //! The other guesses see those cells as addresses of a placeholder network. `resolve` completes them with the real one.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::headings::{column_flag_override, count_non_empty_cells, is_header_row};
 use crate::grid::{HEADING_SEARCH_ROWS, InputRow};
@@ -28,19 +28,32 @@ pub(super) struct LastOctetColumns<'a> {
 impl<'a> LastOctetColumns<'a> {
     pub(super) fn find(sheet: &'a Sheet, stated: &'a [(String, String)]) -> Self {
         let (rows, mut by_line) = (&sheet.rows, BTreeMap::new());
+        let partial = (0..rows.len()).flat_map(|row| {
+            (0..)
+                .zip(rows.cells(row))
+                .filter(|(_, it)| is_partial_address(it))
+                .map(move |(column, _)| (column, row))
+        });
+        let partial: BTreeSet<(usize, usize)> = partial.collect();
         let is_heading = |row: &InputRow| {
             sheet.underlined.contains(&row.line) || is_header_row(&row.cells, stated)
         };
-        for at in (0..rows.len())
-            .filter(|at| !has_address_cell(&rows.cells(*at)) && !sheet.is_paragraph(*at))
-        {
+        for at in (0..rows.len()).filter(|at| {
+            !partial.is_empty() && !has_address_cell(&rows.cells(*at)) && !sheet.is_paragraph(*at)
+        }) {
             let row = rows.row(at);
             // An export has none, whatever its numbers look like.
             if row.cells.iter().any(|it| is_partial_address(it)) || has_export_headings(&row.cells)
             {
                 continue;
             }
-            let is_candidate = row.cells.iter().any(|it| is_heading_of_hosts(it, stated));
+            let is_candidate = (0..).zip(&row.cells).any(|(column, it)| {
+                partial
+                    .range((column, at)..=(column, at + HEADING_SEARCH_ROWS))
+                    .next()
+                    .is_some()
+                    && is_heading_of_hosts(it, stated)
+            });
             if is_candidate || is_heading(&row) {
                 let below = (at + 1..rows.len())
                     .take(HEADING_SEARCH_ROWS)

@@ -9,8 +9,10 @@ use super::octets::LastOctetColumns;
 use super::side_by_side::separate_tables;
 use super::tables::{FoundTable, split_into_tables};
 use crate::grid::{HEADING_SEARCH_ROWS, InputRow, TableSource};
+use crate::mapping::network::is_partial_address;
 use crate::mapping::sheet::{RowsByText, Sheet};
 use crate::mapping::{ColumnMapping, OPEN_END, RowAnchor, TableFormat, TableMapping};
+use crate::text::address::has_address_cell;
 
 /// The tables of a sheet. If it has no column of addresses, there are none besides its text.
 pub(crate) fn find_tables(sheet: &Sheet, stated: &[(String, String)]) -> Vec<FoundTable> {
@@ -51,6 +53,7 @@ pub(crate) fn propose_for_sheet(
     flags: &mut ColumnFlags<'_>,
 ) -> Result<Vec<TableMapping>, CliError> {
     let mut mappings = Vec::new();
+    flags.has_paragraphs = sheet.is_markdown();
     for alike in tables.chunk_by(|one, other| one.grid.has_layout_of(&other.grid)) {
         let mut joined = alike[0].grid.with_headings(&alike[0].grid.headings);
         for FoundTable { grid, .. } in alike.iter().filter(|_| alike.len() > 1) {
@@ -79,21 +82,19 @@ pub(crate) fn propose_for_sheet(
                 .map(|it| place_table(sheet, it, shared.clone())),
         );
     }
-    let texts = mappings.iter().flat_map(|it| {
-        it.anchor
-            .iter()
-            .map(|it| &it.text)
-            .chain(&it.ends_before)
-            .chain(&it.caption)
-    });
-    let found = sheet.find_rows(texts);
-    for (mapping, table) in mappings.iter_mut().zip(tables) {
-        // Tables with equal headings may change places.
+    let texts = mappings
+        .iter()
+        .flat_map(|it| it.anchor.iter().map(|it| &it.text).chain(&it.ends_before));
+    let titles: Vec<_> = tables.iter().map(|it| titles_above(sheet, it)).collect();
+    let found = sheet.find_rows(texts.chain(titles.iter().flatten()));
+    for ((mapping, table), titles) in mappings.iter_mut().zip(tables).zip(titles) {
+        mapping.caption = titles.into_iter().find(|it| found.lines(it).len() == 1);
+        // Tables with equal headings, or side by side, may change places.
         if let (Some(anchor), Some(text), None) =
             (&mut mapping.anchor, &mapping.caption, table.title.line)
-            && let ([row], [_, _, ..]) = (found.lines(text), found.lines(&anchor.text))
+            && (found.lines(&anchor.text).len() > 1 || table.columns != (0..usize::MAX))
         {
-            (anchor.row, anchor.text) = (*row, text.clone());
+            (anchor.row, anchor.text) = (found.lines(text)[0], text.clone());
         }
         leave_room_for_rows(sheet, mapping, &found);
     }
@@ -153,14 +154,13 @@ fn place_table(sheet: &Sheet, table: &FoundTable, mut mapping: TableMapping) -> 
         .line
         .or(table.heading_line)
         .or(sheet.underlined.get(&first).copied());
-    // These have no addresses, and must not pass for a new table later.
-    let doubtful = (rows.index_of_line(first)..rows.index_of_line(last + 1))
-        .filter(|row| sheet.may_begin_table(*row, &mapping));
-    mapping.skipped_rows = doubtful
-        .map(|row| rows.line(row)..=rows.line(row))
+    let own = rows.index_of_line(first)..rows.index_of_line(last + 1);
+    mapping.subheadings = sheet
+        .subheadings(own, &mapping)
+        .into_iter()
+        .map(|row| sheet.row_text(row))
         .collect();
     TableMapping {
-        caption: caption_row(sheet, table).map(|row| sheet.row_text(row)),
         merges_tabs: sheet.merges_tabs,
         anchor: anchor.map(|row| RowAnchor {
             row,
@@ -176,13 +176,29 @@ fn place_table(sheet: &Sheet, table: &FoundTable, mut mapping: TableMapping) -> 
     }
 }
 
-fn caption_row(sheet: &Sheet, table: &FoundTable) -> Option<usize> {
-    let above = (0..sheet.rows.index_of_line(table.heading_line?))
+/// The texts that may name a table, the best first.
+fn titles_above(sheet: &Sheet, table: &FoundTable) -> Vec<String> {
+    let rows = &sheet.rows;
+    let above = (0..rows.index_of_line(table.heading_line.unwrap_or_default()))
         .rev()
         .take(HEADING_SEARCH_ROWS);
-    let mut titles =
-        above.take_while(|row| count_non_empty_cells(&sheet.rows.row(*row).cells) == 1);
-    titles.find(|row| !sheet.is_markdown() || sheet.rows.cells(*row)[0].starts_with('#'))
+    let is_title = |row: &usize| {
+        let InputRow { line, cells } = rows.row(*row);
+        // Any other row may be of the table above, and get new rows below it.
+        let begins_block =
+            rows.line(row + 1) == line + 1 && (*row == 0 || rows.line(row - 1) + 1 < line);
+        sheet.is_paragraph(*row)
+            || (!sheet.is_markdown()
+                && !has_address_cell(&cells)
+                && !cells.iter().any(|it| is_partial_address(it))
+                && (begins_block || count_non_empty_cells(&cells) == 1))
+    };
+    let mut titles: Vec<_> = above
+        .take_while(is_title)
+        .map(|row| sheet.row_text(row))
+        .collect();
+    titles.sort_by_key(|it| !it.starts_with('#'));
+    titles
 }
 
 /// Gives the rows an open end, if the row below them can be told from them.

@@ -10,9 +10,14 @@ use super::locate::{TablePlace, locate_tables};
 use super::network::is_partial_address;
 use super::sheet::Sheet;
 use super::{TableFormat, TableMapping};
+use crate::facts::findings::Findings;
 use crate::facts::origin::SourceLine;
 use crate::grid::{ImportTable, TableSource};
+use crate::scanner::ScannedAddresses;
 use crate::text::address::{expand_octet_shorthand, scan_for_addresses};
+
+/// The number of skipped rows of a table whose text is reported.
+const SKIPPED_ROWS_NAMED_MAX: usize = 20;
 
 /// The heading of all cells outside the tables, for `--column`.
 pub(crate) const TITLE_CELLS_HEADING: &str = "title";
@@ -32,8 +37,10 @@ pub(crate) struct MappedTables {
     pub(crate) tables: Vec<MappedTable>,
     /// The cells that a reader or the mapping leaves out.
     pub(crate) left_out: Vec<ImportTable>,
-    /// The first row with an address that the mapping neither reads nor skips. It may have been added since.
-    pub(crate) first_unmapped: Option<SourceLine>,
+    /// The first cell with an address that the mapping neither reads nor skips. It may have been added since.
+    pub(crate) first_unmapped: Option<(SourceLine, String)>,
+    /// The addresses of the tables with replacements, which have to be accounted for too.
+    pub(crate) rewritten: Vec<ScannedAddresses>,
     pub(crate) notes: Vec<String>,
     /// The errors that wait until the mapping is written.
     pub(crate) stops: Vec<String>,
@@ -86,6 +93,16 @@ impl MappedTables {
                 .as_ref()
                 .map(|it| rows.index_of_line(it.row.saturating_add_signed(place.shift)));
             let mut skipped = table.remove_skipped_rows(rows, &mut own)?;
+            // Other rows may have taken their numbers.
+            let mut named = Findings::new();
+            for &row in skipped.iter().filter(|_| !table.mapping.is_skipped) {
+                named.add(
+                    row.min(*skipped.get(SKIPPED_ROWS_NAMED_MAX).unwrap_or(&row)),
+                    rows.location(row),
+                    || format!("skip-rows leaves out {:?}", sheet.row_text(row)),
+                );
+            }
+            self.notes.extend(named.into_messages());
             table.require_no_new_table(sheet, &own)?;
             skipped.extend(own.extract_if(.., |row| headings.as_ref() == Some(&rows.cells(*row))));
             known.extend(skipped.into_iter().chain(title).chain(place.heading));
@@ -187,6 +204,14 @@ impl MappedTables {
                 grid.push(source.line(row), &cells);
             }
         }
+        if !replaced.is_empty() {
+            let rows: Vec<_> = (0..grid.len()).map(|row| grid.row(row)).collect();
+            let cells = rows
+                .iter()
+                .flat_map(|row| row.cells.iter().map(|it| (row.line, it)));
+            self.rewritten
+                .push(ScannedAddresses::scan_cells(&grid.file, cells));
+        }
         for column in &mapping.columns {
             let unused = column
                 .replacements
@@ -246,10 +271,11 @@ impl MappedTables {
             if is_stated
                 && self.first_unmapped.is_none()
                 && !known.contains(&row)
-                && (may_mention_addresses(&cells)
-                    || (has_octets && cells.iter().any(|it| is_partial_address(it))))
+                && let Some(cell) = cells.iter().find(|it| {
+                    may_mention_addresses(&[it]) || (has_octets && is_partial_address(it))
+                })
             {
-                self.first_unmapped = Some(source.location(row));
+                self.first_unmapped = Some((source.location(row), (*cell).to_owned()));
             }
             cells.extend(replaced);
             if cells.iter().any(|it| !it.is_empty()) {
@@ -290,7 +316,7 @@ impl MappedTable {
                     &source.file,
                     0,
                     &format!(
-                        "skip-rows has {}, which is not a row of this table",
+                        "skip-rows has {}, which is not a row of this table: it is empty, or beyond the table's end",
                         rows.start()
                     ),
                 ));
@@ -302,17 +328,21 @@ impl MappedTable {
 
     fn require_no_new_table(&self, sheet: &Sheet, own: &[usize]) -> Result<(), CliError> {
         let mapping = &self.mapping;
-        let mut checked = own
+        if mapping.at.is_none() || !mapping.has_open_end() {
+            return Ok(());
+        }
+        let known: HashSet<_> = mapping
+            .subheadings
             .iter()
-            .filter(|_| mapping.at.is_some() && mapping.has_open_end());
-        let Some(at) = checked
-            .find(|row| sheet.may_begin_table(**row, mapping))
-            .map(|row| sheet.rows.location(*row))
+            .map(|it| it.to_lowercase())
+            .collect();
+        let mut found = sheet.subheadings(own.iter().copied(), mapping).into_iter();
+        let Some(row) = found.find(|row| !known.contains(&sheet.row_text(*row).to_lowercase()))
         else {
             return Ok(());
         };
-        let skip = mapping.skip_rows_with([at.line.saturating_sub_signed(self.shift)].into_iter());
-        Err(mapping.error(&at.file, 0, &format!("{} may have the headings of a further table. Give that a [[table]] of its own, or use {skip} if this one goes on", at.at())))
+        let (at, text) = (sheet.rows.location(row), sheet.row_text(row));
+        Err(mapping.error(&at.file, 0, &format!("a further table may begin in {}. Give that a [[table]] of its own or, if this one goes on, add {text:?} to its list subheadings = [...]", at.at())))
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) mod sheet;
 pub(crate) mod vocabulary;
 pub(crate) mod write;
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use ctl_core::failure::CliError;
@@ -50,6 +51,8 @@ pub(crate) struct TableMapping {
     /// `None` for all below the headings.
     pub(crate) rows: Option<RowRange>,
     pub(crate) ends_before: Option<String>,
+    /// The texts of rows that begin no further table.
+    pub(crate) subheadings: BTreeSet<String>,
     pub(crate) skipped_rows: Vec<RowRange>,
     pub(crate) network: Option<TableNetwork>,
     /// The cells that a row of `network` would have.
@@ -134,25 +137,6 @@ impl TableMapping {
     pub(crate) fn place(&self, line: u64) -> Option<String> {
         let at = self.at.as_ref()?;
         Some(SourceLine::new(&at.file, at.line.max(line)).at())
-    }
-
-    /// The key `skip-rows`, with further rows.
-    pub(crate) fn skip_rows_with(&self, further: impl Iterator<Item = u64>) -> String {
-        let earlier = self
-            .skipped_rows
-            .iter()
-            .map(|it| match (it.start(), it.end()) {
-                (first, last) if first == last => first.to_string(),
-                (first, &OPEN_END) => format!("\"{first}-\""),
-                (first, last) => format!("\"{first}-{last}\""),
-            });
-        format!(
-            "skip-rows = [{}]",
-            earlier
-                .chain(further.map(|it| it.to_string()))
-                .collect::<Vec<_>>()
-                .join(", ")
-        )
     }
 
     pub(crate) fn has_open_end(&self) -> bool {

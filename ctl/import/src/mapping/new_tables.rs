@@ -1,6 +1,5 @@
 //! Notices a table that was added below a mapped one, whose fields and network would misread it.
 
-use super::cut::may_mention_addresses;
 use super::field::ColumnMeaning;
 use super::network::is_partial_address;
 use super::sheet::Sheet;
@@ -10,53 +9,62 @@ use crate::text::address::is_malformed_address;
 use crate::text::status_words::is_empty_or_placeholder;
 
 impl Sheet {
-    /// Whether a row of a table could be the headings of another one.
-    pub(crate) fn may_begin_table(&self, row: usize, table: &TableMapping) -> bool {
+    /// Those of a table's rows that could be the title or the headings of another one: words, with addresses below them.
+    pub(crate) fn subheadings(
+        &self,
+        own: impl DoubleEndedIterator<Item = usize>,
+        table: &TableMapping,
+    ) -> Vec<usize> {
+        if self.is_markdown()
+            || !matches!(
+                table.format,
+                TableFormat::Table | TableFormat::IpamdOrNetworks
+            )
+        {
+            return Vec::new();
+        }
         let rows = &self.rows;
         let cells_of = |row: usize| {
             let cells = rows.cells(row);
-            table
+            let own = table
                 .columns
                 .iter()
-                .filter_map(|it| Some((it, *cells.get(it.index)?)))
-                .filter(|(_, it)| !it.is_empty())
+                .filter_map(|it| Some((it, *cells.get(it.index)?)));
+            own.filter(|(_, it)| !is_empty_or_placeholder(it))
                 .collect::<Vec<_>>()
         };
-        let has_only_words = |cells: &[(&ColumnMapping, &str)]| {
+        let is_data = |cells: &[(&ColumnMapping, &str)]| {
             cells
                 .iter()
-                .all(|(_, it)| !is_partial_address(it) && !may_mention_addresses(&[it]))
+                .any(|(_, it)| is_partial_address(it) || is_malformed_address(it))
         };
-        let cells = cells_of(row);
-        if self.is_markdown()
-            || matches!(
-                table.format,
-                TableFormat::Text | TableFormat::Infoblox | TableFormat::Ipamd
-            )
-            || row == 0
-            || cells.len() < 2
-            || !has_only_words(&cells)
-        {
-            return false;
+        let (mut found, mut is_above_data) = (Vec::new(), false);
+        for (row, cells) in own.rev().map(|row| (row, cells_of(row))) {
+            if is_data(&cells) {
+                is_above_data = true;
+            } else if is_above_data && row > 0 {
+                let above = cells_of(row - 1);
+                let is_set_apart = rows.line(row - 1) + 1 < rows.line(row)
+                    || (above.len() < 2 && !is_data(&above));
+                let mut of_addresses = cells.iter().filter(|(it, _)| {
+                    matches!(
+                        it.field.meaning,
+                        ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First
+                    )
+                });
+                let may_begin = match cells.len() {
+                    // A guess cannot know which tables will get a network.
+                    1 => is_set_apart && (table.network.is_some() || table.at.is_none()),
+                    _ => of_addresses.any(|(column, cell)| {
+                        is_set_apart
+                            || (column.heading.as_deref() != Some(cell)
+                                && known_heading_meaning(cell).is_some())
+                    }),
+                };
+                found.extend(may_begin.then_some(row));
+            }
         }
-        let is_set_apart = rows.line(row - 1) + 1 < rows.line(row)
-            || cells_of(row - 1).len() < 2 && has_only_words(&cells_of(row - 1));
-        let is_for_addresses = |it: &ColumnMeaning| {
-            matches!(
-                it,
-                ColumnMeaning::Address | ColumnMeaning::Network | ColumnMeaning::First
-            )
-        };
-        cells.iter().any(|(column, cell)| {
-            let is_new_heading = column.heading.as_deref() != Some(cell)
-                && cells
-                    .iter()
-                    .all(|(_, it)| known_heading_meaning(it).is_some());
-            is_new_heading
-                || (is_set_apart
-                    && is_for_addresses(&column.field.meaning)
-                    && !is_empty_or_placeholder(cell)
-                    && !is_malformed_address(cell))
-        })
+        found.reverse();
+        found
     }
 }

@@ -1,7 +1,7 @@
 //! Reads a mapping file, and refuses statements that could have no effect.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ctl_core::failure::CliError;
@@ -39,6 +39,7 @@ struct WrittenTable {
     heading_row: Option<u64>,
     rows: Option<Spanned<Value>>,
     ends_before: Option<String>,
+    subheadings: BTreeSet<String>,
     skip_rows: Vec<Spanned<Value>>,
     network: Option<Spanned<Value>>,
     pool: BTreeMap<Spanned<String>, String>,
@@ -99,6 +100,7 @@ impl MappingSource {
             heading_row: written.heading_row,
             rows: self.value(written.rows, parse_rows)?,
             ends_before: written.ends_before,
+            subheadings: written.subheadings,
             network: self.value(written.network, str::parse)?,
             ipv4_mask: self.value(written.mask, |it| parse_mask(it, 32))?,
             ipv6_mask: self.value(written.ipv6_mask, |it| parse_mask(it, 128))?,
@@ -229,7 +231,7 @@ fn contradiction(table: &TableMapping) -> Option<&'static str> {
             && !table.is_skipped
             && (table.pool.is_empty() || !table.is_of_list())
         {
-            "the table has no columns"
+            "the table has no columns; to state only a network, give it a pool and no rows"
         } else if first_row.is_some() && first_row <= table.heading_row {
             "rows must begin below heading-row"
         } else if !table.pool.is_empty() && !table.network.is_some_and(|it| it.has_length) {

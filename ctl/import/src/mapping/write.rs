@@ -1,4 +1,4 @@
-//! Writes a guessed mapping, with comments. A guess has no masks, spaces or replacements.
+//! Writes a guessed mapping, with comments. A guess has no masks, spaces, skipped rows or replacements.
 
 use serde::Serialize;
 use serde_json::json;
@@ -92,7 +92,12 @@ fn place_lines(table: &TableMapping) -> Vec<Option<String>> {
             .ends_before
             .as_ref()
             .map(|it| format!("ends-before = {}", quoted(it))),
-        (!table.skipped_rows.is_empty()).then(|| table.skip_rows_with(std::iter::empty())),
+        (!table.subheadings.is_empty()).then(|| {
+            format!(
+                "subheadings = {}  # they begin no further table",
+                quoted(&table.subheadings)
+            )
+        }),
         Some(format!(
             "{}skip = true",
             if table.is_skipped { "" } else { "# " }

@@ -138,8 +138,10 @@ impl ImportInputs {
             }
         }
         let streams = StreamedFileQueue(streams);
+        let mut tables = map_tables(cells, &options).inspect_err(|_| progress.end())?;
+        scanned.append(&mut tables.rewritten);
         Ok(Self {
-            tables: map_tables(cells, &options).inspect_err(|_| progress.end())?,
+            tables,
             scanned,
             servers,
             leading_rows,

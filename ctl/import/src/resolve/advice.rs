@@ -2,8 +2,8 @@
 
 use super::ImportTables;
 use super::table::{ClassifiedTable, FaultKind, RowFault};
-use crate::mapping::ColumnMapping;
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
+use crate::mapping::{ColumnMapping, OPEN_END};
 
 /// The number of rows that the advice to skip them lists.
 const SKIPPED_ROWS_SHOWN_MAX: usize = 30;
@@ -56,7 +56,22 @@ impl ClassifiedTable {
             .iter()
             .take(SKIPPED_ROWS_SHOWN_MAX)
             .map(|it| it.saturating_sub_signed(self.shift));
-        let setting = self.mapping.skip_rows_with(rows);
+        let earlier = self
+            .mapping
+            .skipped_rows
+            .iter()
+            .map(|it| match (it.start(), it.end()) {
+                (first, last) if first == last => first.to_string(),
+                (first, &OPEN_END) => format!("\"{first}-\""),
+                (first, last) => format!("\"{first}-{last}\""),
+            });
+        let setting = format!(
+            "skip-rows = [{}]",
+            earlier
+                .chain(rows.map(|it| it.to_string()))
+                .collect::<Vec<_>>()
+                .join(", ")
+        );
         format!(", or use {}", self.table_setting(&setting))
     }
 
@@ -113,21 +128,24 @@ impl ClassifiedTable {
                 self.column_setting(at, "network-gateway"),
                 self.column_setting(at, "cidr")
             ),
-            // Ignoring the rows' own addresses would drop them all.
-            FaultKind::Other if fault.column.is_some() && !is_own => format!(
-                "Correct or delete the row, or use {}{skip}",
-                self.column_setting(at, "ignore")
-            ),
-            FaultKind::Other
-                if let Some(at) = fault
+            FaultKind::Other => {
+                let line = fault
                     .column
-                    .and_then(|it| self.mapping.place(self.mapped_column(it)?.line)) =>
-            {
+                    .and_then(|it| self.mapping.place(self.mapped_column(it)?.line));
+                let replace = line.map(|at| {
+                    format!(", or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at})")
+                });
+                // Ignoring the rows' own addresses would drop them all.
+                let ignore = fault
+                    .column
+                    .filter(|_| !is_own)
+                    .map(|at| format!(", or use {}", self.column_setting(at, "ignore")));
                 format!(
-                    "Correct the row, or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at}){skip}"
+                    "Correct or delete the row{}{}{skip}",
+                    replace.unwrap_or_default(),
+                    ignore.unwrap_or_default()
                 )
             }
-            FaultKind::Other => format!("Correct or delete the row{skip}"),
         }
     }
 }

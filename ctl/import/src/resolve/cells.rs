@@ -434,6 +434,15 @@ impl ClassifiedTable {
             for item in items {
                 let part = item_to_row_span(item, column, &self.columns.columns[column]);
                 let (role, span) = (AddressRole::Reserved, item.span());
+                // A route, as in `10.0.0.0/24 -> 192.0.2.1`.
+                if let AddressItem::Range(_, Some(subnet)) = item
+                    && !subnet.contains_address(span.last)
+                {
+                    return Err(RowFault::new(
+                        column,
+                        format!("the range {span} would reach beyond {subnet}"),
+                    ));
+                }
                 if let Some(block) = around.filter(|it| {
                     it.first().is_ipv4() == span.first.is_ipv4()
                         && !it.contains(span.smallest_enclosing_block())

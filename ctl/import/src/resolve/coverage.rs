@@ -291,6 +291,11 @@ fn new_left_free_finding(
             "Write it in full, or give it a row of its own{}",
             table.skipping_advice(&[table.grid.line(row)])
         )
+    } else if is_fatal && table.grid.origin == TableSource::Title {
+        format!(
+            "It is outside the tables. State gateways and ranges in a mapping, with network and pool. For single hosts, use {reserved}; to leave the rest free, {}",
+            table.setting_without_addresses(column)
+        )
     } else if is_fatal {
         let is_of_hosts = is_alone && table.is_hand_written() && !meaning.is_free_text();
         let hosts = is_of_hosts.then(|| {

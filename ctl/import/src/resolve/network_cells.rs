@@ -170,7 +170,9 @@ impl ClassifiedTable {
         let (column, mut networks, mut hosts) = (&self.columns.columns[at], HashSet::new(), 0);
         let is_for_hosts =
             column.has_known_heading && !word_list_contains("cidr ipv4 ipv6", &column.key);
+        let may_have_both = column.content.networks > 0 && column.content.masked_hosts > 0;
         if column.is_literal
+            || !(may_have_both || self.columns.has_column_meaning(&ColumnMeaning::Mask))
             || is_for_hosts
             || self.mapping.format == TableFormat::Ipamd
             || !self.is_hand_written()

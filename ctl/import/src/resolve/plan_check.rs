@@ -247,6 +247,23 @@ impl ImportTables {
                 return Some((Deviation::Name, describe("name", planned, own, at)));
             }
         }
+        // Beyond an empty column, a MAC address with an address of its own may be of another list.
+        if let Some((at, mac)) = table.cells(row).with_meaning(&mac_meaning()).next()
+            && (at.min(column)..at.max(column)).any(|it| table.mapped_column(it).is_none())
+            && !table.columns.columns[at].is_literal
+            && self.entry_macs(entry).is_some()
+            && !table.columns.is_companion(at)
+            && let Some(other) = others
+                .clone()
+                .find(|it| at.abs_diff(it.column as usize) == 1)
+        {
+            let text = format!(
+                "{span} would get the MAC address {mac}, which stands beside {}. Map two tables, or use {} if the row has one host",
+                other.span,
+                table.column_setting(at, "mac")
+            );
+            return Some((Deviation::Mac, text));
+        }
         // The second host of a row has its second MAC address.
         let before = others.filter(|it| it.column < entry.column);
         let rank = Some(before.count())

@@ -202,6 +202,18 @@ fn each_statement_has_its_effect() {
             "10.1.0.0/24, 10.1.0.5",
         ),
         ("10.1.0.0/24,10.2.0.5-9", "network dhcp-range", "", "stop"),
+        (
+            "10.2.*,10.1.0.5",
+            "network cidr",
+            "column.1.replace = { '*' = '0.0/16' }",
+            "stop",
+        ),
+        (
+            "10.1.0.0/24,route 10.1.0.0/24 -> 10.9.0.1",
+            "network reserved",
+            "column.2.literal = true",
+            "stop",
+        ),
         ("10.1.0.8,4", "cidr count", "", "10.1.0.8/30"),
         ("10.1.0.0/30,1,2", "network first last", "", "10.1.0.0/30"),
         (
@@ -275,6 +287,10 @@ fn a_guess_invents_no_network() {
             "LAN 10.1.0.0/23 with static 10.1.0.0/24\nIP,Name\n10.1.0.2,a",
             "a 10.1.0.2",
         ),
+        (
+            "IP,Name,,MAC,\n10.1.0.5/24,a,,02:00:00:00:00:06,10.1.0.6",
+            "stop",
+        ),
         ("Subnet,IP,Name\n10.1.0.0/26,.200,a", "stop"),
         (
             "10.1.0.x\nIP,Name\n.2,a\nIP,Name\n.3,b",
@@ -315,6 +331,7 @@ fn a_new_or_moved_table_never_gets_the_network_of_another() {
     );
     for tables in [
         [lab, office, ""],
+        [office, lab, "Voice\n.4,c"],
         [office, lab, "Voice\nIP,Name\n.4,c"],
         [office, "Wo,Was\n.4,c\n", lab],
         [office, lab.trim(), "\nAddress,Owner\n.4,c"],
@@ -322,6 +339,16 @@ fn a_new_or_moved_table_never_gets_the_network_of_another() {
         let (error, _) = import(&tables.concat(), Some(&mapping));
         assert!(error.starts_with("mapping, line "), "{tables:?}: {error}");
     }
+}
+
+#[test]
+fn rows_without_addresses_hide_no_appended_host() {
+    let sheet = "10.1.0.x\nIP,Name\n.2,a\n\nPrinters\n.3,b\n\nTotal,two";
+    let longer = sheet.replace("a\n", "a\n.4,c\n.5,d\n") + "\n\nChecked,in May";
+    assert_eq!(
+        import(&longer, Some(&import(sheet, None).1)).0,
+        "a 10.1.0.2, c 10.1.0.4, d 10.1.0.5, b 10.1.0.3"
+    );
 }
 
 /// Tables of last octets, each under the title of its network, with these numbers of hosts.

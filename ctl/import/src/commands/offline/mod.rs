@@ -66,6 +66,7 @@ impl OfflinePlan {
         })?;
         file.servers.resolve_all_names().map_err(CliError::File)?;
         let mapped = map_tables(vec![(path.to_owned(), file.cells)], &reading)?;
+        file.scanned.extend(mapped.rewritten);
         let mut tables = ImportTables::new(mapped.tables, mapped.left_out, space, Task::Import)?;
         let pools = resolve_tables(
             &mut tables,

@@ -7,6 +7,7 @@ use std::io;
 use crate::grid::check_row_limit;
 use crate::mapping::sheet::Sheet;
 use crate::scanner::{numbered_lines, scan_address_tokens};
+use crate::text::address::has_address_cell;
 
 /// Whether a row with pipes has a rule below it.
 pub(crate) fn has_markdown_table(text: &str) -> bool {
@@ -74,6 +75,12 @@ fn split_cells(line: &str) -> Vec<String> {
     let line = line.replace("\\|", "\0");
     line.split('|')
         .map(|cell| without_markup(cell.trim()).replace('\0', "|"))
+        // Each end of a range may be code of its own.
+        .map(|cell| {
+            Some(cell.replace('`', ""))
+                .filter(|it| *it != cell && has_address_cell(&[it]))
+                .unwrap_or(cell)
+        })
         .collect()
 }
 

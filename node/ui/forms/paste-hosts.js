@@ -78,7 +78,8 @@ export function readHosts(rows, columns, pool, takesNextFree) {
     if (dhcpRanges.some((range) => range.first.first === first.first && range.last.first === last.first))
       return [leftOut(host, "unchanged", `It is a DHCP range of ${place.pool.name}.`)];
     const [title = ""] = [...textsOf(host.cells, "name"), ...textsOf(host.cells, "description")];
-    if (/^(?=.* ).*(dhcp|dynamic)/i.test(title)) return [leftOut(host, "unclear", `It may be a DHCP range of ${place.pool.name}.`)];
+    if (/^(?=.* ).*(dhcp|dynamic)/i.test(title))
+      return [leftOut(host, "unclear", `It may be a DHCP range of ${place.pool.name}.`)];
     if (ip.size(place.block) - (last.first - first.first) <= 4n)
       return [leftOut(host, "unclear", `The range would fill ${place.pool.name}.`)];
     const blocks = blocksOf(span, [...place.reserved.keys(), ...singles.filter(overlaps).map((single) => single.first.first)]);

@@ -175,5 +175,11 @@ async fn both_read_a_sheet_as_its_mapping_says() -> Result<()> {
             .stdout
             .contains("10.3.0.9")
     );
+    terminal.write("titled.csv", "10.3.0.x\nVLAN,30\nIP,Name\n.9,till\n")?;
+    terminal.run("t", "import titled.csv --write-mapping guess.toml")?;
+    assert_eq!(
+        recover_twice(&terminal, "titled.csv --mapping guess.toml")?,
+        0
+    );
     Ok(())
 }

@@ -182,16 +182,22 @@ fn titles_above(sheet: &Sheet, table: &FoundTable) -> Vec<String> {
     let above = (0..rows.index_of_line(table.heading_line.unwrap_or_default()))
         .rev()
         .take(HEADING_SEARCH_ROWS);
+    let is_set_apart = |row: usize| row == 0 || rows.line(row - 1) + 1 < rows.line(row);
+    // The first of the two rows or fewer between an empty row and the headings. Any other may be of the table above.
+    let block = above
+        .clone()
+        .take(2)
+        .take_while(|row| !is_set_apart(row + 1))
+        .find(|row| is_set_apart(*row));
     let is_title = |row: &usize| {
-        let InputRow { line, cells } = rows.row(*row);
-        // Any other row may be of the table above, and get new rows below it.
-        let begins_block =
-            rows.line(row + 1) == line + 1 && (*row == 0 || rows.line(row - 1) + 1 < line);
+        let cells = rows.row(*row).cells;
+        let is_alone =
+            count_non_empty_cells(&cells) == 1 && !cells.iter().any(|it| is_partial_address(it));
         sheet.is_paragraph(*row)
             || (!sheet.is_markdown()
                 && !has_address_cell(&cells)
-                && !cells.iter().any(|it| is_partial_address(it))
-                && (begins_block || count_non_empty_cells(&cells) == 1))
+                && !is_partial_address(&cells[0])
+                && (is_alone || block.is_some_and(|it| it <= *row)))
     };
     let mut titles: Vec<_> = above
         .take_while(is_title)

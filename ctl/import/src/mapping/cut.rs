@@ -35,6 +35,8 @@ pub(crate) struct MappedTable {
 #[derive(Debug, Default)]
 pub(crate) struct MappedTables {
     pub(crate) tables: Vec<MappedTable>,
+    /// The user has mapped the file that is being added.
+    pub(crate) is_stated: bool,
     /// The cells that a reader or the mapping leaves out.
     pub(crate) left_out: Vec<ImportTable>,
     /// The first cell with an address that the mapping neither reads nor skips. It may have been added since.
@@ -54,20 +56,7 @@ impl MappedTables {
     ) -> Result<(), CliError> {
         let (rows, first) = (&sheet.rows, self.tables.len());
         let places = locate_tables(sheet, &mappings)?;
-        let stated = mappings
-            .iter()
-            .filter(|it| it.at.is_some() && !it.is_skipped);
-        if let Some((table, column)) = stated
-            .filter_map(|it| Some((it, it.columns.last()?)))
-            .max_by_key(|(_, it)| it.index)
-            && (0..rows.len()).all(|row| rows.cells(row).len() <= column.index)
-        {
-            return Err(table.error(
-                &rows.file,
-                column.line,
-                &format!("{} has no column {}", rows.file, column.index + 1),
-            ));
-        }
+
         // Each row with the tables that have it.
         let mut owners: Vec<(usize, usize)> = Vec::new();
         // The columns that a table has of each row. Only the rest is text.
@@ -121,7 +110,7 @@ impl MappedTables {
             tables.insert(number, table);
         }
         self.tables.extend(tables.into_values());
-        self.collect_left_out(rows, owners, &known, first);
+        self.collect_left_out(rows, owners, &known);
         Ok(())
     }
 
@@ -139,7 +128,7 @@ impl MappedTables {
             });
             return Ok(());
         }
-        let (mut owners, mut known, first) = (Vec::new(), HashSet::new(), self.tables.len());
+        let (mut owners, mut known) = (Vec::new(), HashSet::new());
         for mut mapping in mappings {
             for mut column in take(&mut mapping.columns) {
                 let heading = column.heading.clone().unwrap_or_default();
@@ -165,7 +154,7 @@ impl MappedTables {
             owners.extend(own.into_iter().map(|row| (row, self.tables.len())));
             self.tables.push(table);
         }
-        self.collect_left_out(&list, owners, &known, first);
+        self.collect_left_out(&list, owners, &known);
         Ok(())
     }
 
@@ -223,18 +212,15 @@ impl MappedTables {
         }
     }
 
-    /// `owners` has each row with its tables, which are those from `first` on. The mapping has named the `known` rows.
+    /// `owners` has each row with its tables. The mapping has named the `known` rows.
     fn collect_left_out(
         &mut self,
         source: &ImportTable,
         mut owners: Vec<(usize, usize)>,
         known: &HashSet<usize>,
-        first: usize,
     ) {
         let has_octets = self.tables.iter().any(|it| it.mapping.network.is_some());
-        let is_stated = self.tables[first..]
-            .iter()
-            .all(|it| it.mapping.at.is_some());
+        let is_stated = self.is_stated;
         let origin = if is_stated {
             TableSource::Unmapped
         } else {
@@ -271,9 +257,9 @@ impl MappedTables {
             if is_stated
                 && self.first_unmapped.is_none()
                 && !known.contains(&row)
-                && let Some(cell) = cells.iter().find(|it| {
-                    may_mention_addresses(&[it]) || (has_octets && is_partial_address(it))
-                })
+                && let Some(cell) = cells
+                    .iter()
+                    .find(|it| mentions_address(it) || (has_octets && is_partial_address(it)))
             {
                 self.first_unmapped = Some((source.location(row), (*cell).to_owned()));
             }
@@ -295,7 +281,7 @@ impl MappedTables {
 }
 
 impl MappedTable {
-    /// Returns them.
+    /// Moves the rows that the mapping skips out of `own`.
     fn remove_skipped_rows(
         &self,
         source: &ImportTable,
@@ -303,6 +289,17 @@ impl MappedTable {
     ) -> Result<Vec<usize>, CliError> {
         if self.mapping.is_skipped {
             return Ok(take(own));
+        }
+        if own.is_empty()
+            && self.mapping.at.is_some()
+            && !self.mapping.has_open_end()
+            && self.mapping.format != TableFormat::Text
+        {
+            return Err(self.mapping.error(
+                &source.file,
+                0,
+                &format!("{} has no table in these rows", source.file),
+            ));
         }
         let (written, mut skipped) = (
             |row: &usize| source.line(*row).saturating_sub_signed(self.shift),
@@ -418,12 +415,17 @@ pub(crate) fn infoblox_header(cells: &[impl AsRef<str>]) -> Option<(usize, Strin
     })
 }
 
-/// Whether any cell has an address, or a last octet such as `.81`.
+/// Whether any cell has an address, or could be a last octet.
 pub(crate) fn may_mention_addresses(cells: &[impl AsRef<str>]) -> bool {
+    cells
+        .iter()
+        .any(|it| mentions_address(it.as_ref()) || is_partial_address(it.as_ref()))
+}
+
+/// A last octet such as `.81` counts, but a bare number does not.
+fn mentions_address(cell: &str) -> bool {
     let any_host = Some([10, 0, 0, 1].into());
-    cells.iter().any(|it| {
-        !scan_for_addresses(&expand_octet_shorthand(it.as_ref(), any_host))
-            .items
-            .is_empty()
-    })
+    !scan_for_addresses(&expand_octet_shorthand(cell, any_host))
+        .items
+        .is_empty()
 }

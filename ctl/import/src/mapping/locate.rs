@@ -6,6 +6,7 @@ use ctl_core::failure::CliError;
 
 use super::sheet::{RowsByText, Sheet};
 use super::{OPEN_END, RowAnchor, TableFormat, TableMapping};
+use crate::grid::ImportTable;
 use crate::text::words::is_same_heading;
 
 /// The present place of a table.
@@ -36,6 +37,8 @@ pub(super) fn locate_tables(
             place => place,
         });
     let mut places = places.collect::<Result<Vec<_>, _>>()?;
+
+    require_columns(&sheet.rows, tables)?;
 
     let mut order: Vec<usize> = (0..tables.len())
         .filter(|at| {
@@ -170,4 +173,22 @@ impl TableMapping {
         self.columns.first().map_or(0, |it| it.index)
             ..self.columns.last().map_or(0, |it| it.index + 1)
     }
+}
+
+fn require_columns(rows: &ImportTable, mappings: &[TableMapping]) -> Result<(), CliError> {
+    let stated = mappings
+        .iter()
+        .filter(|it| it.at.is_some() && !it.is_skipped);
+    if let Some((table, column)) = stated
+        .filter_map(|it| Some((it, it.columns.last()?)))
+        .max_by_key(|(_, it)| it.index)
+        && (0..rows.len()).all(|row| rows.cells(row).len() <= column.index)
+    {
+        return Err(table.error(
+            &rows.file,
+            column.line,
+            &format!("{} has no column {}", rows.file, column.index + 1),
+        ));
+    }
+    Ok(())
 }

@@ -54,7 +54,10 @@ impl Sheet {
                 });
                 let may_begin = match cells.len() {
                     // A guess cannot know which tables will get a network.
-                    1 => is_set_apart && (table.network.is_some() || table.at.is_none()),
+                    1 => {
+                        (is_set_apart || of_addresses.next().is_some())
+                            && (table.network.is_some() || table.at.is_none())
+                    }
                     _ => of_addresses.any(|(column, cell)| {
                         is_set_apart
                             || (column.heading.as_deref() != Some(cell)

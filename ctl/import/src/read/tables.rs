@@ -133,6 +133,7 @@ pub(crate) fn map_tables(
                 .lists
                 .extract_if(.., |it| it.origin == TableSource::Ignored),
         );
+        mapped.is_stated = !options.mapping_of(&path).is_empty();
         match options.mapping_of(&path) {
             [] => map_by_guess(&path, cells, &mut flags, options, &mut mapped)?,
             stated => map_as_stated(&path, cells, stated.to_vec(), &mut mapped)?,

@@ -140,7 +140,7 @@ impl ClassifiedTable {
         }
         for (column, cell) in cells
             .with_meaning(&ColumnMeaning::Unknown)
-            .filter(|_| parts.is_empty())
+            .filter(|_| parts.is_empty() && self.grid.origin == TableSource::Sheet)
         {
             let content = &self.columns.columns[column].content;
             if content.is_majority(content.dotted_octets) && address::is_last_octet_shorthand(cell)

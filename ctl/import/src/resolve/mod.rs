@@ -390,21 +390,27 @@ impl ImportTables {
         })
     }
 
-    /// The first entry of a row. For a row without any, such as a footnote, the last one above it in its table.
+    /// The first entry of a row. For a row without any, such as a footnote, the last one above it in its table. For
+    /// text, the last one of the table above, or else of the first table.
     fn nearest_entry(&self, row: u32) -> Option<&AddressEntry> {
         let (table, within) = self.locate_row(row);
         if table.grid.origin == TableSource::Title {
             let of_file = self.tables[self.table_index(row) + 1..]
                 .iter()
                 .take_while(|it| it.grid.file == table.grid.file);
-            let above = of_file
-                .filter(|it| it.grid.origin == TableSource::Sheet && it.grid.len() > 0)
+            let mut tables =
+                of_file.filter(|it| it.grid.origin == TableSource::Sheet && it.grid.len() > 0);
+            let above = tables
+                .clone()
                 .take_while(|it| it.grid.line(0) < table.grid.line(within))
                 .last();
+            let near = above
+                .or(tables.next())
+                .map(|it| it.row_number(it.grid.len() - 1));
             return self
                 .row_entries(row)
                 .first()
-                .or_else(|| self.nearest_entry(above?.row_number(above?.grid.len() - 1)));
+                .or_else(|| self.nearest_entry(near?));
         }
         let own = self.entry_indexes_of_row(row);
         let above = self.entries[..own.start].last();

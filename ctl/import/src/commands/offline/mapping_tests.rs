@@ -262,6 +262,7 @@ fn a_statement_without_effect_is_refused_with_its_line() {
             6,
             "no address or range of",
         ),
+        ("cidr name", "rows = '7-9'", 1, "no table in these rows"),
         ("cidr name name", "", 5, "fallback = true"),
         ("cidr space", "space = 'a'", 1, "both"),
         ("dhcp-first name", "", 3, "no column has dhcp-last"),
@@ -291,6 +292,7 @@ fn a_guess_invents_no_network() {
             "IP,Name,,MAC,\n10.1.0.5/24,a,,02:00:00:00:00:06,10.1.0.6",
             "stop",
         ),
+        ("Office 10.1.0.0/24\nGateway,.1\nIP,Name\n.2,a", "stop"),
         ("Subnet,IP,Name\n10.1.0.0/26,.200,a", "stop"),
         (
             "10.1.0.x\nIP,Name\n.2,a\nIP,Name\n.3,b",
@@ -316,7 +318,10 @@ fn a_guess_invents_no_network() {
 
 #[test]
 fn a_new_or_moved_table_never_gets_the_network_of_another() {
-    let (office, lab) = ("Office\nIP,Name\n.2,a\n\n", "Lab\nIP,Name\n.3,b\n\n");
+    let (office, lab) = (
+        "VLAN,10\nStatic,hosts\nIP,Name\n.2,a\n\n",
+        "VLAN,20\nStatic,hosts\nIP,Name\n.3,b\n\n",
+    );
     let (_, guessed) = import(&[office, lab].concat(), None);
     let mapping = [1, 2].iter().fold(guessed, |text, it| {
         text.replacen(
@@ -331,6 +336,7 @@ fn a_new_or_moved_table_never_gets_the_network_of_another() {
     );
     for tables in [
         [lab, office, ""],
+        [office, lab.trim(), "\nVoice\n.4,c"],
         [office, lab, "Voice\n.4,c"],
         [office, lab, "Voice\nIP,Name\n.4,c"],
         [office, "Wo,Was\n.4,c\n", lab],

@@ -22,7 +22,7 @@ impl ClassifiedTable {
         let [first, last] = [own.span.first, own.span.last].map(address_number);
         let is_aws = cells
             .non_empty()
-            .any(|(_, cell)| cell.starts_with("subnet-") && is_aws_id(cell));
+            .any(|(_, cell)| is_aws_id(cell) && cell.to_lowercase().starts_with("subnet-"));
         let is_azure = matches!(heading.as_str(), "addressprefix" | "addressprefixes")
             && (self.grid.file.ends_with("subnets")
                 || cells

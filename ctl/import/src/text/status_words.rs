@@ -81,7 +81,7 @@ pub(crate) fn is_no(cell: &str) -> bool {
 /// AWS calls a working network or interface `available`. Its rows have such an ID.
 pub(crate) fn is_aws_id(cell: &str) -> bool {
     cell.split_once('-').is_some_and(|(kind, id)| {
-        word_list_contains("vpc subnet eni", kind)
+        word_list_contains("vpc subnet eni", &kind.to_lowercase())
             && id.len() > 1
             && id.chars().all(|one| one.is_ascii_hexdigit())
     })

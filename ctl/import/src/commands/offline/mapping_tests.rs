@@ -414,3 +414,11 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_subnet_of_aws_is_recognized_in_upper_case() {
+    assert_eq!(
+        import("CIDRBLOCK,SUBNETID\n10.1.0.0/24,SUBNET-0A", None).0,
+        "10.1.0.0/24, 10.1.0.1, 10.1.0.2/31"
+    );
+}

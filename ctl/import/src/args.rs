@@ -67,10 +67,10 @@ pub struct Import {
     /// Routing domain in which to find the pool
     #[arg(long, value_parser = name, default_value = "default", conflicts_with = "pool", value_name = "SPACE")]
     pub space: Name,
-    /// Read the tables as this mapping says, instead of guessing their layout
+    /// Read the tables as this mapping says
     #[arg(long, conflicts_with_all = ["from", "columns", "sheets"], value_name = "FILE")]
     pub mapping: Option<PathBuf>,
-    /// Write the guessed mapping to this new file, for editing; implies --dry-run
+    /// Save the guessed mapping; implies --dry-run
     #[arg(long, conflicts_with_all = ["from", "mapping"], value_name = "FILE")]
     pub write_mapping: Option<PathBuf>,
     /// Meaning of a column; may be repeated. FIELD is cidr, network, parent, mask, gateway, dhcp-range, reserved, name, dns-name, mac, owner, description, state, space, label:KEY, ignore, or another field of a mapping
@@ -111,7 +111,7 @@ pub struct Compare {
     /// Routing domain of the addresses
     #[arg(long, value_parser = name, default_value = "default", value_name = "SPACE")]
     pub space: Name,
-    /// Read the tables as this mapping says, instead of guessing their layout
+    /// Read the tables as this mapping says
     #[arg(long, conflicts_with_all = ["from", "columns", "sheets"], value_name = "FILE")]
     pub mapping: Option<PathBuf>,
     /// Meaning of a column, as in import; may be repeated

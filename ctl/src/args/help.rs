@@ -30,8 +30,8 @@ const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (CLAIM_CREATE_AND_EDIT, "Per-host blocks", "node-block node-block-length node-blocks-max keep-empty"),
     (CLAIM_CREATE_AND_EDIT, "Metadata", "annotation remove-annotation manager"),
     (&["pool list", "claim list", "allocation list"], "More filters", "space family class purpose owner-prefix"),
-    (&["import", "cluster recover"], "File format", "sheet encoding origin node"),
-    (&["cluster recover"], "Meaning of the rows", "pool space column"),
+    (&["import", "cluster recover"], "File format", "column sheet encoding origin node"),
+    (&["cluster recover"], "Meaning of the rows", "pool space"),
     (&["reconcile"], "Safeguards", "epoch sightings as-of none-live"),
 ];
 const POOL_CREATE_AND_EDIT: &[&str] = &["pool create", "pool edit"];

@@ -16,12 +16,13 @@ use crate::config::range;
 use crate::config::subnet::WhereaboutsPoolSettings;
 use crate::failure::{CniError, CniErrorCode, POOL_CLOSED_HINT, POOL_FULL_HINT};
 use crate::host::{HostNetworkContext, claim_record};
+use crate::host_addresses::interface_with_address;
 use crate::range_pools::NetworkPoolProvisioner;
 use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
 
 /// The hint for a pool that has free addresses, but none that the pod may get.
-const NO_ELIGIBLE_ADDRESS_HINT: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks.";
+const NO_ELIGIBLE_ADDRESS_HINT: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks or the host.";
 
 /// One address of the attachment.
 #[derive(Debug)]
@@ -205,7 +206,7 @@ async fn find_sticky_pod_pools(
 }
 
 /// Handles addresses that the pod must not get: excluded ones, since a claim from a host's blocks or from a named pool
-/// is sent without bounds, and those that other networks use. It then releases the claims, narrows the batch, and
+/// is sent without bounds, and those that the host or other networks use. It then releases the claims, narrows the batch, and
 /// returns true.
 async fn release_and_skip_excluded(
     host: &HostNetworkContext,
@@ -221,7 +222,9 @@ async fn release_and_skip_excluded(
             continue;
         }
         let address = status.allocated_cidr.0.first();
-        if is_used_by_other_network(host, slot, address).await? {
+        if is_used_by_host(addresses, slot, address)?
+            || is_used_by_other_network(host, slot, address).await?
+        {
             slot.exclude_address(&status.pool, address);
         }
         let set = addresses.range_sets().get(index).cloned();
@@ -259,6 +262,29 @@ async fn release_and_skip_excluded(
         .release_claims(&claims.iter().collect::<Vec<_>>())
         .await?;
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
+}
+
+/// Whether an interface of the host has the address. A pod may request such an address, since `host-device` moves the interface
+/// into it, but not from the host's blocks.
+fn is_used_by_host(
+    addresses: &AddressConfig,
+    slot: &AddressSlot,
+    address: Address,
+) -> Result<bool, CniError> {
+    if slot.exact.is_some() && !matches!(addresses.sources, AddressSources::Blocks(_)) {
+        return Ok(false);
+    }
+    let Some(interface) = interface_with_address(address)? else {
+        return Ok(false);
+    };
+    let reason = format!("{address} belongs to the host's interface {interface}");
+    if slot.exact.is_some() {
+        return Err(CniError::invalid_config(format!("requested ip {reason}")));
+    }
+    crate::log_to_stderr(&format!(
+        "warning: {reason}, so it is skipped. Exclude it from its pool"
+    ));
+    Ok(true)
 }
 
 /// Whether another network with the same `network_name` uses the address; an error if the pod requested it. Also warns of
@@ -346,10 +372,11 @@ async fn find_usable_node_block(
         };
         let status = &claim.body.status;
         let address = status.allocated_cidr.0.first();
-        found = addresses
+        let is_allowed = addresses
             .limits
             .allowed_range_for_named_pool(address)
-            .allows(address)
+            .allows(address);
+        found = (is_allowed && matches!(interface_with_address(address), Ok(None)))
             .then(|| status.pool.clone());
         probes.push(claim_record(&claim.body));
     }

@@ -18,6 +18,7 @@ mod commands;
 mod config;
 mod failure;
 mod host;
+mod host_addresses;
 mod identity;
 mod install;
 mod migrate;

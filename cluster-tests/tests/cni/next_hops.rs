@@ -1,4 +1,4 @@
-//! Tests networks whose routes have next hops, which their pools reserve.
+//! Tests that no pod gets the address of a next hop or of its host.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -108,5 +108,24 @@ async fn a_migration_moves_the_router_and_keeps_pods_out_of_a_dhcp_range() -> Re
         .await?
         .expect(200)?;
     ensure!(pool["returnByName"] == true, "{pool}");
+    Ok(())
+}
+
+/// Every host has 127.0.0.1.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn no_pod_gets_an_address_of_its_host() -> Result<()> {
+    let cluster = TestCluster::single_node().await?;
+    let pool = json!({ "name": "pods", "cidrs": ["127.0.0.0/28"], "subnet": "127.0.0.0/28", "gateway": "last" });
+    tenant_with_pools(&mut cluster.connection(1), &[pool]).await?;
+    let host = SimulatedHost::new(&cluster, "worker-1")?;
+    let config = host.config(
+        "net",
+        &json!({ "pools": ["pods"], "nodeBlock": { "prefixLength": 30 } }),
+    );
+    // They fill the pool.
+    for number in 2..14 {
+        let address = cni_add(&format!("pod-{number}"), &config)?;
+        ensure!(address != "127.0.0.1/28", "{address}");
+    }
     Ok(())
 }

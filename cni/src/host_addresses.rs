@@ -1,0 +1,25 @@
+//! The addresses of this host's own interfaces, such as the bridge of a former CNI. ipamd does not know them.
+
+use std::io::ErrorKind;
+use std::net::UdpSocket;
+
+use ipam_types::prefix::Address;
+
+use crate::failure::{CniError, CniErrorCode};
+
+/// The interface of this host that has the address.
+pub(crate) fn interface_with_address(address: Address) -> Result<Option<String>, CniError> {
+    // The list grows with every pod. A bind proves cheaply that an address is not local, but not that it is (`ip_nonlocal_bind`).
+    // It also fails for an IPv6 address that is still tentative, as on a bridge without ports.
+    if address.is_ipv4()
+        && UdpSocket::bind((address, 0)).is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
+    {
+        return Ok(None);
+    }
+    let interfaces = if_addrs::get_if_addrs().map_err(|error| {
+        let message = format!("failed to list the host's addresses: {error}");
+        CniError::new(CniErrorCode::TryAgain, message)
+    })?;
+    let found = interfaces.into_iter().find(|it| it.ip() == address);
+    Ok(found.map(|it| it.name))
+}

@@ -5,6 +5,5 @@ use ipam_types::name::Owner;
 
 /// The Kubernetes cluster of a claim or pool with this manager and owner, if it is for the pod CIDRs of Nodes.
 pub fn node_cidr_cluster(manager: Option<Manager>, owner: Option<&Owner>) -> Option<&str> {
-    let owner = owner.filter(|_| manager == Some(Manager::NodeCidrs))?;
-    owner.as_str().split('/').next()
+    Manager::controller(manager.filter(|it| *it == Manager::NodeCidrs), owner)
 }

@@ -108,10 +108,11 @@ pub async fn check_recovery_from_exports(
     for (seed, files, original, tenant) in originals {
         let check = async {
             check_outdated_export(&terminal, &tenant)?;
-            // The pool of a Node's CIDR is never replaced.
-            let has_node = terminal
-                .run_ok(&tenant, "export claims")?
-                .contains(Manager::NodeCidrs.as_str());
+            // The pool of a Node's CIDR or a Service's address is never replaced.
+            let claims = terminal.run_ok(&tenant, "export claims")?;
+            let has_node = [Manager::NodeCidrs, Manager::LoadBalancers]
+                .iter()
+                .any(|it| claims.contains(it.as_str()));
             let command = format!("cluster recover --release-unlisted {files}");
             let dry = terminal.run(&tenant, &format!("{command} --dry-run"))?;
             let real = terminal.run_ok(&tenant, &command);

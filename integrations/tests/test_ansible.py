@@ -254,3 +254,8 @@ def assert_documented(options, documented):
         assert all(documented[name][key] == option[key] for key in option.keys() - {"options", "no_log"}), name
         assert option.get("options", {}).keys() == documented[name].get("suboptions", {}).keys(), name
         assert_documented(option.get("options", {}), documented[name].get("suboptions"))
+
+
+def test_controllers_converge(ansible: Ansible, tenant: Tenant) -> None:
+    assert ansible.changes([("pool", {"name": "lan", "controllers": ["west", "east"]})] * 2) == [True, False]
+    assert tenant.request("GET", "pools/lan")["controllers"] == ["west", "east"]

@@ -368,3 +368,15 @@ def test_a_token_of_another_tenant_removes_nothing_from_the_state(tofu, tenant):
     tofu.provider["token"] = tenant.cluster.token(f"{tenant.name}-stranger", "operator", "demo")
     assert "has no role in it" in tofu.write(claim("web")).run("apply", "-refresh-only", status=1)
     assert tofu.claims() == tenant.claims() != {}
+
+
+def test_controllers_keep_their_order_and_stay_if_omitted(tofu, tenant):
+    def pool(**attributes):
+        return block("pool", "services", name="services", cidrs=["10.91.0.0/24"], **attributes)
+
+    tofu.apply(pool(controllers=["west", "east"]))
+    tofu.assert_settled()
+    assert tofu.apply(pool()) == {}
+    assert tenant.request("GET", "pools/services")["controllers"] == ["west", "east"]
+    assert tofu.apply(pool(controllers=[])) == {"services": "update"}
+    assert "controllers" not in tenant.request("GET", "pools/services")

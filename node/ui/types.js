@@ -30,6 +30,7 @@
  * @property {boolean} [usableOnly]
  * @property {string[]} [dhcpRanges]
  * @property {boolean} [returnByName]
+ * @property {string[]} [controllers]
  * @property {string[]} [sharedWith]
  * @property {PoolStatus["dns"]} [dns]
  * @property {PoolStatus["routes"]} [routes]

@@ -2,6 +2,7 @@
 
 use crate::command::{ClaimSpec, Command, Conditional, Gateway, Operation, PoolSource, PoolSpec};
 use crate::edit::{ClaimChange, ClaimEdit, PoolChange};
+use crate::manager::Manager;
 use crate::versioned::FIRST;
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -32,8 +33,8 @@ impl Command {
             | Self::AccessBegin { .. }
             | Self::AccessRecover { .. }
             | Self::CredentialsUsed { .. } => 3,
-            Self::PoolRecover(_)
-            | Self::PoolOpen { .. }
+            Self::PoolRecover(spec) => spec.required_state_version().max(4),
+            Self::PoolOpen { .. }
             | Self::RecoveryReport(_)
             | Self::TimeCorrect
             | Self::MemoryBudget { .. }
@@ -90,14 +91,16 @@ impl Command {
 }
 
 impl PoolSpec {
-    /// The first state version that has its gateway rules.
+    /// The first state version that has its manager and its gateway rules.
     fn required_state_version(&self) -> u32 {
         let listed = match &self.source {
             PoolSource::Root { cidrs, .. } => cidrs,
             PoolSource::Child { .. } => &self.child_cidrs,
         };
         let mut rules = listed.iter().map(|one| one.gateway).chain([self.gateway]);
-        if rules.any(|rule| rule == Some(Gateway::Off)) {
+        if self.manager == Some(Manager::LoadBalancers) {
+            7
+        } else if rules.any(|rule| rule == Some(Gateway::Off)) {
             4
         } else {
             FIRST
@@ -106,8 +109,11 @@ impl PoolSpec {
 }
 
 impl ClaimSpec {
-    /// The first state version that has its way of choosing a pool.
+    /// The first state version that has its manager and its way of choosing a pool.
     fn required_state_version(&self) -> u32 {
+        if self.manager == Some(Manager::LoadBalancers) {
+            return 7;
+        }
         self.class().map_or(FIRST, |_| 4)
     }
 }
@@ -116,6 +122,7 @@ impl ClaimEdit {
     /// The first state version that has all of its changes.
     fn required_state_version(&self) -> u32 {
         let versions = self.changes.iter().map(|change| match change {
+            ClaimChange::Manager(Some(Manager::LoadBalancers)) => 7,
             ClaimChange::Manager(_) | ClaimChange::Router(_) | ClaimChange::InDhcpRange(_) => 6,
             ClaimChange::Class(_) | ClaimChange::Scope(_) | ClaimChange::Range(_) => 4,
             _ => FIRST,

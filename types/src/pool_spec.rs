@@ -119,6 +119,9 @@ pub struct PoolSpec {
     /// For an import: its former addresses. `None` for an export of 0.4.0 or earlier. They are not stored here.
     #[serde(with = "crate::versioned::v6")]
     pub former_addresses: Option<Vec<FormerAddresses>>,
+    /// The load balancer controllers that may claim from it and from its descendants.
+    #[serde(with = "crate::versioned::v7")]
+    pub controllers: Vec<Name>,
 }
 
 impl PoolSpec {
@@ -162,6 +165,7 @@ impl PoolSpec {
             dhcp_ranges: Vec::new(),
             taken_from: BTreeSet::new(),
             former_addresses: None,
+            controllers: Vec::new(),
         }
     }
 
@@ -233,6 +237,7 @@ impl PoolSpec {
             dhcp_ranges,
             taken_from: _,
             former_addresses: _,
+            controllers,
         } = self;
         let (config, theirs) = (&other.network_config, &other.lifecycle);
         [
@@ -285,6 +290,10 @@ impl PoolSpec {
             (
                 "manager",
                 other.manager.is_none() || *manager == other.manager,
+            ),
+            (
+                "controllers",
+                same_name_set(controllers, &other.controllers),
             ),
         ]
         .into_iter()
@@ -391,6 +400,8 @@ pub enum PoolChange {
     FormerAddresses(Vec<FormerAddresses>),
     /// The names that it has taken hosts from, as an export has them.
     TakenFrom(BTreeSet<Name>),
+    /// All its load balancer controllers.
+    Controllers(Vec<Name>),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -418,6 +429,7 @@ impl PoolChange {
             Self::DhcpRanges { ranges, .. } => spec.dhcp_ranges.clone_from(ranges),
             Self::FormerAddresses(former) => spec.former_addresses = Some(former.clone()),
             Self::TakenFrom(names) => spec.taken_from.clone_from(names),
+            Self::Controllers(names) => spec.controllers.clone_from(names),
             Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
             Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
             Self::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
@@ -465,6 +477,7 @@ impl PoolChange {
             | Self::Reservations(_)
             | Self::MaxRetentionSeconds(_) => 4,
             Self::AllAddresses(_) => 5,
+            Self::Controllers(_) | Self::Manager(Some(Manager::LoadBalancers)) => 7,
             Self::ReturnByName(_)
             | Self::Manager(_)
             | Self::DhcpRanges { .. }

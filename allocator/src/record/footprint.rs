@@ -143,6 +143,7 @@ impl MemoryFootprint for Pool {
             saturating_sum(
                 spec.taken_from
                     .iter()
+                    .chain(&spec.controllers)
                     .map(|it| list_string_footprint(it.as_str())),
             ),
             saturating_sum(
@@ -300,6 +301,7 @@ impl ViewBytes for PoolView {
             saturating_sum(
                 spec.taken_from
                     .iter()
+                    .chain(&spec.controllers)
                     .map(|it| list_string_footprint(it.as_str())),
             ),
             sharing_footprint(&spec.shared_with),

@@ -21,7 +21,9 @@ use crate::types::{
     PoolSource, PoolSpec, PresentedCredential, Rejection, Role, Scope, TokenHash, is_of_node,
 };
 
-use self::node_role::{node_may_set_claim_fields, node_may_set_pool_fields};
+use self::node_role::{
+    node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields,
+};
 use self::pool_limit::PoolLimit;
 use super::State;
 use super::store::{NewEvent, RequestActor};
@@ -442,6 +444,15 @@ impl State {
                 change: Conditional::ClaimRelease(release),
                 ..
             } => holds(&release.name),
+            Command::ClaimEdit(edit)
+            | Command::IfRevision {
+                change: Conditional::ClaimEdit(edit),
+                ..
+            } => {
+                self.is_rule_active(VersionedRule::NodeRoleEditsMetadata)
+                    && edit.changes.iter().all(node_may_change_claim_field)
+                    && holds(&edit.name)
+            }
             Command::ClaimConfirm(confirm) => holds(&confirm.name),
             Command::ClaimRenew(renew) => holds(&renew.name),
             Command::Batch { operations, .. } => {

@@ -265,7 +265,7 @@ impl State {
             Command::PoolOpen { tenant, pool } => self.pool_open(actor, tenant, pool),
             Command::RecoveryReport(report) => self.store_host_recovery_report(actor, report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
-            Command::RecoveryEnd => Ok(self.recovery_end(actor)),
+            Command::RecoveryEnd => self.recovery_end(actor),
             Command::MemoryBudget { node, bytes } => {
                 Ok(self.voter_memory_budget_set(*node, *bytes))
             }

@@ -184,8 +184,17 @@ impl State {
         let is_empty =
             host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
         let is_answer = (self.meta.recovering || has_roll_call) && report.roll_call.is_none();
-        if is_answer || !is_empty || !reports_any_time {
+        if is_answer
+            || !is_empty
+            || !reports_any_time
+            || self.is_controller_of_closed_pool(id, &report.node)
+        {
             reports.insert(report.node.clone(), host.clone());
+        }
+        if is_answer && self.is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds) {
+            self.with_rollback_on_rejection(|state| {
+                state.reserve_ends_of_reported_subnets(actor, id, details)
+            })?;
         }
         self.ensure_command_revision();
         self.tenant_replace(id, tenant);

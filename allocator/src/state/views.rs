@@ -160,7 +160,7 @@ impl State {
         }
     }
 
-    fn former_addresses(&self, pool: &Pool) -> Vec<FormerAddresses> {
+    pub(super) fn former_addresses(&self, pool: &Pool) -> Vec<FormerAddresses> {
         let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
             ExclusionKind::Former(was) => Some(FormerAddresses {
                 range: it.range(),

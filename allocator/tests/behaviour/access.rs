@@ -491,3 +491,42 @@ fn from_version_4_node_role_may_claim_from_shared_pool_by_name() {
     );
     harness.ok((presented_credential(host), from("other/shared")));
 }
+
+#[test]
+fn from_version_7_node_role_may_edit_the_labels_of_its_own_claims() {
+    let (mut harness, admin) = secured_harness_at_version(6);
+    let host = harness
+        .create_credential(admin, node_token_spec("host", 1, &[]))
+        .id;
+    for owner in ["host", "other"] {
+        let spec = ClaimSpec {
+            owner: Some(parse_owner(owner)),
+            ..claim_request(owner, "p", "32")
+        };
+        harness.ok((
+            presented_credential(admin),
+            Command::ClaimCreate(Box::new(spec)),
+        ));
+    }
+    let edit = |claim: &str, change: ClaimChange| {
+        let changes = vec![ClaimChange::Labels(LabelsChange::default()), change];
+        let edit = ClaimEdit {
+            tenant: name(TENANT),
+            name: name(claim),
+            changes,
+        };
+        (
+            presented_credential(host),
+            Command::ClaimEdit(Box::new(edit)),
+        )
+    };
+    let annotate = |claim| edit(claim, ClaimChange::Annotations(LabelsChange::default()));
+    harness.assert_rejected(annotate("host"), "not_permitted");
+    harness.ok(Command::ActivateVersion { version: 7 });
+    harness.ok(annotate("host"));
+    harness.assert_rejected(annotate("other"), "not_permitted");
+    harness.assert_rejected(
+        edit("host", ClaimChange::GraceSeconds(Some(0))),
+        "not_permitted",
+    );
+}

@@ -45,6 +45,7 @@ fn pool_field_samples() -> ResourceFieldSamples {
         "graceSeconds": [0, 60], "maxGraceSeconds": [60, 90], "maxTtlSeconds": [600], "maxRetentionSeconds": [600],
         "reclaimPolicy": ["Delete", "Retain"], "allowRetain": [true],
         "dhcpRanges": [[], ["10.0.0.100-10.0.0.109"], ["10.0.0.104/29", "10.0.0.120/30"]],
+        "controllers": [[], ["west", "east"], ["east"]],
     });
     for (field, kind) in PoolCreate::field_types() {
         if kind.as_deref() == Some("boolean") && samples[&field].is_null() {

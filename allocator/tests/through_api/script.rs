@@ -97,6 +97,12 @@ impl ApiHarness {
             "claim-move" | "claim-rename" | "grow" => {
                 body["generation"] = json!(self.state.claim(&tenant, &name).unwrap().generation);
             }
+            "report" => {
+                body["node"] = json!(name);
+                body["recovered"] = json!(0);
+                body["restoreRevision"] =
+                    json!(self.state.restores().last().map_or(0, |it| it.revision));
+            }
             "restore" => drop(self.state.restore(RestoreOptions {
                 keep_tokens: true,
                 random: 0,
@@ -122,6 +128,8 @@ impl ApiHarness {
                 if_revision: None,
             }),
             "open" => Ok(Command::PoolOpen { tenant, pool: name }),
+            "report" => parse::RecoveryReport::parse(body, &tenant),
+            "end-recovery" => Ok(Command::RecoveryEnd),
             "resize" => parse::PoolResize::parse(body, target),
             "split" => parse::PoolSplit::parse(body, target),
             "merge" => parse::PoolMerge::parse(body, target),

@@ -38,7 +38,7 @@ resource! {
         /// parent of the same tenant accepts it even against its policy. Only for a new pool.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub resolved_cidrs: Vec<ResolvedCidr>,
-        /// The program that manages it: `CNI`, `Kubernetes`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
+        /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub manager: Option<String>,
         /// `status.formerAddresses` of an exported pool. In an edit they replace the pool's own.
@@ -163,6 +163,9 @@ resource! {
     dhcp_ranges: Vec<String>,
     /// Return a block in its grace period only to a claim of the same name and owner. By default any claim of the owner can get it.
     return_by_name: bool,
+    /// The load balancer controllers that may claim from it and from its descendants; at most 1,000. After a restore, it stays
+    /// closed until each of them has reported without conflicts.
+    controllers: Vec<String>,
 }
 
 impl Pool {
@@ -277,6 +280,7 @@ impl From<&PoolView> for Pool {
                 .map(|it| it.text.to_string())
                 .collect(),
             return_by_name: spec.lifecycle.return_by_name,
+            controllers: spec.controllers.iter().map(Name::to_string).collect(),
             status: PoolStatus::from(view),
         }
     }

@@ -59,6 +59,7 @@ impl PoolCreate {
                 check.parse_list_field("dhcpRanges", &self.dhcp_ranges, parse::dhcp_range)
             });
         let taken_from = check.parse_list_field("takenFrom", &self.taken_from, parse::name);
+        let controllers = check.parse_list_field("controllers", &self.controllers, parse::name);
         let former_addresses = self
             .former_addresses
             .as_deref()
@@ -117,6 +118,7 @@ impl PoolCreate {
             dhcp_ranges: dhcp_ranges?,
             taken_from: taken_from?.into_iter().collect(),
             former_addresses: former_addresses.transpose()?,
+            controllers: controllers?,
         })
     }
 
@@ -212,6 +214,7 @@ impl PoolCreate {
             dhcp_ranges,
             taken_from,
             former_addresses,
+            controllers,
         } = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels_change("parameters", set));
@@ -296,6 +299,7 @@ impl PoolCreate {
                 PoolChange::FormerAddresses(former_addresses.unwrap_or_default()),
             ),
             ("takenFrom", PoolChange::TakenFrom(taken_from)),
+            ("controllers", PoolChange::Controllers(controllers)),
             (
                 "maxRetentionSeconds",
                 PoolChange::MaxRetentionSeconds(max_retention_seconds),

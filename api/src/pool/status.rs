@@ -42,7 +42,7 @@ pub struct PoolStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>)]
     pub alias_of: Vec<Name>,
-    /// The program that manages it: `CNI`, `Kubernetes`, `NodeCIDRs` or `Terraform`. Later versions may add values.
+    /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later versions may add values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manager: Option<String>,
     /// The names by which the hosts that it has taken in know their pool.

@@ -112,7 +112,7 @@ catalogue! {
     PoolDraining "pool_draining" 409 false "The pool is draining"
         "The pool accepts no new claims. Existing allocations stay valid and can be released. Use another pool until an operator sets `drain: false`.";
     PlanBlocked "plan_blocked" 409 false "Something is in the way of the change"
-        "A pool cannot be resized, split, merged, moved, inserted or renamed as requested, or a claim cannot be renamed, moved or restored; `detail` says why. `holders` lists the first ten allocations that are in the way, and `alternatives` has lists of CIDRs that a resize would accept. Nothing was changed.";
+        "A pool cannot be resized, split, merged, moved, inserted, renamed or opened as requested, or a claim cannot be renamed, moved or restored; `detail` says why. `holders` lists the first ten allocations that are in the way, and `alternatives` has lists of CIDRs that a resize would accept. Nothing was changed.";
     PoolIsAlias "pool_is_alias" 409 false "The name is an alias"
         "`alias` is a former name of `pools`, and serves only claims and reads. Use the name of one of these pools.";
     TooMany "too_many" 409 false "The request exceeds a limit"

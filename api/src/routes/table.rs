@@ -438,7 +438,7 @@ operations! {
     recovery_end Post "/v1/cluster/recovery/end" needs Administer takes [DRY_RUN]
         "Opens all closed pools and ends the recovery."
         200 Recovery "The recovery has ended."
-        fails VersionRefused;
+        fails PlanBlocked VersionRefused;
     tenant_recovery_show Get "/v1/tenants/{tenant}/recovery" needs Read takes [READING]
         "Shows the last restore, and which of the tenant's hosts have reported since."
         200 TenantRecovery "The tenant's recovery state."
@@ -450,7 +450,7 @@ operations! {
     pool_open Post "/v1/tenants/{tenant}/pools/{pool}/open" needs Manage takes [DRY_RUN]
         "Opens a closed pool and its node blocks. A pool that was draining before the restore keeps draining."
         200 Pool "The pool is open."
-        fails TenantNotFound PoolNotFound PoolIsAlias VersionRefused;
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked VersionRefused;
 }
 "Health and documents" {
     livez_show Get "/livez" needs Nothing takes []

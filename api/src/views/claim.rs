@@ -55,7 +55,7 @@ resource! {
         /// With `exported`: `status.takenIn` of the exported claim.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub taken_in: Option<bool>,
-        /// The program that manages it: `CNI`, `Kubernetes`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
+        /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub manager: Option<String>,
     }
@@ -171,7 +171,7 @@ pub struct ClaimStatus {
     /// For a claim that has grown: its first prefix length. Requests for that length still match the claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grown_from: Option<u8>,
-    /// The program that manages it: `CNI`, `Kubernetes`, `NodeCIDRs` or `Terraform`. Later versions may add values.
+    /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later versions may add values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manager: Option<String>,
     /// For a block in its grace period: whether its claim has moved from it, so that it returns to nobody. Absent before state

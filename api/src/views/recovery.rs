@@ -133,7 +133,7 @@ pub struct HostGateway {
     pub pool: Name,
     /// The subnet of their interfaces.
     pub subnet: Cidr,
-    /// The gateway.
+    /// The gateway, or `0.0.0.0` if they have none.
     #[schema(value_type = String)]
     pub address: Address,
 }

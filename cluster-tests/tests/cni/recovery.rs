@@ -260,3 +260,33 @@ async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restor
     fixture.wait_for_host_reports("default", &[]).await?;
     fixture.wait_until_ledger_matches().await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn broadcast_address_of_a_grown_range_stays_reserved_whichever_host_reports_first()
+-> Result<()> {
+    for [first, second] in [[1, 0], [0, 1]] {
+        let mut fixture = RecoveryFixture::new(2, "node").await?;
+        fixture.backup().await?;
+        fixture.add_pod(0, "grown-narrow")?;
+        fixture.add_pod(1, "grown-wide")?;
+        fixture.cluster.kill_all()?;
+        fixture.restore().await?;
+        let _first = fixture.start_agent(first, "120s")?;
+        fixture.wait_for_host_reports("default", &[(1, 0)]).await?;
+        let _second = fixture.start_agent(second, "120s")?;
+        fixture
+            .wait_for_host_reports("default", &[(1, 0); 2])
+            .await?;
+        fixture.end_recovery().await?;
+        for number in 0..11 {
+            fixture.add_pod(1, &format!("grown-{number}"))?;
+        }
+        let mut used = fixture.ledger.values();
+        ensure!(
+            !used.any(|it| it.starts_with("10.7.0.7/")),
+            "{:?}",
+            fixture.ledger
+        );
+    }
+    Ok(())
+}

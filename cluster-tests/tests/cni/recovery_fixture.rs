@@ -99,6 +99,7 @@ impl RecoveryFixture {
             }
             "sticky" => json!({ "pools": "sticky", "sticky": "pod" }),
             "range" => json!({ "subnet": "10.4.0.0/24" }),
+            "grown" => json!({ "range": if host == 0 { "10.7.0.0/29" } else { "10.7.0.0/28" } }),
             "shared" => {
                 json!({ "range": "10.5.0.0/24", "network_name": "storage", "node_slice_size": "/28" })
             }

@@ -1,6 +1,7 @@
 //! Collects what a host reports besides its addresses: its pods' gateways, and its other installations.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use api::scalar::Cidr;
 use api::views::{Claim, HostGateway};
@@ -43,7 +44,11 @@ fn gateway_of(held: &ClaimRecord, listed: &[Claim]) -> Option<HostGateway> {
     let (pool, gateway) = match &held.origin {
         // It may have no claim yet, because the new pool has put its gateway on the pod's address.
         Some(AddressOrigin::Pool(pool) | AddressOrigin::Block(pool, _)) => (pool, held.gateway),
-        Some(AddressOrigin::Range(range)) => (&claim?.status.pool, held.gateway.or(range.gateway)),
+        Some(AddressOrigin::Range(range)) => {
+            // The subnet matters even without a gateway, because the range may have grown around its broadcast address.
+            let none = held.ip()?.is_ipv4().then_some(Ipv4Addr::UNSPECIFIED.into());
+            (&claim?.status.pool, held.gateway.or(range.gateway).or(none))
+        }
         None => (&claim?.status.pool, held.gateway),
     };
     Some(HostGateway {

@@ -34,8 +34,12 @@ pub fn warn_of_next_hop(pool: &Pool) {
 
 /// Warns if a pool that was just created accepts no claims yet.
 pub fn warn_if_created_closed(pool: &Pool) {
-    if pool.is_closed() {
-        let name = &pool.name;
+    let name = &pool.name;
+    if pool.is_closed() && !pool.controllers.is_empty() {
+        note(&format!(
+            "pool {name} is closed; once its controllers have reported, 'ipamctl pool drain {name} --end' opens it"
+        ));
+    } else if pool.is_closed() {
         note(&format!(
             "warning: pool {name} is closed until 'ipamctl cluster recover' records its addresses in use; if it is really new, 'ipamctl pool drain {name} --end' opens it"
         ));

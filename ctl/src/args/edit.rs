@@ -77,7 +77,7 @@ pub(crate) struct ClaimEdit {
     /// Whether the holder is a fixed host in a DHCP range; true confirms that no other client leases the address
     #[arg(long, value_name = "BOOL")]
     pub(crate) in_dhcp_range: Option<bool>,
-    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform; none also removes that program's label or annotation
+    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes that program's label or annotation
     #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
     pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]

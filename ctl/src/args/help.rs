@@ -22,7 +22,7 @@ const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (POOL_CREATE_AND_EDIT, "DHCP", "dhcp-range no-dhcp-ranges dhcp-grace reclaim"),
     (POOL_CREATE_AND_EDIT, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
     (POOL_CREATE_AND_EDIT, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty return-by-name"),
-    (POOL_CREATE_AND_EDIT, "Sharing and classes", "share-with share-with-nobody class no-classes scope remove-scope carved-for"),
+    (POOL_CREATE_AND_EDIT, "Sharing and classes", "share-with share-with-nobody controller add-controller remove-controller no-controllers closed class no-classes scope remove-scope carved-for"),
     (POOL_CREATE_AND_EDIT, "Metadata", "owner annotation remove-annotation manager"),
     (CLAIM_CREATE_AND_EDIT, "Choice of the block", "prefer within router in-dhcp-range family pool-selector pool-tenant reservation"),
     (CLAIM_CREATE_AND_EDIT, "Release", "grace reclaim-policy"),

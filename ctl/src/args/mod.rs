@@ -3,6 +3,7 @@
 mod access;
 mod class;
 mod cluster;
+mod controllers;
 mod edit;
 mod events;
 mod help;
@@ -44,7 +45,7 @@ pub(crate) use help::with_help;
 use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
 pub(crate) use manifests::{ApplyArguments, ManifestFlags};
-pub(crate) use owner::{CascadeDeleteFlags, OwnerCommand, OwnerRelease};
+pub(crate) use owner::{CascadeDeleteFlags, OwnerCommand, OwnerHandover, OwnerRelease};
 pub(crate) use plan::{AddressPlanCommand, ClaimToChangeFlags, PlanChangeFlags, PoolResize};
 pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use publish::PublishArguments;
@@ -86,7 +87,7 @@ pub(crate) enum Command {
     /// Show and reclaim allocated blocks
     #[command(subcommand)]
     Allocation(AllocationCommand),
-    /// Release everything that an owner holds
+    /// Release or hand over everything that an owner holds
     #[command(subcommand)]
     Owner(OwnerCommand),
     /// Release the blocks of owners that no longer exist
@@ -464,7 +465,7 @@ pub(crate) struct ClaimCreate {
     /// Record a fixed host at --cidr in a DHCP range; this confirms that no other client leases the address
     #[arg(long, requires = "cidr", conflicts_with = "reservation")]
     pub(crate) in_dhcp_range: bool,
-    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform
+    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
     #[arg(long, value_parser = manager::parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]

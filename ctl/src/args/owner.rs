@@ -2,13 +2,32 @@
 
 use api::fields::PoolRef;
 use clap::{Args, Subcommand};
-use ctl_core::args::{ConfirmFlags, pool_ref};
+use ctl_core::args::{ConfirmFlags, name, pool_ref};
+use ipam_types::name::Name;
 
 /// `owner …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum OwnerCommand {
     /// Release all blocks of an owner
     Release(OwnerRelease),
+    /// Give the claims of a Kubernetes cluster to the cluster that has replaced it
+    Handover(OwnerHandover),
+}
+
+/// `owner handover`
+#[derive(Debug, Args)]
+pub(crate) struct OwnerHandover {
+    /// The name of the cluster's controller, which is the first segment of its owners
+    #[arg(value_parser = name)]
+    pub(crate) cluster: Name,
+    /// The ID of the cluster that is gone, which is the last segment of its owners
+    #[arg(long, value_parser = name, value_name = "ID")]
+    pub(crate) from_id: Name,
+    /// The ID of the new cluster
+    #[arg(long, value_parser = name, value_name = "ID")]
+    pub(crate) to_id: Name,
+    #[command(flatten)]
+    pub(crate) confirm: ConfirmFlags,
 }
 
 /// `owner release`

@@ -16,6 +16,7 @@ use ipam_types::name::Name;
 use serde_json::{Map, Value, json};
 
 use super::class::{ReserveEditFlags, ReserveFlags, parse_scope_flags};
+use super::controllers::ControllerEditFlags;
 use super::edit::{
     MetadataEditFlags, OptionalLimit, add_map_patch, insert_if_some, metadata_patch,
     parse_optional_duration, parse_optional_length, parse_optional_limit,
@@ -142,7 +143,13 @@ pub(crate) struct PoolCreate {
     /// Free a block after it has been kept for this long under the policy Retain
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) max_retention: Option<u32>,
-    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform
+    /// A load balancer controller that may claim from the pool; may be repeated
+    #[arg(long = "controller", value_delimiter = ',', value_name = "NAME")]
+    pub(crate) controllers: Vec<String>,
+    /// Allocate nothing until the controllers have recorded their addresses, and `pool drain --end` opens the pool
+    #[arg(long, requires = "controllers", conflicts_with_all = ["length", "keep_empty"])]
+    pub(crate) closed: bool,
+    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
     #[arg(long, value_parser = parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]
@@ -263,7 +270,9 @@ pub(crate) struct PoolEdit {
     /// Free a block after it has been kept for this long under the policy Retain; none: never. Applies to later releases
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) max_retention: Option<OptionalLimit>,
-    /// The program that manages it: CNI, Kubernetes, NodeCIDRs or Terraform; none also removes that program's label or annotation
+    #[command(flatten)]
+    pub(crate) controllers: ControllerEditFlags,
+    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes that program's label or annotation
     #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
     pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]
@@ -335,6 +344,7 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         reclaim: Vec::new(),
         former_addresses: None,
         taken_from: Vec::new(),
+        controllers: create.controllers.clone(),
         status: Ignored,
     })
 }
@@ -418,6 +428,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError
         parse_scope_flags(&edit.scope)?.0,
         &edit.scope_removed,
     );
+    insert_if_some(&mut patch, "controllers", edit.controllers.replacement());
     edit.reserve.add_to_patch(&mut patch);
     Ok(patch)
 }
@@ -466,7 +477,7 @@ mod tests {
     const EDIT_WITH_ALL_FLAGS: &str = "edit p --min-length 1 --max-length 1 --default-length 1 --strategy FirstFit --usable-only true
         --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
         --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
-        --class c --scope a=b --reserve-leading 1 --max-retention 1
+        --controller c --class c --scope a=b --reserve-leading 1 --max-retention 1
         --dhcp-range 10.0.0.8/29 --dhcp-grace 1 --reclaim 10.0.0.2 --return-by-name true --manager none
         --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1 --sparse true --all-addresses true";
     const IMMUTABLE_POOL_FIELDS: &[&str] = &[

@@ -58,8 +58,16 @@ pub(super) async fn tenant_edit(
 }
 
 pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), CliError> {
-    let patch = pool_patch(edit)?;
+    let (mut patch, mut if_revision) = (pool_patch(edit)?, edit.if_revision);
     let (client, tenant, name) = (context.writer(edit.dry_run), context.tenant()?, &edit.name);
+    if edit.controllers.is_relative() {
+        let shown = context.client.pool_show(tenant, name).await?.body;
+        if_revision.get_or_insert(shown.status.revision);
+        patch.insert(
+            "controllers".to_owned(),
+            json!(edit.controllers.apply_to(shown.controllers)?),
+        );
+    }
     let patch_sets_gateway = patch
         .get("gateway")
         .is_some_and(|gateway| !gateway.is_null());
@@ -72,9 +80,7 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
         edit_in_editor(Kind::Pool, name, &shown, edit.dry_run, send).await?
     } else {
         require_changes(&patch)?;
-        client
-            .pool_edit(tenant, name, &patch, edit.if_revision)
-            .await?
+        client.pool_edit(tenant, name, &patch, if_revision).await?
     };
     let pool = &answer.body;
     if patch_sets_gateway {

@@ -1,15 +1,17 @@
-//! `ipamctl owner release`: releases all blocks of an owner, in batches.
+//! `ipamctl owner`: releases all blocks of an owner, in batches, or hands over those of a Kubernetes cluster.
 
+use api::plural::counted;
 use api::requests;
 use api::views::OwnerReleased;
-use ctl_core::context::Context;
+use client::{Consistency, Filter};
+use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ipam_types::name::Name;
 use ipam_types::owners::RELEASE_BLOCKS_MAX;
 
 use super::restore::print_undo_hint;
-use crate::args::{OwnerCommand, OwnerRelease};
+use crate::args::{OwnerCommand, OwnerHandover, OwnerRelease};
 use crate::confirm::confirm;
 
 pub(super) async fn run_owner_command(
@@ -18,7 +20,57 @@ pub(super) async fn run_owner_command(
 ) -> Result<(), CliError> {
     match command {
         OwnerCommand::Release(asked) => owner_release(context, asked).await,
+        OwnerCommand::Handover(asked) => owner_handover(context, &asked).await,
     }
+}
+
+/// Each claim is one write, so an interrupted run is completed by running it again.
+async fn owner_handover(context: &Context, asked: &OwnerHandover) -> Result<(), CliError> {
+    let OwnerHandover {
+        cluster,
+        from_id,
+        to_id,
+        ..
+    } = asked;
+    let (tenant, dry_run) = (context.tenant()?, asked.confirm.dry_run);
+    let reader = &context.client.with_consistency(Consistency::Linearizable);
+    let page = |filter| async move { reader.claim_list(tenant, &filter).await };
+    let claims = collect(
+        Filter::new().by("ownerPrefix", cluster.as_str()),
+        None,
+        page,
+    )
+    .await?
+    .0;
+    let handovers = claims.iter().filter_map(|claim| {
+        let (start, id) = claim.owner.as_ref()?.as_str().rsplit_once('/')?;
+        let request = requests::ClaimHandover {
+            owner: format!("{start}/{to_id}"),
+            generation: claim.status.generation,
+        };
+        (id == from_id.as_str()).then_some((&claim.name, request))
+    });
+    let handovers: Vec<_> = handovers.collect();
+    if handovers.is_empty() {
+        return Err(CliError::NotFound(format!(
+            "{cluster} has no claim with the ID {from_id}"
+        )));
+    }
+    let count = counted(handovers.len() as u64, "claim");
+    let what =
+        format!("{count} will go to the cluster {to_id}; the cluster {from_id} must be shut down");
+    confirm(&what, cluster.as_str(), asked.confirm.is_confirmed()).await?;
+    for (name, request) in &handovers {
+        context
+            .writer(dry_run)
+            .claim_handover(tenant, name, request)
+            .await?;
+    }
+    let names: Vec<&str> = handovers.iter().map(|(name, _)| name.as_str()).collect();
+    let would = if dry_run.dry_run { "would be " } else { "" };
+    context.output.document(&names, &names.join("\n"), |_| {
+        format!("{count} {would}handed over\n")
+    })
 }
 
 async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), CliError> {

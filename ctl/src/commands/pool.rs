@@ -20,14 +20,22 @@ pub(super) async fn run_pool_command(
         PoolCommand::Create(create) => {
             let (mut document, tenant) = (pool_request(&create)?, tenant?);
             let client = context.writer(create.dry_run);
-            let mut answer = client.pool_create(tenant, &document).await;
+            let mut answer = if create.closed {
+                client.pool_recover(tenant, &document).await
+            } else {
+                client.pool_create(tenant, &document).await
+            };
             if document.all_addresses
+                && !create.closed
                 && matches!(&answer, Err(client::Error::Refused(it)) if is_all_addresses_unsupported(it))
             {
                 document.all_addresses = false;
                 answer = client.pool_create(tenant, &document).await;
             }
             let answer = answer?;
+            if create.closed && !answer.body.is_closed() {
+                output::note("warning: the pool exists already, and is open");
+            }
             pool_notes::warn_of_next_hop(&answer.body);
             pool_notes::warn_if_created_closed(&answer.body);
             context.created("pool", &answer, create.dry_run)

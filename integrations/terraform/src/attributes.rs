@@ -44,7 +44,7 @@ const POOL_FIELDS: &[(AttributeRole, &str)] = &[
     ),
     (Setting, "keepEmptySeconds labels annotations description"),
     (Setting, "returnByName"),
-    (KeptSetting, "dhcpRanges"),
+    (KeptSetting, "dhcpRanges controllers"),
 ];
 
 const CLAIM_FIELDS: &[(AttributeRole, &str)] = &[
@@ -221,7 +221,7 @@ fn common_attributes(schema: &str, fields: &[(AttributeRole, &str)]) -> Vec<Attr
 fn field_default(field: &str) -> Value {
     match field {
         "labels" | "annotations" | "scope" => json!({}),
-        "sharedWith" | "exclude" | "classes" | "dhcpRanges" => json!([]),
+        "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "controllers" => json!([]),
         "usableOnly" | "privateOnly" | "drain" | "sparse" | "allAddresses" | "returnByName"
         | "router" | "inDhcpRange" => json!(false),
         "description" => json!(""),

@@ -61,6 +61,7 @@ POOL = {
     "maxRetentionSeconds": ("30 days", 2592000),
     "sharedWith": ("*", ["*"]),
     "classes": ("hosts", ["hosts"]),
+    "controllers": ("east-lb", ["east-lb"]),
     "scope": ("site=rome", {"site": "rome"}),
     "priority": ("7", 7),
 }

@@ -168,3 +168,14 @@ def test_each_range_is_one_row_on_any_page(visit: Callable[..., Page], cluster: 
         press(page, "Download CSV")
     rows = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
     assert [row["cidr"].split("/")[0] for row in rows] == wanted
+
+
+def test_address_shows_its_service(visit: Callable[..., Page], cluster: Cluster, tenant: str, office: str) -> None:
+    cluster.request("PATCH", f"tenants/{office}", {"controllers": ["east-lb"]})
+    labels = {"cluster": "east-lb", "namespace": "shop", "service": "web"}
+    claim = {"name": "c", "pool": "office", "cidr": "10.3.0.50", "owner": "east-lb/1", "manager": "LoadBalancers"}
+    cluster.request("POST", f"tenants/{tenant}/claims", claim | {"labels": labels})
+    page = visit(f"{office}?select=10.3.0.50/32")
+    expect(selection(page)).to_contain_text(re.compile("LoadBalancers.*cluster.*east-lb.*namespace.*shop.*service.*web"))
+    follow(page, "Settings")
+    expect(page.get_by_role("main")).to_contain_text("Load balancer controllerseast-lb")

@@ -113,6 +113,10 @@ const SETTINGS = [
       cleared: { "share-with-nobody": true },
     }),
     setting("list", "classes", "Classes", "class", { placeholder: "one per line", cleared: { "no-classes": true } }),
+    setting("list", "controllers", "Load balancer controllers", "controller", {
+      placeholder: "one per line",
+      cleared: { "no-controllers": true },
+    }),
     setting("map", "scope", "Scope", "scope", { placeholder: "role=value, one per line" }),
     setting("number", "priority", "Priority", "priority", { placeholder: "100; selectors try the lowest first" }),
   ]),

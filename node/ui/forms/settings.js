@@ -21,7 +21,7 @@ export const EDITOR = { editor: true };
 
 /** These keys declare an object's manager (types/src/legacy.rs). */
 const MANAGER_KEYS = /^(cni\.network|from-pod-ip|ipamd\/(namespace|spec|metadata)|terraform\.ipamd\/.*)$/;
-const MANAGERS = ["CNI", "Kubernetes", "NodeCIDRs", "Terraform"];
+const MANAGERS = ["CNI", "Kubernetes", "LoadBalancers", "NodeCIDRs", "Terraform"];
 
 /** @type {Setting} */
 export const NOTE = { name: "description", label: "Note", kind: "text", flag: "description", placeholder: "optional" };

@@ -96,6 +96,7 @@ function rules(tenant, pool) {
       ["Strategy", STRATEGIES.find(([name]) => name === strategy)?.[1]],
       ["Grace period", graceSeconds ? duration(graceSeconds) : "None"],
       ["Blocks return to", returnByName && "The same name and owner only"],
+      ["Load balancer controllers", pool.controllers?.join(", ")],
       ["Longest lease", maxTtlSeconds ? duration(maxTtlSeconds) : "Unlimited"],
       ["Excluded", entries("exclude") ?? "Nothing"],
       ["DHCP ranges", entries("dhcpRanges")],

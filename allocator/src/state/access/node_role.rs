@@ -2,7 +2,7 @@
 //!
 //! Any other field must have its default value, so a new field is rejected until it is listed here.
 
-use crate::types::{ClaimSpec, Placement, PoolSource, PoolSpec};
+use crate::types::{ClaimChange, ClaimSpec, Placement, PoolSource, PoolSpec};
 
 /// A host may shape its own pool. It may not share it, drain it, or put a child pool ahead of the
 /// others for selectors.
@@ -65,4 +65,8 @@ pub(super) fn node_may_set_claim_fields(spec: &ClaimSpec) -> bool {
         grown_from: _,
     } = spec;
     !reservation && exported.is_none() && *placement == Placement::Ordinary
+}
+
+pub(super) fn node_may_change_claim_field(change: &ClaimChange) -> bool {
+    matches!(change, ClaimChange::Labels(_) | ClaimChange::Annotations(_))
 }

@@ -192,6 +192,7 @@ impl State {
         if !spec.recovery {
             check_pool_open(pool)?;
         }
+        self.check_controller_listed(spec, pool)?;
         if spec.reservation && spec.tenant != pool.spec.tenant {
             return Err(invalid_field_rejection(
                 "purpose",

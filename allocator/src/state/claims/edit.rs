@@ -200,6 +200,9 @@ impl State {
         self.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
         check_label_counts(&spec.labels, &spec.annotations)?;
         let allocation = self.tables.allocation(id);
+        if spec.manager != allocation.marks().manager {
+            self.check_controller_listed(spec, self.tables.pool(allocation.pool))?;
+        }
         if spec.placement != allocation.marks().placement {
             validate_placement(spec, Some(allocation.block))?;
             self.check_placement(spec, allocation.pool, allocation.block)?;

@@ -6,7 +6,8 @@
 //! 1. In a closed pool, a recovery claim replaces the backup's claims that overlap its block or have its name. It never
 //!    replaces another recovered claim, a reservation or a child pool, except another host's block in which nothing was
 //!    recovered.
-//! 2. In an open pool it is an ordinary claim for an exact block, and replaces nothing.
+//! 2. In an open pool it is an ordinary claim for an exact block, and replaces nothing, except that a load balancer
+//!    controller ends the grace period of an address that it has released itself.
 //! 3. A rejected recovery claim changes nothing.
 
 use alloc::boxed::Box;
@@ -22,8 +23,8 @@ use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::store::RequestActor;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
-    ChildBlock, ClaimFrom, ClaimSpec, EventKind, NodeBlock, Outcome, PoolSource, PoolSpec, Prefix,
-    Purpose, Rejection, len_to_u64,
+    ChildBlock, ClaimFrom, ClaimSpec, EventKind, Manager, NodeBlock, Outcome, PoolSource, PoolSpec,
+    Prefix, Purpose, Rejection, len_to_u64,
 };
 
 use super::create::validate_claim_fields;
@@ -102,11 +103,38 @@ impl State {
         match pool {
             Some(pool) => {
                 self.evict_backup_allocations(actor, pool, cidr)?;
+                if spec.manager == Some(Manager::LoadBalancers) {
+                    self.end_grace_period_of_controller(actor, spec, pool, cidr)?;
+                }
                 let decision = self.claim_decide_in_pool(spec, tenant, pool)?;
                 Ok(self.execute_claim_decision(actor, spec, &decision))
             }
             None => self.claim_decide_and_execute(actor, spec),
         }
+    }
+
+    /// Another Service of the cluster has the address by now, so keeping it for the former one would protect nothing.
+    fn end_grace_period_of_controller(
+        &mut self,
+        actor: RequestActor<'_>,
+        spec: &ClaimSpec,
+        pool: PoolId,
+        cidr: Prefix,
+    ) -> Result<(), Rejection> {
+        let controller = Manager::controller(spec.manager, spec.owner.as_ref());
+        for id in self.allocations_overlapping(pool, cidr)? {
+            let kept = self.tables.allocation(id);
+            let is_of_controller = kept.claim().is_some_and(|claim| {
+                *self.tenant_name(claim.tenant) == spec.tenant
+                    && Manager::controller(claim.asked.marks.manager, claim.owner()) == controller
+                    // Its own block returns to a claim, even in a draining pool.
+                    && (&claim.name, claim.owner()) != (&spec.name, spec.owner.as_ref())
+            });
+            if is_of_controller && kept.block == cidr && kept.grace_period().is_some() {
+                self.end_replaced_claim(actor, id);
+            }
+        }
+        Ok(())
     }
 
     /// Whether a claim is in a closed pool, and no client has recovered it.

@@ -204,7 +204,7 @@ impl State {
             (Some(Manager::Cni), _) => {
                 String::from("is managed by the CNI plugin, which repeats and releases it by name")
             }
-            (Some(Manager::Kubernetes | Manager::NodeCidrs), _) => {
+            (Some(Manager::Kubernetes | Manager::NodeCidrs | Manager::LoadBalancers), _) => {
                 String::from("is managed by Kubernetes, which repeats and releases it by name")
             }
             (Some(Manager::Terraform), None) => {

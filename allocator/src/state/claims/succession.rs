@@ -103,6 +103,7 @@ impl State {
         )? {
             let mut spec = self.claim_view_by_id(id).spec;
             spec.owner = Some(handover.owner.clone());
+            self.check_controller_listed(&spec, self.tables.pool(before.pool))?;
             let now_ms = self.meta.clock.now_ms();
             let lifecycle = Lifecycle {
                 asked: claim.requested_lifecycle(),

@@ -10,6 +10,7 @@ use crate::record::{PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
+use crate::state::pools::fields::CONTROLLERS_MAX;
 use crate::state::pools::taken_from::has_name_or_alias;
 use crate::state::validation::{
     check_label_counts, count_limit_check, invalid_field_rejection, plan_blocked_rejection,
@@ -188,6 +189,7 @@ impl State {
                 merge_marks(spec, &kept.spec, &other.spec);
             }
             self.add_missing_exclusions(spec, &other.spec);
+            add_missing_controllers(spec, &other.spec)?;
             spec.aliases.extend(aliases_for_successors(other));
             draft.sources.push(other_id);
             redraft.removed_pools.insert(other_id, Vec::from([id]));
@@ -230,6 +232,17 @@ impl State {
             "The pools {kept} and {other} {problem}."
         )))
     }
+}
+
+fn add_missing_controllers(spec: &mut PoolSpec, other: &PoolSpec) -> Result<(), Rejection> {
+    let listed: BTreeSet<Name> = spec.controllers.iter().cloned().collect();
+    let missing = other.controllers.iter().filter(|it| !listed.contains(*it));
+    spec.controllers.extend(missing.cloned());
+    count_limit_check(
+        "controllers",
+        len_to_u64(spec.controllers.len()),
+        len_to_u64(CONTROLLERS_MAX),
+    )
 }
 
 fn add_missing_metadata(spec: &mut PoolSpec, other: &PoolSpec) {

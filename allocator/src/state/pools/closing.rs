@@ -3,7 +3,7 @@
 //! A restore closes every pool, because any of its blocks may have been reallocated after the backup was taken. A
 //! closed pool accepts only releases and recovery claims (for blocks that clients already use), and nothing in it
 //! expires. Until the recovery ends, new root pools start closed, too. So does the pool of a pod network that is
-//! installed under running pods.
+//! installed under running pods, and a recovered pool that has [controllers](super::controllers).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -47,6 +47,7 @@ impl State {
         pool: &Name,
     ) -> Result<Outcome, Rejection> {
         let id = self.pool_find_or_reject(tenant, pool)?;
+        self.check_controllers_reported(self.tables.pool(id))?;
         self.pool_open_commit(actor, id);
         Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
     }
@@ -68,8 +69,11 @@ impl State {
     }
 
     /// Opens all pools. From now on new pools start open.
-    pub(crate) fn recovery_end(&mut self, actor: RequestActor<'_>) -> Outcome {
+    pub(crate) fn recovery_end(&mut self, actor: RequestActor<'_>) -> Result<Outcome, Rejection> {
         if self.meta.recovering {
+            for (_, pool) in self.tables.pools.iter() {
+                self.check_controllers_reported(pool)?;
+            }
             self.ensure_command_revision();
             self.meta.recovering = false;
             // The digest of every entry covers this record, so the list of pools must not stay.
@@ -79,13 +83,15 @@ impl State {
             let pools = self.tables.pools.iter().map(|(id, _)| id).collect();
             self.pools_open(actor, pools);
         }
-        Outcome::RecoveryEnded(self.recovery())
+        Ok(Outcome::RecoveryEnded(self.recovery()))
     }
 
+    /// Leaves those closed that wait for a controller.
     pub(crate) fn pools_open(&mut self, actor: RequestActor<'_>, pools: Vec<PoolId>) {
         let at_ms = self.meta.clock.now_ms();
         for id in pools {
-            if self.tables.pool(id).is_closed() {
+            let pool = self.tables.pool(id);
+            if pool.is_closed() && self.check_controllers_reported(pool).is_ok() {
                 let revision = self.ensure_command_revision();
                 self.pool_closed_state_set(actor, id, Closure::Reopened { at_ms, revision });
             }
@@ -112,10 +118,14 @@ impl State {
         parent: Option<PoolId>,
         origin: PoolCreationOrigin,
     ) -> Closure {
-        let is_closed = match parent.map(|id| self.tables.pool(id)) {
+        let parent = parent.map(|id| self.tables.pool(id));
+        let has_controllers = !spec.controllers.is_empty()
+            || parent.is_some_and(|it| self.controllers_of(it).next().is_some());
+        let is_closed = match parent {
             Some(parent) if parent.is_closed() => true,
             // A late host's block in a pool that is open again.
             Some(_) if spec.keep_empty_seconds.is_some() => false,
+            Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
             Some(_) | None => {
                 let is_in_use = origin == PoolCreationOrigin::Recovery;
                 let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);

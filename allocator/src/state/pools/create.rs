@@ -109,6 +109,7 @@ impl State {
             }
             PoolCreateDecision::NewPool(record, reserved) => {
                 let id = self.pool_create_commit(actor, *record, reserved, origin);
+                self.discard_reports_of_controllers(id);
                 Ok(Outcome::PoolCreated(Box::new(self.pool_view(id))))
             }
         }
@@ -222,6 +223,10 @@ impl State {
             if asked.dhcp_ranges.is_empty() {
                 asked.dhcp_ranges.clone_from(&pool.spec.dhcp_ranges);
             }
+        }
+        // No released export has this field either.
+        if asked.controllers.is_empty() {
+            asked.controllers.clone_from(&pool.spec.controllers);
         }
         if let (PoolSource::Child { parent, .. }, Some(there)) =
             (&mut asked.source, pool.parent_id())

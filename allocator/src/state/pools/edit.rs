@@ -60,6 +60,10 @@ impl State {
         let id = self.pool_find_or_reject(&edit.tenant, &edit.pool)?;
         let pool = self.tables.pool(id);
         check_expected_revision(edit.if_revision, pool.revision)?;
+        let opens = edit.changes.contains(&PoolChange::Drain(false));
+        if opens {
+            self.check_controllers_reported(pool)?;
+        }
         let mut spec = pool_spec_after_edit(pool, &edit.changes, |parent| {
             self.is_child_of_referenced_pool(pool, parent)
         })?;
@@ -79,7 +83,7 @@ impl State {
                 self.planted_bug_renumber_claim(actor, id)?;
             }
         }
-        if edit.changes.contains(&PoolChange::Drain(false)) {
+        if opens {
             self.pool_open_commit(actor, id);
         }
         Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))

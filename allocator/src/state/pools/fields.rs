@@ -30,6 +30,7 @@ pub(crate) const POOL_DEPTH_MAX: u8 = 16;
 pub(crate) const EXCLUSIONS_MAX: usize = 1_000;
 /// Maximum number of names that a pool has taken hosts from.
 pub(super) const TAKEN_FROM_MAX: usize = 1_000;
+pub(crate) const CONTROLLERS_MAX: usize = 1_000;
 
 /// A pool's fields after validation and defaults.
 pub(crate) struct ResolvedPoolFields {
@@ -134,19 +135,18 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
             );
         }
     }
-    if spec.exclude.len() > EXCLUSIONS_MAX {
-        problems.add(
-            &"exclude",
-            "has too many entries",
-            &format_args!("at most {EXCLUSIONS_MAX}"),
-        );
-    }
-    if spec.taken_from.len() > TAKEN_FROM_MAX {
-        problems.add(
-            &"takenFrom",
-            "has too many entries",
-            &format_args!("at most {TAKEN_FROM_MAX}"),
-        );
+    for (field, count, most) in [
+        ("exclude", spec.exclude.len(), EXCLUSIONS_MAX),
+        ("takenFrom", spec.taken_from.len(), TAKEN_FROM_MAX),
+        ("controllers", spec.controllers.len(), CONTROLLERS_MAX),
+    ] {
+        if count > most {
+            problems.add(
+                &field,
+                "has too many entries",
+                &format_args!("at most {most}"),
+            );
+        }
     }
     check_pool_lifecycle(&spec.lifecycle, &mut problems);
     if spec.max_retention_seconds == Some(0) {

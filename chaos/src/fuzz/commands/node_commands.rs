@@ -184,7 +184,7 @@ fn random_batch_operations(choices: &mut FuzzChoices<'_>, state: &State) -> Vec<
 fn host_report(state: &State, pool: Name) -> RecoveryReport {
     let mut report = RecoveryReport {
         tenant: parse_name(OWNER_TENANT),
-        node: parse_name("n0"),
+        node: parse_name(requests::REPORTER),
         restore_revision: state.restores().last().map_or(0, |it| it.revision),
         recovered: 1,
         conflicts: Vec::new(),
@@ -196,7 +196,11 @@ fn host_report(state: &State, pool: Name) -> RecoveryReport {
         0 => {
             let gateway = [10, 0, 0, 1].into();
             report.details = HostDetails {
-                gateways: vec![(pool, Prefix::single(gateway), gateway)],
+                gateways: vec![(
+                    pool,
+                    Prefix::around(gateway, 29).expect("a valid length"),
+                    gateway,
+                )],
                 other_host_ids: vec![parse_name("earlier")],
                 first_install: true,
             };

@@ -1,6 +1,7 @@
 //! Draws the requests of two tenants for pools, classes and claims. It reads the state, so that most of them are accepted.
 
 use allocator::State;
+use allocator::command::Manager;
 use allocator::filter::{ClaimFilter, PoolFilter};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -16,6 +17,8 @@ use super::request::{RequestParts, TenantRequest};
 pub const OWNER_TENANT: &str = "a";
 /// The tenant that uses the shared ones.
 pub const GUEST_TENANT: &str = "b";
+/// The host that reports after a restore, which is also the load balancer controller of some pools.
+pub(super) const REPORTER: &str = "n0";
 
 /// Creates the tenants, a pool and the classes.
 pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<TenantRequest> {
@@ -83,8 +86,14 @@ pub(super) fn next_random_request(
     // An export history of an older version stays the same for its seed.
     let has_networks = !is_for_export || state.version() >= 6;
     if let Some(pool) = pool.as_ref().filter(|_| has_networks && choices.one_in(4)) {
-        let (method, path, body) =
+        let (method, path, mut body) =
             random_network_request(choices, pool, claim.as_ref(), is_for_export);
+        if let Some(is_set) = body["returnByName"]
+            .as_bool()
+            .filter(|_| state.version() >= 7)
+        {
+            body["controllers"] = json!(is_set.then_some([REPORTER]));
+        }
         return TenantRequest {
             method,
             tenant,
@@ -424,6 +433,17 @@ impl RequestGenerator<'_, '_> {
                     json!({ "app": choices.random_word(&["web", "a;b=c", "10.0.0.7", "=1"]) });
             }
             _ => {}
+        }
+        if !pool.spec.controllers.is_empty()
+            && claim["owner"].is_null()
+            && claim["pool"].is_string()
+        {
+            claim["manager"] = json!(Manager::LoadBalancers.as_str());
+            claim["owner"] = json!(format!(
+                "{REPORTER}/{}",
+                claim["name"].as_str().unwrap_or_default()
+            ));
+            claim["recovery"] = json!(claim["cidr"].is_string());
         }
         claim
     }

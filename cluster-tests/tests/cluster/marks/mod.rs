@@ -5,6 +5,7 @@ mod evidence;
 mod files;
 mod flags;
 mod leasable;
+mod load_balancers;
 mod merged_evidence;
 mod node_cidrs;
 mod past;

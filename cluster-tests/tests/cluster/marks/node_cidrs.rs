@@ -25,7 +25,7 @@ async fn recovery_waits_for_clusters_that_a_claim_or_a_pool_names() -> Result<()
         &terminal,
         "
         cluster recover --status | 0 | cluster east: has not reported
-        cluster recover used.csv | 0 | pool one stays closed: the node CIDR controllers of east, west have not reported
+        cluster recover used.csv | 0 | pool one stays closed: the controllers of east, west have not reported
         cluster recover --end | 2 | clusters that have not reported: east, west",
     )?;
 
@@ -47,7 +47,7 @@ async fn recovery_waits_for_clusters_that_a_claim_or_a_pool_names() -> Result<()
         "
         cluster recover --status | 0 | cluster east: reported at
         cluster recover --end | 2 | clusters with conflicts: east
-        cluster recover wrong.csv | 5 | a Node of cluster east is using 10.1.0.0/24
+        cluster recover wrong.csv | 5 | the Kubernetes cluster east is using 10.1.0.0/24
         cluster recover --end --yes | 0 | the recovery has ended
         claim rename east.n.ipv4 mine | 5 | is managed by Kubernetes",
     )

@@ -1,8 +1,7 @@
-//! The CNI agents and node CIDR controllers that have to report on a restored tenant.
+//! The CNI agents and Kubernetes controllers that have to report on a restored tenant.
 
 use std::collections::BTreeSet;
 
-use api::node_cidrs::node_cidr_cluster;
 use api::views::{Pool, TenantRecovery};
 use ipam_types::command::Manager;
 
@@ -27,13 +26,13 @@ pub(crate) fn reason_to_wait_for_hosts(
     let (hosts, what) = reasons.iter().find(|(hosts, _)| !hosts.is_empty())?;
     let clusters = cluster_names(inventory);
     let (who, names) = match hosts - &clusters {
-        others if others.is_empty() => ("the node CIDR controllers", hosts.clone()),
+        others if others.is_empty() => ("the controllers", hosts.clone()),
         others => ("the CNI agents", others),
     };
     Some(format!("{who} of {} {what}", format_name_list(&names)))
 }
 
-/// The pools that have pods, or belong to a CNI network or to the Nodes of a cluster.
+/// The pools that have pods, or belong to a CNI network or to the Nodes or Services of a cluster.
 pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
     let pods = inventory.claims.values().filter(|held| held.host.is_some());
     let networks = inventory
@@ -46,19 +45,33 @@ pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
         .collect()
 }
 
-/// The pools of Nodes' pod CIDRs, each with its Kubernetes cluster. A pool that is still empty may name it itself.
+/// The pools of Nodes and Services, each with a controller that a claim, the pool or an ancestor names.
 fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)> {
     let claims = inventory.claims.values();
     let claims = claims.filter_map(|held| Some((held.pool.as_str(), held.cluster.as_deref()?)));
-    claims.chain(inventory.pools.iter().filter_map(|(name, pool)| {
-        Some((
-            name.as_str(),
-            node_cidr_cluster(pool.manager(), pool.owner.as_ref())?,
-        ))
+    claims.chain(inventory.pools.iter().flat_map(|(name, pool)| {
+        let listed = inventory
+            .pool_and_ancestors(name)
+            .flat_map(|it| &it.controllers);
+        let owner = Manager::controller(pool.manager(), pool.owner.as_ref());
+        listed
+            .map(String::as_str)
+            .chain(owner)
+            .map(|it| (name.as_str(), it))
     }))
 }
 
-/// The Kubernetes clusters whose Nodes have their pod CIDRs in the tenant.
+/// The pools that list controllers or lie in one that does. Unlike those of pods, they often have other clients, too.
+pub fn pools_of_services(inventory: &Inventory) -> BTreeSet<String> {
+    let is_listed = |name: &&String| {
+        inventory
+            .pool_and_ancestors(name)
+            .any(|it| !it.controllers.is_empty())
+    };
+    inventory.pools.keys().filter(is_listed).cloned().collect()
+}
+
+/// The Kubernetes clusters whose Nodes or Services have their addresses in the tenant.
 pub fn cluster_names(inventory: &Inventory) -> BTreeSet<String> {
     pools_of_clusters(inventory)
         .map(|(_, cluster)| cluster.to_owned())
@@ -71,8 +84,14 @@ pub fn unreported_hosts(inventory: &Inventory, state: &TenantRecovery) -> BTreeS
     let claims = inventory.claims.values();
     let hosts = claims.filter_map(|held| Some((held.pool.as_str(), held.host.as_deref()?)));
     hosts
+        .filter(|_| state.active)
         .chain(pools_of_clusters(inventory))
-        .filter(|(pool, _)| state.active && inventory.pools.get(*pool).is_none_or(Pool::is_closed))
+        .filter(|(pool, _)| {
+            inventory
+                .pools
+                .get(*pool)
+                .map_or(state.active, Pool::is_closed)
+        })
         .filter(|(_, name)| !reported.contains(name))
         .map(|(_, name)| name.to_owned())
         .collect()

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use api::fields::{ClaimPurpose, ClaimTarget, Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
-use api::node_cidrs::node_cidr_cluster;
 use api::views::{Claim, Pool};
 use ctl_servers::DHCP_RANGE_LABEL;
 use ipam_types::command::{Manager, Placement, Range};
@@ -39,7 +38,7 @@ pub(crate) struct ClaimSummary {
     pub(crate) is_from_backup: bool,
     /// The host whose CNI plugin made it.
     pub(crate) host: Option<String>,
-    /// The Kubernetes cluster, if it is the pod CIDR of a Node.
+    /// The Kubernetes cluster, if it is the pod CIDR of a Node or the address of a Service.
     pub(crate) cluster: Option<String>,
     /// The normalized MAC addresses of its label `mac`.
     pub(crate) macs: Vec<String>,
@@ -166,7 +165,7 @@ impl ClaimSummary {
             macs: labelled_macs(&claim.labels),
             dns_name: labelled_dns_name(&claim.labels),
             host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),
-            cluster: node_cidr_cluster(claim.manager(), claim.owner.as_ref()).map(str::to_owned),
+            cluster: Manager::controller(claim.manager(), claim.owner.as_ref()).map(str::to_owned),
         }
     }
 

@@ -34,7 +34,14 @@ fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
 pub(crate) fn native_only_fields() -> Vec<&'static str> {
     let mut fields = [allowed_native_fields(false), allowed_native_fields(true)].concat();
     fields.retain(|field| {
-        !["classes", "scope", "reservations", "dhcpRanges"].contains(field)
+        ![
+            "classes",
+            "scope",
+            "reservations",
+            "dhcpRanges",
+            "controllers",
+        ]
+        .contains(field)
             && !EXPORT_ONLY_COLUMNS.contains(field)
     });
     fields

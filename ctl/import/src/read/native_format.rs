@@ -225,13 +225,14 @@ fn parse_row_fields(
                 }
             }
             "cidrs" | "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "takenFrom"
+            | "controllers"
                 if !cell.starts_with('[') =>
             {
                 parse_list_cell(cell).into()
             }
             "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "classes" | "reservations"
-            | "aliases" | "resolvedCidrs" | "dhcpRanges" | "takenFrom" | "formerAddresses"
-            | "poolSelector" => serde_json::from_str(cell)
+            | "aliases" | "resolvedCidrs" | "dhcpRanges" | "takenFrom" | "controllers"
+            | "formerAddresses" | "poolSelector" => serde_json::from_str(cell)
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => parse_single_block(cell)?.into(),
             field

@@ -125,6 +125,7 @@ pub(crate) const POOL_COLUMNS: &[CsvColumn] = &[
     ("manager", &["status", "manager"]),
     ("formerAddresses", &["status", "formerAddresses"]),
     ("takenFrom", &["status", "takenFrom"]),
+    ("controllers", &["controllers"]),
     EXPORTED_FROM_COLUMN,
     EXPORT_STAMP_COLUMN,
 ];
@@ -171,6 +172,7 @@ const USER_TEXT_COLUMNS: &[&str] = &[
     "classes",
     "carvedFor",
     "takenFrom",
+    "controllers",
     EXPORTED_FROM,
 ];
 

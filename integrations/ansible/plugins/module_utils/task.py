@@ -27,8 +27,8 @@ COMMON_OPTIONS: Document = {
 }
 # Maps with the user's own keys and string values.
 STRING_MAPS = ("labels", "annotations", "parameters", "match_labels", "scope")
-# Fields that are sent only if they differ, with their defaults. Even unchanged, they need state version 6 or an operator.
-SENT_IF_CHANGED: Document = {"dhcpRanges": [], "returnByName": False, "router": False, "inDhcpRange": False}
+# Fields that are sent only if they differ, with their defaults. Even unchanged, they need a newer state version or an operator.
+SENT_IF_CHANGED: Document = {"dhcpRanges": [], "controllers": [], "returnByName": False, "router": False, "inDhcpRange": False}
 ATTEMPTS_MAX = 10
 
 

@@ -37,6 +37,7 @@ options:
   usable_only: {type: bool, description: Reserve the network and broadcast addresses.}
   private_only: {type: bool, description: Refuse CIDRs that are not private.}
   drain: {type: bool, description: Accept no new claims.}
+  controllers: {type: list, elements: str, description: The load balancer controllers that may claim from the pool.}
   classes: {type: list, elements: str, description: The classes that the pool offers.}
   scope: {type: dict, description: "The scope that the pool serves for its classes, merged like O(labels)."}
   reservations:
@@ -131,6 +132,7 @@ OPTIONS = {
     "usable_only": {"type": "bool"},
     "private_only": {"type": "bool"},
     "drain": {"type": "bool"},
+    "controllers": {"type": "list", "elements": "str"},
     "classes": {"type": "list", "elements": "str"},
     "scope": {"type": "dict"},
     "reservations": {

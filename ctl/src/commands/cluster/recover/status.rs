@@ -12,7 +12,9 @@ use ctl_core::clock;
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, age, printable};
-use ctl_import::agents::{cluster_names, format_name_list, pools_of_pods, unreported_hosts};
+use ctl_import::agents::{
+    cluster_names, format_name_list, pools_of_pods, pools_of_services, unreported_hosts,
+};
 use ctl_import::{Inventory, is_node_block_pool};
 use ipam_types::name::Name;
 use serde::Serialize;
@@ -65,7 +67,7 @@ struct TenantRecoveryStatus {
     pools_without_agents: BTreeSet<String>,
     /// Its hosts are being asked for their addresses after an installation.
     roll_call: bool,
-    /// The Kubernetes clusters whose Nodes have their pod CIDRs in this tenant. Each reports like a host.
+    /// The Kubernetes clusters whose Nodes or Services have their addresses in this tenant. Each reports like a host.
     clusters: BTreeSet<String>,
     /// Those that have not reported: the hosts of the roll call, and the hosts and clusters of the backup's closed pools.
     waiting_for: BTreeSet<String>,
@@ -116,6 +118,10 @@ pub(in crate::commands::cluster) async fn end_recovery(
         .collect();
     for doubt in &open_blockers {
         output::note(&format!("warning: {doubt}"));
+    }
+    if status.cluster.active {
+        // No answer opens a pool that waits for its controllers, so no question is asked.
+        context.client.with_dry_run().recovery_end().await?;
     }
     if let Some(complete_until) = status.complete_until().filter(|_| status.cluster.active) {
         output::note(&format!(
@@ -203,7 +209,7 @@ fn tenant_recovery_status(
         let pools = inventory.pools.iter();
         pools.filter(|(_, pool)| pool.is_closed() && !is_node_block_pool(pool))
     };
-    let with_pods = pools_of_pods(inventory);
+    let with_pods = &pools_of_pods(inventory) - &pools_of_services(inventory);
     let without_agents = closed().filter(|(name, _)| !with_pods.contains(*name));
     TenantRecoveryStatus {
         name: name.clone(),

@@ -336,7 +336,7 @@ impl<'a> RecoveryDiff<'a> {
         let node = held
             .cluster
             .as_ref()
-            .map(|it| format!("a Node of cluster {it}"));
+            .map(|it| format!("the Kubernetes cluster {it}"));
         let user = pod.or(node).filter(|_| !held.is_from_backup)?;
         Some(format!("{user} is using {}", held.block))
     }

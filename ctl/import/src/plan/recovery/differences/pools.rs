@@ -178,6 +178,16 @@ impl RecoveryDiff<'_> {
         } else {
             pool_settings_patch(known, row)
         };
+        // A file may predate a controller, so it only adds to those that the pool waits for.
+        patch.remove("controllers");
+        let added = row
+            .controllers
+            .iter()
+            .filter(|it| !known.controllers.contains(it));
+        let all: Vec<&String> = known.controllers.iter().chain(added).collect();
+        if all.len() > known.controllers.len() {
+            patch.insert("controllers".to_owned(), json!(all));
+        }
         // Ending the draining would open the pool before the result is checked.
         if !row.drain && patch.remove("drain").is_some() {
             self.no_longer_draining.insert(row.name.clone());

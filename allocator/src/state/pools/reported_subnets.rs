@@ -1,0 +1,83 @@
+//! Reserves the ends of the subnets that hosts report during a recovery.
+//!
+//! When the range of a CNI network grows, its older pods keep the narrower subnet, whose pool reserves their network and
+//! broadcast addresses. After a restore, a host with the wider range may create one pool for all of it first.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolId, TenantId};
+use crate::state::State;
+use crate::state::store::RequestActor;
+use crate::types::{
+    Address, FormerAddresses, FormerUse, HostDetails, Manager, PoolChange, PoolEdit, Prefix, Range,
+    Rejection,
+};
+
+impl State {
+    /// Walks through all pools. The caller rolls back a rejection.
+    pub(crate) fn reserve_ends_of_reported_subnets(
+        &mut self,
+        actor: RequestActor<'_>,
+        tenant: TenantId,
+        details: &HostDetails,
+    ) -> Result<(), Rejection> {
+        let candidates = self.tables.pools.iter().filter(|(_, pool)| {
+            pool.tenant == tenant
+                && pool.is_closed()
+                && pool.parent.is_none()
+                && pool.spec.usable_only
+                && pool.spec.manager == Some(Manager::Cni)
+        });
+        let candidates: Vec<PoolId> = candidates.map(|(id, _)| id).collect();
+        for (reported, subnet, _) in &details.gateways {
+            let Some(reported) = self.pool_find(tenant, reported) else {
+                continue;
+            };
+            for id in &candidates {
+                let pool = self.tables.pool(*id);
+                let missing = unreserved_ends(pool, *subnet);
+                if missing.is_empty() || pool.space != self.tables.pool(reported).space {
+                    continue;
+                }
+                let former = [self.former_addresses(pool), missing].concat();
+                let edit = PoolEdit {
+                    tenant: pool.spec.tenant.clone(),
+                    pool: pool.spec.name.clone(),
+                    if_revision: None,
+                    changes: vec![PoolChange::FormerAddresses(former)],
+                };
+                self.pool_edit(actor, &edit)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn unreserved_ends(pool: &Pool, subnet: Prefix) -> Vec<FormerAddresses> {
+    let has_ends = subnet.first().is_ipv4() && subnet.length() < 31;
+    let is_allocatable = |address: Address| {
+        let block = pool.block_containing(Prefix::single(address));
+        block.is_some_and(|it| ![it.subnet.first(), it.subnet.last()].contains(&address))
+            && !pool
+                .spec
+                .exclude
+                .iter()
+                .any(|it| (it.first..=it.last).contains(&address))
+            && pool
+                .leased_range_overlapping(Prefix::single(address))
+                .is_none()
+    };
+    [
+        (subnet.first(), FormerUse::NetworkAddress),
+        (subnet.last(), FormerUse::BroadcastAddress),
+    ]
+    .into_iter()
+    .filter(|(address, _)| has_ends && is_allocatable(*address))
+    .map(|(address, was)| FormerAddresses {
+        range: Range::single(address),
+        was,
+        reclaim_at_ms: None,
+    })
+    .collect()
+}

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::ipamd::{self, ReloadingClient};
-use crate::kubernetes::{self, KubernetesClient, Node, Objects, Watched, warn_on_node};
+use crate::kubernetes::{self, KubernetesClient, Node, Objects, Watched, record_warning};
 use crate::log::{self, LoggedProblems};
 use crate::netlink::{self, Route};
 use crate::routing::RoutingSnapshot;
@@ -110,7 +110,7 @@ pub(crate) async fn run_route_agent(arguments: &AgentArguments) -> Result<()> {
         }
         // One event is enough to draw attention to the log.
         if let Some(problem) = route_problems.replace_and_return_new(problems).first() {
-            warn_on_node(&agent.kubernetes, &arguments.node, "RouteFailed", problem).await;
+            record_warning(&agent.kubernetes, &arguments.node, "RouteFailed", problem).await;
         }
         sleep(POOL_POLL_INTERVAL).await;
     }
@@ -198,7 +198,7 @@ impl<'a> RouteAgent<'a> {
                 lost.join(", ")
             );
             log::log_to_stderr(&format!("warning: {message}"));
-            warn_on_node(&self.kubernetes, node, "BlocksLost", &message).await;
+            record_warning(&self.kubernetes, node, "BlocksLost", &message).await;
         }
         Ok(())
     }

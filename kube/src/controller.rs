@@ -9,21 +9,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
-use api::problem::Code;
-use api::requests::{Batch, BatchOperation, ClaimRelease, RecoveryReport};
+use anyhow::{Context, Result};
+use api::requests::RecoveryReport;
 use api::views::{Claim, TenantRecovery};
-use client::{Client, Filter};
+use client::Client;
 use ipam_types::name::Name;
 use k8s_openapi::api::core::v1::ConfigMap;
 use tokio::time::{Instant, sleep};
 
 use crate::deleted_nodes::{self, DeletedNodes};
 use crate::differences::DifferenceTracker;
+use crate::heartbeat::HeartbeatFlags;
+use crate::host_claims::{list_host_and_sticky_claims, release_claims};
 use crate::ipamd::{self, ReloadingClient};
 use crate::kubernetes::{
-    self, KubernetesClient, Node, NodeWarnings, Objects, Pod, PodSightings, Warning, Watched,
-    config_value,
+    self, Election, KubernetesClient, LEASE_RENEWAL_INTERVAL, Node, Objects, Pod, PodSightings,
+    Warning, Warnings, Watched, config_value,
 };
 use crate::log::{self, LoggedProblems};
 use crate::pod_audit::{AuditedCluster, AuditedPool, PodAudit};
@@ -35,8 +36,6 @@ const KNOWN_NODES_CONFIG_MAP: &str = "ipam-cni-nodes";
 /// Time for the agents to answer a roll call, or to try again, before an event names their hosts.
 const AGENT_WAIT: Duration = Duration::from_secs(30);
 const WATCH_RENEWAL_SECONDS: u32 = 30;
-/// The maximum number of operations in a batch.
-const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ControllerArguments {
@@ -56,6 +55,11 @@ pub(crate) struct ControllerArguments {
     /// Hold the Pod IPs that lie in these pools, each with the prefix length of its hosts' blocks
     #[arg(long, value_name = "NAME=LENGTH", value_delimiter = ',', value_parser = AuditedPool::parse)]
     pod_pools: Vec<AuditedPool>,
+    /// Work only while this replica holds the Lease ipam-cni-controller
+    #[arg(long)]
+    leader_elect: bool,
+    #[command(flatten)]
+    heartbeat: HeartbeatFlags,
 }
 
 struct Controller<'a> {
@@ -67,7 +71,7 @@ struct Controller<'a> {
     connection: ReloadingClient,
     deleted: DeletedNodes,
     audits: Vec<PodAudit>,
-    warnings: NodeWarnings,
+    warnings: Warnings,
     conflict_events_due: Instant,
     /// The Nodes that have not answered the roll call.
     silent: DifferenceTracker<String>,
@@ -78,9 +82,41 @@ struct Controller<'a> {
 /// A claim of an earlier installation: its Node and any reason to keep it, the Node's fence, and its name.
 type Leftover = ((String, Option<&'static str>), u64, Name);
 
+/// Unlike the other controllers, it needs an election: a replica with an older view could start a roll call that has just ended.
 pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()> {
-    let grace = Duration::from_secs(arguments.grace_seconds.into());
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
+    if !arguments.leader_elect {
+        return run_rounds(arguments, kubernetes).await;
+    }
+    let (mut election, mut logged) = (
+        Election::new(&kubernetes, "ipam-cni-controller"),
+        String::new(),
+    );
+    loop {
+        arguments.heartbeat.beat()?;
+        let reason = match election.try_to_lead().await {
+            Ok(()) => {
+                logged.clear();
+                log::log_to_stderr("this replica is the leader");
+                tokio::select! {
+                    biased;
+                    reason = election.keep_leading() => reason,
+                    result = Box::pin(run_rounds(arguments, kubernetes.clone())) => return result,
+                }
+            }
+            Err(reason) => reason,
+        };
+        let line = format!("standing by: {reason:#}");
+        if line != logged {
+            log::log_to_stderr(&line);
+            logged = line;
+        }
+        sleep(LEASE_RENEWAL_INTERVAL).await;
+    }
+}
+
+async fn run_rounds(arguments: &ControllerArguments, kubernetes: KubernetesClient) -> Result<()> {
+    let grace = Duration::from_secs(arguments.grace_seconds.into());
     let pods = arguments
         .pod_pools
         .first()
@@ -98,7 +134,7 @@ pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()
             .cloned()
             .map(PodAudit::new)
             .collect(),
-        warnings: NodeWarnings::default(),
+        warnings: Warnings::default(),
         conflict_events_due: Instant::now(),
         silent: DifferenceTracker::new(AGENT_WAIT),
         leftovers: DifferenceTracker::new(grace),
@@ -107,6 +143,7 @@ pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()
     let interval = Duration::from_secs(u64::from(arguments.grace_seconds / 4).clamp(1, 10));
     let mut problems = LoggedProblems::default();
     loop {
+        arguments.heartbeat.beat()?;
         let problem = match controller.release_deleted_nodes().await {
             Ok(nodes) => {
                 let error = controller.compare_hosts(&nodes).await.err();
@@ -129,7 +166,7 @@ impl Controller<'_> {
     /// Returns the Nodes that exist.
     async fn release_deleted_nodes(&mut self) -> Result<Objects<Node>> {
         let nodes = self.nodes.current().await?;
-        self.sync_node_labels(&nodes).await?;
+        self.sync_node_labels(&nodes).await;
         let present: BTreeSet<String> = nodes.keys().cloned().collect();
         let known = self.update_known_nodes(|known| known.extend(present.clone()));
         let missing = self.deleted.track_missing(&known.await?, &present)?;
@@ -341,9 +378,10 @@ impl Controller<'_> {
 
     /// Replaces the warnings of a reason. Each is a Node and a message.
     async fn warn(&mut self, reason: &'static str, warnings: BTreeSet<(String, String)>) {
-        let warnings = warnings
-            .into_iter()
-            .map(|(node, message)| Warning { node, message });
+        let warnings = warnings.into_iter().map(|(node, message)| Warning {
+            object: node,
+            message,
+        });
         self.warnings
             .replace(&self.kubernetes, reason, warnings.collect())
             .await;
@@ -381,9 +419,9 @@ impl Controller<'_> {
     }
 
     /// Keeps the label on exactly the Nodes with these addresses. A Node that registers again has lost its labels.
-    async fn sync_node_labels(&self, nodes: &Objects<Node>) -> Result<()> {
+    async fn sync_node_labels(&self, nodes: &Objects<Node>) {
         let Some(label) = &self.arguments.label else {
-            return Ok(());
+            return;
         };
         for node in nodes.values() {
             // A Node that has just registered may have no address yet.
@@ -393,11 +431,13 @@ impl Controller<'_> {
             let is_host = self.arguments.hosts.contains(address);
             if is_host != node.label_keys.contains(label) {
                 let name = &node.name;
-                self.kubernetes.set_node_label(name, label, is_host).await?;
-                log::log_to_stderr(&format!("Node {name}: {label}={is_host}"));
+                let labeled = self.kubernetes.set_node_label(name, label, is_host).await;
+                log::log_to_stderr(&match labeled {
+                    Ok(()) => format!("Node {name}: {label}={is_host}"),
+                    Err(error) => format!("warning: cannot label Node {name}: {error:#}"),
+                });
             }
         }
-        Ok(())
     }
 
     /// Changes the recorded names of this cluster's Nodes, and returns them.
@@ -418,70 +458,4 @@ impl Controller<'_> {
         }
         Ok(known)
     }
-}
-
-/// The claims that a host may hold: those that it owns, and sticky addresses, which are owned by their pod.
-async fn list_host_and_sticky_claims(
-    client: &Client,
-    tenant: &Name,
-    node: &str,
-) -> Result<Vec<Claim>> {
-    let mut claims = Vec::new();
-    // The plugin refuses to run under a name that ipamd does not accept.
-    if Name::new(node).is_ok() {
-        for owner in BTreeSet::from([node, "pod"]) {
-            let filter = Filter::new().by("ownerPrefix", owner);
-            claims.extend(ipamd::list_claims(client, tenant, filter, Some).await?);
-        }
-    }
-    Ok(claims)
-}
-
-async fn release_claims(
-    client: &Client,
-    tenant: &Name,
-    node: &str,
-    claims: &[Claim],
-) -> Result<()> {
-    for claims in claims.chunks(RELEASES_PER_BATCH_MAX) {
-        let operations = claims.iter().map(|claim| BatchOperation {
-            release_claim: Some(ClaimRelease {
-                name: claim.name.to_string(),
-                generation: Some(claim.status.generation),
-            }),
-            ..BatchOperation::default()
-        });
-        let batch = Batch {
-            atomic: false,
-            operations: operations.collect(),
-        };
-        let results = client.batch_apply(tenant, &batch).await?.body.results;
-        for problem in results.into_iter().filter_map(|result| result.problem) {
-            let code = problem.known_code();
-            if !matches!(code, Some(Code::ClaimNotFound | Code::GenerationStale)) {
-                bail!("cannot release an address of {node}: {problem}");
-            }
-        }
-    }
-    let mut deleted = 0;
-    if Name::new(node).is_ok() {
-        for block in
-            ipamd::list_node_blocks(client, tenant, Filter::new().by("owner", node)).await?
-        {
-            let revision = Some(block.status.revision);
-            match client.pool_delete(tenant, &block.name, revision).await {
-                Ok(_) => deleted += 1,
-                // With `keepEmptySeconds` it returns by itself once it is empty.
-                Err(client::Error::Refused(problem)) => {
-                    log::log_to_stderr(&format!("cannot delete block {}: {problem}", block.name));
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-    let count = claims.len();
-    log::log_to_stderr(&format!(
-        "Node {node}: released {count} addresses and {deleted} blocks"
-    ));
-    Ok(())
 }

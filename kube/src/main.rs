@@ -9,14 +9,19 @@ mod deleted_nodes;
 mod differences;
 mod files;
 mod gateways;
+mod heartbeat;
+mod host_claims;
 mod ipamd;
 mod kubernetes;
+mod load_balancers;
 mod log;
 mod netlink;
 mod node_cidrs;
+mod other_cni;
 mod pod_audit;
 mod pod_pool;
 mod preflight;
+mod reconcile;
 mod reinstalled_hosts;
 mod roll_call;
 mod routing;
@@ -24,6 +29,7 @@ mod secrets;
 mod setup;
 mod volume;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -46,6 +52,13 @@ enum CliCommand {
     Controller(controller::ControllerArguments),
     /// Give each Node its spec.podCIDRs from ipamd, in place of kube-controller-manager
     NodeCidrs(node_cidrs::NodeCidrArguments),
+    /// Give each Service of type LoadBalancer its addresses from ipamd; another program announces them
+    LoadBalancers(load_balancers::LoadBalancerArguments),
+    /// Fail unless a controller has begun a round in the last five minutes
+    Probe {
+        /// The controller's --heartbeat-file
+        file: PathBuf,
+    },
     /// File operations for a restore or a reinstallation, since the image has no shell
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
@@ -53,7 +66,7 @@ enum CliCommand {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    match run_until_signal(CliCommand::parse()).await {
+    match Box::pin(run_until_signal(CliCommand::parse())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             log::log_to_stderr(&format!("error: {error:#}"));
@@ -83,6 +96,10 @@ async fn run_subcommand(command: CliCommand) -> Result<()> {
         CliCommand::Agent(arguments) => agent::run_route_agent(&arguments).await,
         CliCommand::Controller(arguments) => controller::run_controller(&arguments).await,
         CliCommand::NodeCidrs(arguments) => node_cidrs::run_node_cidr_controller(&arguments).await,
+        CliCommand::LoadBalancers(arguments) => {
+            load_balancers::run_load_balancer_controller(&arguments).await
+        }
+        CliCommand::Probe { file } => heartbeat::run_probe(&file),
         CliCommand::Volume(command) => volume::run_volume_command(&command).await,
     }
 }

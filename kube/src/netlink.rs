@@ -1,6 +1,6 @@
 //! Routes in the kernel's main table, by rtnetlink(7).
 //!
-//! Routes are added with their own protocol number, and only those are listed or deleted: `ip route show proto 173`.
+//! Routes are added with their own protocol number, and only those are deleted: `ip route show proto 173`.
 
 use std::io;
 use std::net::IpAddr;
@@ -25,6 +25,9 @@ const NLM_F_EXCL: u16 = 0x200;
 const NLM_F_CREATE: u16 = 0x400;
 const RTA_DST: u16 = 1;
 const RTA_GATEWAY: u16 = 5;
+const RTA_MULTIPATH: u16 = 9;
+const RTA_VIA: u16 = 18;
+const RTPROT_KERNEL: u8 = 2;
 const AF_UNSPEC: u8 = 0;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
@@ -39,14 +42,42 @@ pub(crate) struct Route {
     pub(crate) gateway: IpAddr,
 }
 
+/// A route that [`add_route`] did not make.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ForeignRoute {
+    pub(crate) destination: Prefix,
+    pub(crate) has_gateway: bool,
+    /// The kernel added it for the subnet of an interface's address.
+    pub(crate) is_of_interface: bool,
+}
+
+enum ListedRoute {
+    Own(Route),
+    Foreign(ForeignRoute),
+}
+
 /// The routes that [`add_route`] made.
 pub(crate) fn list_routes() -> io::Result<Vec<Route>> {
+    let own = dump_routes()?.filter_map(|route| match route {
+        ListedRoute::Own(route) => Some(route),
+        ListedRoute::Foreign(_) => None,
+    });
+    Ok(own.collect())
+}
+
+/// All others, except default routes.
+pub(crate) fn list_foreign_routes() -> io::Result<Vec<ForeignRoute>> {
+    let foreign = dump_routes()?.filter_map(|route| match route {
+        ListedRoute::Own(_) => None,
+        ListedRoute::Foreign(route) => Some(route),
+    });
+    Ok(foreign.collect())
+}
+
+fn dump_routes() -> io::Result<impl Iterator<Item = ListedRoute>> {
     let messages =
         send_netlink_request(RTM_GETROUTE, NLM_F_DUMP, &encode_rtmsg_header(AF_UNSPEC, 0))?;
-    Ok(messages
-        .iter()
-        .filter_map(|body| decode_route(body))
-        .collect())
+    Ok(messages.into_iter().filter_map(|body| decode_route(&body)))
 }
 
 /// Fails with `AlreadyExists` if the destination has a route, and `NetworkUnreachable` or `HostUnreachable` if the gateway
@@ -94,12 +125,12 @@ fn encode_route(route: Route) -> Vec<u8> {
     body
 }
 
-fn decode_route(body: &[u8]) -> Option<Route> {
+fn decode_route(body: &[u8]) -> Option<ListedRoute> {
     let (header, mut attributes) = body.split_first_chunk::<RTMSG_BYTES>()?;
-    let [family, length, _, _, RT_TABLE_MAIN, ROUTE_PROTOCOL_ID, ..] = *header else {
+    let [family, length, _, _, RT_TABLE_MAIN, protocol, ..] = *header else {
         return None;
     };
-    let (mut destination, mut gateway) = (None, None);
+    let (mut destination, mut gateway, mut has_gateway) = (None, None, false);
     while let Some(size) = bytes_at_offset(attributes, 0).map(u16::from_ne_bytes) {
         let address = match family {
             AF_INET => bytes_at_offset::<4>(attributes, 4).map(IpAddr::from),
@@ -108,14 +139,24 @@ fn decode_route(body: &[u8]) -> Option<Route> {
         };
         match bytes_at_offset(attributes, 2).map(u16::from_ne_bytes)? {
             RTA_DST => destination = address,
-            RTA_GATEWAY => gateway = address,
+            RTA_GATEWAY => (gateway, has_gateway) = (address, true),
+            RTA_MULTIPATH | RTA_VIA => has_gateway = true,
             _ => {}
         }
         attributes = attributes.get(usize::from(size).max(4).next_multiple_of(4)..)?;
     }
-    Some(Route {
-        destination: Prefix::new(destination?, length).ok()?,
-        gateway: gateway?,
+    let destination = Prefix::new(destination?, length).ok()?;
+    Some(if protocol == ROUTE_PROTOCOL_ID {
+        ListedRoute::Own(Route {
+            destination,
+            gateway: gateway?,
+        })
+    } else {
+        ListedRoute::Foreign(ForeignRoute {
+            destination,
+            has_gateway,
+            is_of_interface: protocol == RTPROT_KERNEL,
+        })
     })
 }
 

@@ -23,7 +23,9 @@ use tokio::time::Instant;
 
 use crate::differences::DifferenceTracker;
 use crate::ipamd::{self, POD_NETWORK_NAME};
-use crate::kubernetes::{KubernetesClient, Node, Objects, Pod, PodAddress, Watched, warn_on_node};
+use crate::kubernetes::{
+    KubernetesClient, Node, Objects, Pod, PodAddress, Watched, record_warning,
+};
 use crate::log::{self, LoggedProblems};
 use crate::pod_pool;
 
@@ -200,7 +202,7 @@ impl PodAudit {
                 "the agent on {node} is silent about {count} of its pods' addresses, so they were claimed from the API server's Pod IPs"
             );
             log::log_to_stderr(&format!("warning: {message}"));
-            warn_on_node(kubernetes, node, "AgentSilent", &message).await;
+            record_warning(kubernetes, &node.to_owned(), "AgentSilent", &message).await;
         }
         Ok(())
     }

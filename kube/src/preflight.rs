@@ -161,9 +161,7 @@ impl Preflight<'_> {
     }
 
     async fn check_ranges(&self, members: &ConfigMap, cidrs: &[Prefix]) -> Result<()> {
-        let installed = members.annotations().get("ipamd/pod-cidr");
-        let installed = installed.map_or("", String::as_str).split(',');
-        let installed: Vec<Prefix> = installed.flat_map(str::parse).collect();
+        let installed = installed_ranges(members);
         let Some(tenant) = self.flags.tenant.as_ref().filter(|_| installed != cidrs) else {
             return Ok(());
         };
@@ -186,4 +184,13 @@ impl Preflight<'_> {
         let ca = read("ipamd-tls", "ca.crt").await?;
         ipamd::connect(&self.flags.endpoints, (Some(token), Some(ca)))
     }
+}
+
+/// The ranges of the pod network, from the config map `ipamd-members`.
+pub(crate) fn installed_ranges(members: &ConfigMap) -> Vec<Prefix> {
+    let text = members.annotations().get("ipamd/pod-cidr");
+    text.map_or("", String::as_str)
+        .split(',')
+        .flat_map(str::parse)
+        .collect()
 }

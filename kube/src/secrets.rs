@@ -11,7 +11,8 @@ use serde_json::json;
 
 use crate::certificate::{CertificateLifetime, ensure_certificate};
 use crate::kubernetes::{self, KubernetesClient, config_value, https_origin, new_object};
-use crate::preflight::{Preflight, PreflightFlags};
+use crate::other_cni::OtherCniFlags;
+use crate::preflight::{Preflight, PreflightFlags, installed_ranges};
 use crate::{ipamd, log};
 
 const HTTP_PORT: u16 = 7400;
@@ -31,6 +32,8 @@ pub(crate) struct SecretsArguments {
     /// Fail if this range of the pod network contains a Node or the API server
     #[arg(long, value_name = "CIDR", value_parser = ipamd::parse_prefix)]
     pod_cidr: Vec<Prefix>,
+    #[command(flatten)]
+    other_cni: OtherCniFlags,
     /// Fail unless this is the issuer of the cluster's service account tokens
     #[arg(long, value_name = "URL")]
     issuer: Option<String>,
@@ -75,6 +78,12 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
         if let Some(address) = addresses.find(|one| cidr.contains_address(*one)) {
             bail!("the pod network's range {cidr} contains {address}, a Node or a Service");
         }
+    }
+    if !arguments.pod_cidr.is_empty() {
+        // `kubectl apply` creates the config map of a first installation before this hook has run.
+        let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
+        let installed = members.as_ref().map(installed_ranges).unwrap_or_default();
+        arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
     }
     let preflight = Preflight {
         flags: &arguments.preflight,

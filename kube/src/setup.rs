@@ -72,6 +72,12 @@ pub(crate) struct SetupArguments {
     /// Create this tenant for them
     #[arg(long, value_name = "NAME", requires = "node_cidr_cluster", value_parser = ipamd::parse_name)]
     node_cidr_tenant: Option<Name>,
+    /// Let the service account ipamd-load-balancers claim addresses under this name
+    #[arg(long, value_name = "NAME", requires = "load_balancer_tenant", value_parser = ipamd::parse_name)]
+    load_balancer_cluster: Option<Name>,
+    /// Create this tenant for them
+    #[arg(long, value_name = "NAME", requires = "load_balancer_cluster", value_parser = ipamd::parse_name)]
+    load_balancer_tenant: Option<Name>,
 }
 
 pub(crate) async fn run_setup_hook(arguments: &SetupArguments) -> Result<()> {
@@ -132,17 +138,7 @@ async fn ensure_ipamd_objects(
     if let Some(tenant) = &arguments.aggregated_tenant {
         set_up_aggregation(arguments, kubernetes, client, tenant).await?;
     }
-    if let (Some(cluster), Some(tenant)) =
-        (&arguments.node_cidr_cluster, &arguments.node_cidr_tenant)
-    {
-        create_tenant_if_missing(client, tenant).await?;
-        let own_claims = RoleRequest {
-            node: Some(cluster.to_string()),
-            ..role_in("node", tenant)
-        };
-        let roles = vec![own_claims, role_in("viewer", tenant)];
-        ensure_binding(kubernetes, client, "ipamd-node-cidrs", roles).await?;
-    }
+    set_up_controllers(arguments, kubernetes, client).await?;
     if arguments.backup_token {
         ensure_token(arguments, kubernetes, client, "backup", "admin").await?;
     }
@@ -166,6 +162,37 @@ async fn ensure_ipamd_objects(
         sleep(Duration::from_secs(1)).await;
     }
     log::log_to_stderr("ipamd is set up");
+    Ok(())
+}
+
+async fn set_up_controllers(
+    arguments: &SetupArguments,
+    kubernetes: &KubernetesClient,
+    client: &Client,
+) -> Result<()> {
+    for (account, cluster, tenant) in [
+        (
+            "ipamd-node-cidrs",
+            &arguments.node_cidr_cluster,
+            &arguments.node_cidr_tenant,
+        ),
+        (
+            "ipamd-load-balancers",
+            &arguments.load_balancer_cluster,
+            &arguments.load_balancer_tenant,
+        ),
+    ] {
+        let (Some(cluster), Some(tenant)) = (cluster, tenant) else {
+            continue;
+        };
+        create_tenant_if_missing(client, tenant).await?;
+        let own_claims = RoleRequest {
+            node: Some(cluster.to_string()),
+            ..role_in("node", tenant)
+        };
+        let roles = vec![own_claims, role_in("viewer", tenant)];
+        ensure_binding(kubernetes, client, account, roles).await?;
+    }
     Ok(())
 }
 

@@ -15,7 +15,9 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{self as core, ConfigMap, Namespace, Secret};
 use k8s_openapi::api::networking::v1::ServiceCIDR;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::api::{
+    ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
+};
 use kube::{Api, Config, Resource, ResourceExt};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -195,13 +197,37 @@ impl KubernetesClient {
             // If the two fields disagreed, the first would silently replace the list.
             "spec": {"podCIDR": cidrs.first(), "podCIDRs": cidrs},
         });
-        match self.patch(&node.name, change).await {
-            Ok(patched) => Ok(Ok(Some(Node::of(patched)))),
-            Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => {
-                Ok(Ok(None))
-            }
-            Err(refusal @ kube::Error::Api(_)) => Ok(Err(describe_api_error(refusal))),
-            Err(error) => Err(describe_api_error(error)),
+        let patched = patch_outcome(self.patch(&node.name, change).await)?;
+        Ok(patched.map(|it| it.map(Node::of)))
+    }
+
+    /// Like [`Self::set_pod_cidrs`], for a merge patch of a Service's status.
+    pub(crate) async fn patch_service_status(
+        &self,
+        namespace: &str,
+        name: &str,
+        change: Value,
+    ) -> Result<Result<Option<core::Service>>> {
+        let api = Api::namespaced(self.client.clone(), namespace);
+        let parameters = PatchParams {
+            field_manager: Some("ipam-kube".to_owned()),
+            ..PatchParams::default()
+        };
+        patch_outcome(
+            api.patch_status(name, &parameters, &Patch::Merge(change))
+                .await,
+        )
+    }
+
+    /// The objects of a custom resource in all namespaces; `None` if the cluster lacks that kind.
+    pub(crate) async fn list_custom(
+        &self,
+        kind: &GroupVersionKind,
+    ) -> Result<Option<Vec<DynamicObject>>> {
+        let api = Api::all_with(self.client.clone(), &ApiResource::from_gvk(kind));
+        match api.list(&ListParams::default()).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+            listed => Ok(Some(listed.map_err(describe_api_error)?.items)),
         }
     }
 
@@ -261,6 +287,17 @@ impl KubernetesClient {
             Some(_) => api.replace(&object.name_any(), &parameters, object).await,
         };
         saved.map_err(describe_api_error)
+    }
+}
+
+fn patch_outcome<K>(result: kube::Result<K>) -> Result<Result<Option<K>>> {
+    match result {
+        Ok(patched) => Ok(Ok(Some(patched))),
+        Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => {
+            Ok(Ok(None))
+        }
+        Err(refusal @ kube::Error::Api(_)) => Ok(Err(describe_api_error(refusal))),
+        Err(error) => Err(describe_api_error(error)),
     }
 }
 

@@ -163,14 +163,18 @@ impl PodSightings {
     }
 }
 
-/// Reads a CIDR as Kubernetes does: it may have host bits, and IPv4 octets with leading zeros, which are decimal.
-pub(super) fn parse_cidr(text: &str) -> Option<Prefix> {
+/// Reads a CIDR as Kubernetes does: it may have host bits.
+pub(crate) fn parse_cidr(text: &str) -> Option<Prefix> {
     let (address, length) = text.split_once('/')?;
-    let address = address.parse().ok().or_else(|| {
-        let octets: Option<Vec<u8>> = address.split('.').map(|it| it.parse().ok()).collect();
+    Prefix::around(parse_address(address)?, length.parse().ok()?)
+}
+
+/// Reads an address as Kubernetes does: IPv4 octets may have leading zeros, and are still decimal.
+pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
+    text.parse().ok().or_else(|| {
+        let octets: Option<Vec<u8>> = text.split('.').map(|it| it.parse().ok()).collect();
         Some(IpAddr::from(<[u8; 4]>::try_from(octets?).ok()?))
-    });
-    Prefix::around(address?, length.parse().ok()?)
+    })
 }
 
 fn pod_ips(pod: &core::Pod) -> Vec<IpAddr> {

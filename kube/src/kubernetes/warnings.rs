@@ -1,9 +1,10 @@
-//! Records warnings as events on Nodes, where `kubectl describe node` shows them.
+//! Records warnings as events, which `kubectl describe` shows.
 //!
 //! The `Recorder` of kube-rs is not used: it would merge different messages of one reason, and needs a permission for
 //! `events.k8s.io` that installed roles lack.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -24,30 +25,50 @@ const EVENT_REPEAT_INTERVAL: Duration = Duration::from_mins(30);
 const EVENTS_WAIT_MAX: Duration = Duration::from_secs(10);
 const EVENTS_IN_FLIGHT_MAX: usize = 8;
 
+/// An object that events can be about.
+pub(crate) trait EventSubject: Display + Ord {
+    fn reference(&self) -> ObjectReference;
+}
+
+/// The name of a Node.
+impl EventSubject for String {
+    fn reference(&self) -> ObjectReference {
+        ObjectReference {
+            kind: Some("Node".to_owned()),
+            name: Some(self.clone()),
+            // As in the kubelet's events, the name stands for the UID.
+            uid: Some(self.clone()),
+            ..ObjectReference::default()
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Warning {
-    pub(crate) node: String,
+pub(crate) struct Warning<S = String> {
+    pub(crate) object: S,
     pub(crate) message: String,
 }
 
 /// The current warnings by reason, each with the time of its last event.
 #[derive(Debug, Default)]
-pub(crate) struct NodeWarnings(BTreeMap<&'static str, BTreeMap<Warning, Option<Instant>>>);
+pub(crate) struct Warnings<S = String>(
+    BTreeMap<&'static str, BTreeMap<Warning<S>, Option<Instant>>>,
+);
 
-impl NodeWarnings {
+impl<S: EventSubject> Warnings<S> {
     /// Replaces the warnings of a reason, and logs the new ones. Each has an event for as long as it lasts.
     pub(crate) async fn replace(
         &mut self,
         kubernetes: &KubernetesClient,
         reason: &'static str,
-        warnings: BTreeSet<Warning>,
+        warnings: BTreeSet<Warning<S>>,
     ) {
         let known = self.0.entry(reason).or_default();
         known.retain(|warning, _| warnings.contains(warning));
         for warning in warnings {
             known.entry(warning).or_insert_with_key(|new| {
-                let Warning { node, message } = new;
-                log_to_stderr(&format!("warning: {reason} on {node}: {message}"));
+                let Warning { object, message } = new;
+                log_to_stderr(&format!("warning: {reason} on {object}: {message}"));
                 None
             });
         }
@@ -56,8 +77,8 @@ impl NodeWarnings {
             .filter(|(_, at)| at.is_none_or(|at| at.elapsed() >= EVENT_REPEAT_INTERVAL));
         let recorded = stream::iter(due).for_each_concurrent(
             EVENTS_IN_FLIGHT_MAX,
-            async |(Warning { node, message }, at)| {
-                warn_on_node(kubernetes, node, reason, message).await;
+            async |(Warning { object, message }, at)| {
+                record_warning(kubernetes, object, reason, message).await;
                 *at = Some(Instant::now());
             },
         );
@@ -67,25 +88,20 @@ impl NodeWarnings {
 }
 
 /// Records one event. A failure is only logged.
-pub(crate) async fn warn_on_node(
+pub(crate) async fn record_warning(
     kubernetes: &KubernetesClient,
-    node: &str,
+    object: &impl EventSubject,
     reason: &str,
     message: &str,
 ) {
-    let (now, name) = (Some(Time(Timestamp::now())), Some(node.to_owned()));
+    let (now, reference) = (Some(Time(Timestamp::now())), object.reference());
+    let namespace = reference.namespace.as_deref();
     let event = Event {
         metadata: ObjectMeta {
-            generate_name: Some(format!("{node}-")),
+            generate_name: reference.name.as_ref().map(|name| format!("{name}-")),
             ..ObjectMeta::default()
         },
-        involved_object: ObjectReference {
-            kind: Some("Node".to_owned()),
-            name: name.clone(),
-            // As in the kubelet's events, the name stands for the UID.
-            uid: name.clone(),
-            ..ObjectReference::default()
-        },
+        involved_object: reference.clone(),
         type_: Some("Warning".to_owned()),
         first_timestamp: now.clone(),
         last_timestamp: now,
@@ -93,11 +109,11 @@ pub(crate) async fn warn_on_node(
         message: Some(message.to_owned()),
         source: Some(EventSource {
             component: Some("ipam-kube".to_owned()),
-            host: name,
+            host: reference.name.clone().filter(|_| namespace.is_none()),
         }),
         ..Event::default()
     };
-    let api = Api::namespaced(kubernetes.client.clone(), "default");
+    let api = Api::namespaced(kubernetes.client.clone(), namespace.unwrap_or("default"));
     let created = timeout(EVENTS_WAIT_MAX, api.create(&PostParams::default(), &event)).await;
     let created = created.context("the Kubernetes API does not answer");
     if let Err(error) = created.and_then(|result| result.map_err(describe_api_error)) {

@@ -7,16 +7,18 @@ use std::slice::Chunks;
 
 use anyhow::{Result, bail};
 use api::problem::Code;
-use api::requests::{Batch, BatchOperation, ClaimCreate};
+use api::requests::ClaimCreate;
 use api::views::{Claim, Pool};
 use futures::{StreamExt, TryStreamExt, stream};
 use ipam_types::command::{RANGES_PER_CLAIM_MAX, Range};
 use ipam_types::prefix::Prefix;
 
 use super::comparison::{Comparison, assignable_ranges};
-use super::records::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
+use super::names::claim_request;
+use super::records::Records;
 use crate::kubernetes::{KubernetesClient, Node, Objects};
 use crate::log::log_to_stderr;
+use crate::reconcile::requests::{BatchRefusal, ClusterClient, REQUESTS_IN_FLIGHT_MAX};
 
 /// The result of an attempt to give a Node its CIDRs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,8 +50,12 @@ impl<'a> Assignment<'a> {
     ) -> Result<Vec<(&'a Node, Attempt)>> {
         let (mut attempts, mut claimed) = (Vec::new(), Vec::new());
         for (node, result) in self.claim_for_all(records, waiting).await? {
-            match result {
-                Ok(claims) => claimed.push((node, self.accept_claims(records, node, &claims)?)),
+            let accept = |claims: Vec<Claim>| {
+                self.accept_claims(records, node, &claims)
+                    .map_err(|error| Attempt::Failed(error.to_string()))
+            };
+            match result.and_then(accept) {
+                Ok(cidrs) => claimed.push((node, cidrs)),
                 Err(attempt) => attempts.push((node, attempt)),
             }
         }
@@ -77,7 +83,7 @@ impl<'a> Assignment<'a> {
     ) -> Result<Vec<(&'a Node, Result<Vec<Claim>, Attempt>)>> {
         let comparison = self.comparison(records);
         let avoided = [&comparison.unheld(), self.service_cidrs].concat();
-        let sources = records.pools.iter().map(|pool| {
+        let sources = records.pools.found.iter().map(|pool| {
             let cidrs: Vec<_> = pool.allocated_cidrs().collect();
             (pool, assignable_ranges(&cidrs, &avoided))
         });
@@ -101,18 +107,13 @@ impl<'a> Assignment<'a> {
         node: &str,
         sources: &[&Source<'_>],
     ) -> Result<Result<Vec<Claim>, Attempt>> {
-        let ClusterClient {
-            client,
-            tenant,
-            cluster,
-        } = self.ipamd;
         let (mut requests, mut untried) = (Vec::new(), Vec::new());
         for (pool, ranges) in sources {
             let mut chunks = ranges
                 .as_deref()
                 .unwrap_or_default()
                 .chunks(RANGES_PER_CLAIM_MAX);
-            let mut request = cluster.claim_request(node, pool);
+            let mut request = claim_request(self.ipamd.cluster, node, pool);
             if ranges.is_some() && !limit_to_next_ranges(&mut request, &mut chunks) {
                 return Ok(Err(exhausted(pool)));
             }
@@ -120,25 +121,11 @@ impl<'a> Assignment<'a> {
             untried.push(chunks);
         }
         while !requests.is_empty() {
-            let operations = requests.iter().map(|request| BatchOperation {
-                create_claim: Some(request.clone()),
-                ..BatchOperation::default()
-            });
-            let batch = Batch {
-                atomic: true,
-                operations: operations.collect(),
-            };
-            let problem = match split_refusal(client.batch_apply(tenant, &batch).await)? {
-                Ok(answer) => {
-                    let claims = answer.body.results.into_iter().filter_map(|it| it.body);
-                    return Ok(Ok(claims.map(|claim| *claim).collect()));
-                }
-                Err(problem) => problem,
-            };
-            let index = problem
-                .facts
-                .get("failedIndex")
-                .and_then(|it| usize::try_from(it.as_u64()?).ok());
+            let BatchRefusal { index, problem } =
+                match self.ipamd.claim_atomically(None, &requests).await? {
+                    Ok(claims) => return Ok(Ok(claims)),
+                    Err(refusal) => refusal,
+                };
             let is_full = problem.known_code() == Some(Code::PoolExhausted);
             let Some(index) = index.filter(|index| is_full && *index < sources.len()) else {
                 return Ok(Err(Attempt::Failed(format!(
@@ -174,7 +161,7 @@ impl<'a> Assignment<'a> {
             Some(claim) => Ok(claim.block),
             None => bail!("ipamd has returned no claim of pool {}", pool.name),
         };
-        records.pools.iter().map(block).collect()
+        records.pools.found.iter().map(block).collect()
     }
 
     async fn patch(&self, node: &Node, cidrs: &[Prefix]) -> Result<Attempt> {

@@ -1,12 +1,10 @@
 //! The controller's Prometheus metrics. `docs/reference/metrics.md` lists them.
 
 use std::fmt;
-use std::net::SocketAddr;
 
-use anyhow::{Context, Result};
-use ipam_types::name::Name;
-use metrics::{counter, describe_counter, describe_gauge, gauge};
-use metrics_exporter_prometheus::PrometheusBuilder;
+use metrics::{counter, gauge};
+
+use crate::reconcile::metrics::{MetricCatalog, gauge_value};
 
 const UP: &str = "ipam_node_cidr_controller_up";
 const RECORDED: &str = "ipam_node_cidr_recorded";
@@ -16,26 +14,29 @@ const STARVED: &str = "ipam_node_cidr_starved_nodes";
 const ASSIGNMENTS: &str = "ipam_node_cidr_assignments_total";
 const RELEASES: &str = "ipam_node_cidr_releases_total";
 
-const GAUGES: [(&str, &str); 5] = [
-    (
-        UP,
-        "1 if the controller can use the Kubernetes API, ipamd and its pools, else 0.",
-    ),
-    (RECORDED, "Pod CIDRs that ipamd holds for their Nodes."),
-    (
-        CONFLICTS,
-        "Pod CIDRs that ipamd cannot hold for their Nodes, and other clusters with this cluster's name.",
-    ),
-    (WAITING, "Nodes without a pod CIDR."),
-    (
-        STARVED,
-        "Nodes without a pod CIDR because a pool is exhausted.",
-    ),
-];
-const COUNTERS: [(&str, &str); 2] = [
-    (ASSIGNMENTS, "Nodes that were given their pod CIDRs."),
-    (RELEASES, "Pod CIDRs that were released."),
-];
+pub(super) const CATALOG: MetricCatalog = MetricCatalog {
+    gauges: &[
+        (
+            UP,
+            "1 if the controller can use the Kubernetes API, ipamd and its pools, else 0.",
+        ),
+        (RECORDED, "Pod CIDRs that ipamd holds for their Nodes."),
+        (
+            CONFLICTS,
+            "Pod CIDRs that ipamd cannot hold for their Nodes, and other clusters with this cluster's name.",
+        ),
+        (WAITING, "Nodes without a pod CIDR."),
+        (
+            STARVED,
+            "Nodes without a pod CIDR because a pool is exhausted.",
+        ),
+    ],
+    labeled_gauges: &[],
+    counters: &[
+        (ASSIGNMENTS, "Nodes that were given their pod CIDRs."),
+        (RELEASES, "Pod CIDRs that were released."),
+    ],
+};
 
 /// The state of the Nodes after a round.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -45,24 +46,6 @@ pub(super) struct Totals {
     pub(super) conflicts: usize,
     pub(super) waiting: usize,
     pub(super) starved: usize,
-}
-
-/// Serves all metrics from now on, each with the label `cluster`.
-pub(super) fn serve(address: SocketAddr, cluster: &Name) -> Result<()> {
-    let exporter = PrometheusBuilder::new().with_http_listener(address);
-    let installed = exporter
-        .add_global_label("cluster", cluster.as_str())
-        .install();
-    installed.with_context(|| format!("cannot serve metrics on {address}"))?;
-    for (name, description) in GAUGES {
-        describe_gauge!(name, description);
-        gauge!(name).set(0);
-    }
-    for (name, description) in COUNTERS {
-        describe_counter!(name, description);
-        counter!(name).absolute(0);
-    }
-    Ok(())
 }
 
 pub(super) fn set_up(is_up: bool) {
@@ -85,7 +68,7 @@ impl Totals {
             (WAITING, self.waiting),
             (STARVED, self.starved),
         ] {
-            gauge!(name).set(u32::try_from(count).unwrap_or(u32::MAX));
+            gauge!(name).set(gauge_value(count));
         }
     }
 }
@@ -115,12 +98,6 @@ mod tests {
 
     #[test]
     fn reference_lists_every_metric() {
-        let page = include_str!("../../../docs/reference/metrics.md");
-        for (kind, metrics) in [("gauge", &GAUGES[..]), ("counter", &COUNTERS[..])] {
-            for (name, description) in metrics {
-                let row = format!("| `{name}` | {kind} | {description} |");
-                assert!(page.contains(&row), "{row}");
-            }
-        }
+        CATALOG.assert_documented();
     }
 }

@@ -1,16 +1,11 @@
 //! `ipam-kube node-cidrs`: gives each Kubernetes Node its `spec.podCIDRs` from ipamd, in place of kube-controller-manager.
 //!
-//! The Nodes say which CIDRs are in use, and ipamd follows them. The controller keeps no other record.
-//!
-//! 1. Each round records the CIDRs that Nodes have before it assigns any. A conflict stops nothing else.
-//! 2. A CIDR is released only after a consistent read shows that its Node is gone.
-//! 3. It never opens a pool, and assigns nothing while one is closed.
-//! 4. Two controllers may run at once: claims are idempotent, and patches and releases are conditional.
+//! It follows the rules of [`crate::reconcile`].
 
 mod assignment;
-mod cluster;
 mod comparison;
 mod metrics;
+mod names;
 mod reconciler;
 mod recording;
 mod records;
@@ -25,18 +20,14 @@ use anyhow::{Result, ensure};
 use ipam_types::name::Name;
 use tokio::time::{sleep, timeout};
 
-use self::cluster::Cluster;
 use self::reconciler::{Reconciler, Settings};
-use self::records::ClusterClient;
 use self::status::Status;
+use crate::heartbeat::HeartbeatFlags;
 use crate::ipamd::{self, ReloadingClient};
 use crate::kubernetes::{ApiServerFlags, KubernetesClient, Watched};
-
-/// While no Node changes, a round takes one small read of ipamd for the tenant, and one for each pool.
-const IDLE_ROUND_INTERVAL: Duration = Duration::from_secs(2);
-const FAILED_ROUND_PAUSE: Duration = Duration::from_secs(2);
-/// New Nodes wait for as long as a dead connection goes unnoticed.
-const WATCH_RENEWAL_SECONDS: u32 = 15;
+use crate::reconcile::cluster::Cluster;
+use crate::reconcile::requests::ClusterClient;
+use crate::reconcile::{FAILED_ROUND_PAUSE, IDLE_ROUND_INTERVAL, WATCH_RENEWAL_SECONDS};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeCidrArguments {
@@ -67,6 +58,8 @@ pub(crate) struct NodeCidrArguments {
         requires = "metrics_address"
     )]
     metrics_port: u16,
+    #[command(flatten)]
+    heartbeat: HeartbeatFlags,
 }
 
 pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> Result<()> {
@@ -89,11 +82,12 @@ pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> R
     // A wrong URL or a missing file fails now, and not in every round.
     connection.client(&arguments.ipamd)?;
     if let Some(address) = arguments.metrics_address {
-        metrics::serve((address, arguments.metrics_port).into(), &arguments.cluster)?;
+        metrics::CATALOG.serve((address, arguments.metrics_port).into(), &arguments.cluster)?;
     }
     let mut nodes = Watched::start(&kubernetes, WATCH_RENEWAL_SECONDS)?;
     let mut status = Status::new(&kubernetes, arguments.record_only);
     loop {
+        arguments.heartbeat.beat()?;
         let failure: Result<()> = async {
             let cluster = &Cluster::identify(&kubernetes, &arguments.cluster).await?;
             let mut reconciler = Reconciler::new(&settings, &kubernetes);
@@ -113,6 +107,7 @@ pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> R
                     )
                     .await?;
                 status.show_findings(findings).await;
+                arguments.heartbeat.beat()?;
                 drop(timeout(IDLE_ROUND_INTERVAL, nodes.changed()).await);
             }
         }

@@ -3,27 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
-use api::problem::Code;
-use api::requests::RecoveryReport;
+use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
-use ipam_types::recovery::CONFLICT_MESSAGES_MAX;
 use tokio::time::Instant;
 
 use super::assignment::{Assignment, Attempt};
 use super::comparison::{Comparison, NodeClaim};
 use super::metrics;
 use super::recording::{Unrecorded, UnrecordedCidrs, record_cidrs};
-use super::records::{Change, ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
+use super::records::Records;
 use super::review::Review;
 use crate::differences::DifferenceTracker;
 use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Watched};
 use crate::log::log_to_stderr;
-
-/// How soon a refused request is repeated, unless something has changed.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+use crate::reconcile::RETRY_INTERVAL;
+use crate::reconcile::pools::Change;
+use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX};
 
 /// What the flags say about a round.
 #[derive(Debug)]
@@ -87,6 +84,8 @@ impl<'a> Reconciler<'a> {
         watched: &Watched<Node>,
     ) -> Result<Findings> {
         let started = Instant::now();
+        // Before the claims, so that those include what another replica has assigned to these Nodes.
+        let seen = watched.current().await?;
         let (mut records, change) =
             Records::read(ipamd, self.settings.pools, self.records.take()).await?;
         // After a restore, the report must not depend on a watch that lags.
@@ -94,7 +93,7 @@ impl<'a> Reconciler<'a> {
             self.attempts.clear();
             watched.listed().await?
         } else {
-            watched.current().await?
+            seen
         };
         let assigned_elsewhere = self.assigned_elsewhere(&records, &nodes);
         let is_retry = change == Change::Pools || started >= self.retry_at;
@@ -106,7 +105,7 @@ impl<'a> Reconciler<'a> {
         }
         let mut problems = records.pool_problems(&ipamd.cluster.name);
         problems.extend(self.review.forbidden.clone());
-        let closed = records.pools.iter().find(|pool| pool.is_closed());
+        let closed = records.pools.found.iter().find(|pool| pool.is_closed());
         let closed = closed.map(|pool| format!("pool {} is closed after a restore", pool.name));
         let obstacle = problems.first().cloned().or(closed);
         let untried = nodes.values().filter(|node| {
@@ -121,7 +120,8 @@ impl<'a> Reconciler<'a> {
             Some(self.kubernetes.service_cidrs().await?)
         };
 
-        self.release_unused(ipamd, &mut records, &nodes, service_cidrs.as_deref())
+        let refusals = self
+            .release_unused(ipamd, &mut records, &nodes, service_cidrs.as_deref())
             .await?;
         self.record(ipamd, &mut records, &nodes).await?;
         if let Some(service_cidrs) = &service_cidrs {
@@ -146,7 +146,7 @@ impl<'a> Reconciler<'a> {
         }
 
         let conflicts = self.conflicts();
-        let findings = Findings {
+        let mut findings = Findings {
             recorded_count: nodes.values().map(|it| it.pod_cidrs.len()).sum::<usize>()
                 - self.unrecorded.len(),
             deferred_count: self.unrecorded.len() - conflicts.len(),
@@ -159,10 +159,11 @@ impl<'a> Reconciler<'a> {
                 .collect(),
             nodes,
             problems,
-            warnings: self.review.warnings.clone(),
+            warnings: [self.review.warnings.clone(), refusals].concat(),
             assigned_elsewhere,
         };
-        report(ipamd, &records, &findings).await?;
+        let refusal = report(ipamd, &records, &findings).await?;
+        findings.warnings.extend(refusal);
         self.records = Some(records);
         Ok(findings)
     }
@@ -200,21 +201,21 @@ impl<'a> Reconciler<'a> {
         self.attempts.insert(node.name.clone(), (version, attempt));
     }
 
-    /// `service_cidrs` are known only if this round assigns CIDRs.
+    /// `service_cidrs` are known only if this round assigns CIDRs. Returns the refusals.
     async fn release_unused(
         &mut self,
         ipamd: ClusterClient<'_>,
         records: &mut Records,
         nodes: &Objects<Node>,
         service_cidrs: Option<&[Prefix]>,
-    ) -> Result<()> {
+    ) -> Result<Vec<String>> {
         let unused = Comparison {
             nodes,
             claims: &records.claims,
         }
         .unused(|block| {
             service_cidrs.is_none_or(|services| {
-                records.pool_containing(block).is_some()
+                records.pools.containing(block).is_some()
                     && !services.iter().any(|it| it.overlaps(block))
             })
         });
@@ -224,48 +225,38 @@ impl<'a> Reconciler<'a> {
         due.extend(unused.superseded);
         let releases =
             stream::iter(&due).map(|claim| self.release(ipamd, claim, nodes.get(&claim.node)));
-        releases
+        let refusals: Vec<_> = releases
             .buffer_unordered(REQUESTS_IN_FLIGHT_MAX)
-            .try_collect::<()>()
+            .try_collect()
             .await?;
         // Also those that were spared, so that no Node gets their blocks in this round.
         for claim in due {
             records.set_aside(claim);
         }
-        Ok(())
+        Ok(refusals.into_iter().flatten().collect())
     }
 
-    /// Releases a claim, unless its Node is no longer as the watch has `seen` it.
+    /// Releases a claim, unless its Node is no longer as the watch has `seen` it. Returns the refusal.
     async fn release(
         &self,
         ipamd: ClusterClient<'_>,
         claim: &NodeClaim,
         seen: Option<&Node>,
-    ) -> Result<()> {
+    ) -> Result<Option<String>> {
         let NodeClaim {
             node, name, block, ..
         } = claim;
         if self.kubernetes.node(node).await?.as_ref() != seen {
-            return Ok(());
+            return Ok(None);
         }
-        match split_refusal(
-            ipamd
-                .client
-                .claim_release(ipamd.tenant, name, claim.generation)
-                .await,
-        )? {
-            Ok(_) => {
-                log_to_stderr(&format!("Node {node}: released {block}"));
-                metrics::count_release();
-            }
-            Err(problem)
-                if matches!(
-                    problem.known_code(),
-                    Some(Code::ClaimNotFound | Code::GenerationStale)
-                ) => {}
-            Err(problem) => bail!("cannot release {block} of Node {node}: {problem}"),
+        let released = ipamd.release(name, claim.generation).await?;
+        if let Ok(true) = released {
+            log_to_stderr(&format!("Node {node}: released {block}"));
+            metrics::count_release();
         }
-        Ok(())
+        Ok(released
+            .err()
+            .map(|problem| format!("cannot release {block} of Node {node}: {problem}")))
     }
 
     async fn record(
@@ -295,7 +286,7 @@ impl<'a> Reconciler<'a> {
             .iter()
             .filter_map(|((node, _), reason)| match reason {
                 Unrecorded::Conflict(message) => Some(Warning {
-                    node: node.clone(),
+                    object: node.clone(),
                     message: message.clone(),
                 }),
                 Unrecorded::InGracePeriod => None,
@@ -315,35 +306,22 @@ fn cluster_conflicts(ipamd: ClusterClient<'_>, records: &Records) -> Vec<String>
 }
 
 /// Tells ipamd that the cluster has recovered its CIDRs after a restore, and at any time what its conflicts are.
-async fn report(ipamd: ClusterClient<'_>, records: &Records, findings: &Findings) -> Result<()> {
-    let (name, recovery) = (ipamd.cluster.name.as_str(), &records.recovery);
-    let missing = records
-        .missing_pools
-        .iter()
-        .map(|pool| format!("pool {pool} does not exist"));
+async fn report(
+    ipamd: ClusterClient<'_>,
+    records: &Records,
+    findings: &Findings,
+) -> Result<Option<String>> {
+    let pools = &records.pools;
     let of_nodes = findings
         .conflicts
         .iter()
-        .map(|it| format!("Node {}: {}", it.node, it.message));
-    let conflicts = missing
+        .map(|it| format!("Node {}: {}", it.object, it.message));
+    let conflicts = pools
+        .describe_missing()
         .chain(findings.cluster_conflicts.iter().cloned())
         .chain(of_nodes);
-    let conflicts: Vec<String> = conflicts.take(CONFLICT_MESSAGES_MAX).collect();
-    let is_first = recovery.active && recovery.report_of(name).is_none();
-    if is_first || recovery.conflict_report(name, conflicts.clone()).is_some() {
-        let report = RecoveryReport {
-            node: name.to_owned(),
-            restore_revision: recovery.restore_revision.unwrap_or(0),
-            recovered: if recovery.active {
-                findings.recorded_count as u64
-            } else {
-                0
-            },
-            conflicts,
-            ..RecoveryReport::default()
-        };
-        let sent = ipamd.client.recovery_report(ipamd.tenant, &report).await;
-        sent.context("cannot report to ipamd")?;
-    }
-    Ok(())
+    let recovered_count = pools.recovery.active.then_some(findings.recorded_count);
+    ipamd
+        .report(&pools.recovery, recovered_count, conflicts)
+        .await
 }

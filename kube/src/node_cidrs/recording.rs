@@ -7,10 +7,13 @@ use ipam_types::prefix::Prefix;
 use ipam_types::view::Phase;
 
 use api::requests::ClaimCreate;
-use api::views::{Allocation, Claim, Lookup};
+use api::views::Claim;
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::records::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, Records, split_refusal};
+use super::names::{claim_request, node_of};
+use super::records::Records;
+use crate::reconcile::conflict::{describe_lookup, describe_overlap};
+use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, split_refusal};
 
 /// Why ipamd does not hold a CIDR for its Node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,8 +63,8 @@ async fn record_cidr(
         tenant,
         cluster,
     } = ipamd;
-    let Some(pool) = records.pool_containing(cidr) else {
-        let space = records.pools.first().map(|pool| &pool.status.space);
+    let Some(pool) = records.pools.containing(cidr) else {
+        let space = records.pools.found.first().map(|pool| &pool.status.space);
         let lookup = split_refusal(client.lookup_show(tenant, cidr, space).await)?;
         let found = lookup.ok().and_then(|lookup| describe_lookup(&lookup.body));
         let found = found.map_or_else(String::new, |text| format!(", and {text}"));
@@ -74,7 +77,7 @@ async fn record_cidr(
     let request = ClaimCreate {
         cidr: Some(cidr.to_string()),
         recovery: true,
-        ..cluster.claim_request(node, pool)
+        ..claim_request(cluster, node, pool)
     };
     let result = split_refusal(client.claim_create(tenant, &request).await)?;
     Ok(result
@@ -83,37 +86,11 @@ async fn record_cidr(
             Some(held)
                 if held.phase == Phase::Released
                     && held.cidr.0.contains(cidr)
-                    && cluster.node_of(held.owner.as_ref()).is_some() =>
+                    && node_of(cluster, held.owner.as_ref()).is_some() =>
             {
                 Unrecorded::InGracePeriod
             }
             Some(held) => Unrecorded::Conflict(format!("{cidr} {}", describe_overlap(&held))),
             None => Unrecorded::Conflict(format!("{cidr} cannot be claimed: {problem}")),
         }))
-}
-
-fn describe_lookup(lookup: &Lookup) -> Option<String> {
-    if let Some(held) = &lookup.allocation {
-        return Some(describe_overlap(held));
-    }
-    let pool = lookup.pools.last()?;
-    Some(if lookup.held_in_part {
-        format!("overlaps allocations in pool {pool}")
-    } else {
-        format!("lies in pool {pool}")
-    })
-}
-
-/// The name of a Node's claim has its cluster and its Node.
-fn describe_overlap(held: &Allocation) -> String {
-    let (cidr, pool) = (held.cidr, &held.pool);
-    match (&held.claim, &held.child, &held.tenant) {
-        (Some(claim), ..) if held.phase == Phase::Released => {
-            format!("overlaps {cidr}, which pool {pool} keeps for the released claim {claim}")
-        }
-        (Some(claim), ..) => format!("overlaps {cidr} of claim {claim} in pool {pool}"),
-        (_, Some(child), _) => format!("overlaps pool {child} ({cidr})"),
-        (.., Some(tenant)) => format!("overlaps {cidr} of tenant {tenant}"),
-        _ => format!("overlaps {cidr}, which pool {pool} reserves"),
-    }
 }

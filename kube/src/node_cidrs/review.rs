@@ -5,7 +5,9 @@ use api::node_cidrs::node_cidr_cluster;
 use api::problem::Code;
 use ipam_types::prefix::Prefix;
 
-use super::records::{ClusterClient, Records, split_refusal};
+use super::names::claim_request;
+use super::records::Records;
+use crate::reconcile::requests::ClusterClient;
 
 /// No Node has this name.
 const PROBE_NODE: &str = "PROBE";
@@ -26,18 +28,12 @@ impl Review {
         service_cidrs: &[Prefix],
     ) -> Result<Self> {
         let (mut review, cluster) = (Self::default(), &ipamd.cluster.name);
-        for pool in &records.pools {
-            let (name, dry_run) = (&pool.name, ipamd.client.with_dry_run());
-            let request = ipamd.cluster.claim_request(PROBE_NODE, pool);
-            if !pool.is_closed()
-                && let Err(problem) =
-                    split_refusal(dry_run.claim_create(ipamd.tenant, &request).await)?
+        for pool in &records.pools.found {
+            let (name, request) = (&pool.name, claim_request(ipamd.cluster, PROBE_NODE, pool));
+            if let Some(problem) = ipamd.probe(&request).await?
                 && problem.known_code() == Some(Code::Forbidden)
             {
-                review.forbidden = Some(format!(
-                    "the token may not claim from pool {name} for cluster {cluster}: create one with `--role node@{} --node {cluster}`",
-                    ipamd.tenant
-                ));
+                review.forbidden = Some(ipamd.describe_forbidden(name));
             }
             if node_cidr_cluster(pool.manager(), pool.owner.as_ref()).is_none() {
                 review.warnings.push(format!(
@@ -45,7 +41,7 @@ impl Review {
                 ));
             }
         }
-        if let (Some(pool), Some(services)) = (records.pools.first(), service_cidrs.first())
+        if let (Some(pool), Some(services)) = (records.pools.found.first(), service_cidrs.first())
             && pool.status.family != services.family()
         {
             review.warnings.push(format!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::assignment::Attempt;
 use super::metrics::{self, Totals};
 use super::reconciler::Findings;
-use crate::kubernetes::{KubernetesClient, Node, NodeWarnings, Objects, Warning};
+use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Warnings};
 use crate::log::{LoggedProblems, log_to_stderr};
 
 /// The first two reasons are those of kube-controller-manager's allocator.
@@ -18,7 +18,7 @@ pub(super) struct Status<'a> {
     kubernetes: &'a KubernetesClient,
     is_record_only: bool,
     problems: LoggedProblems,
-    warnings: NodeWarnings,
+    warnings: Warnings,
     /// `None` before the first complete round.
     totals: Option<Totals>,
 }
@@ -29,7 +29,7 @@ impl<'a> Status<'a> {
             kubernetes,
             is_record_only,
             problems: LoggedProblems::default(),
-            warnings: NodeWarnings::default(),
+            warnings: Warnings::default(),
             totals: None,
         }
     }
@@ -38,8 +38,18 @@ impl<'a> Status<'a> {
         let (mut starved, mut failed, mut assigned) = (BTreeSet::new(), BTreeSet::new(), 0);
         for (node, attempt) in findings.attempts {
             match attempt {
-                Attempt::Exhausted(message) => _ = starved.insert(Warning { node, message }),
-                Attempt::Failed(message) => _ = failed.insert(Warning { node, message }),
+                Attempt::Exhausted(message) => {
+                    _ = starved.insert(Warning {
+                        object: node,
+                        message,
+                    });
+                }
+                Attempt::Failed(message) => {
+                    _ = failed.insert(Warning {
+                        object: node,
+                        message,
+                    });
+                }
                 Attempt::Assigned => assigned += 1,
                 Attempt::Outdated => {}
             }
@@ -61,7 +71,7 @@ impl<'a> Status<'a> {
         self.problems.replace_and_return_new(problems);
         let message = "another allocator has set the Node's pod CIDRs. Run kube-controller-manager with --allocate-node-cidrs=false";
         let elsewhere = findings.assigned_elsewhere.into_iter().map(|node| Warning {
-            node,
+            object: node,
             message: message.to_owned(),
         });
         for (reason, warnings) in [
@@ -93,7 +103,7 @@ impl<'a> Status<'a> {
         let message = format!("{error}. The log of ipamd-node-cidrs has more");
         let waiting = waiting_nodes(nodes).filter(|_| !self.is_record_only);
         let warnings = waiting.map(|node| Warning {
-            node: node.name.clone(),
+            object: node.name.clone(),
             message: message.clone(),
         });
         self.warnings

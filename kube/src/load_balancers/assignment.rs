@@ -1,0 +1,372 @@
+//! Claims the new addresses of Services, and writes their status.
+//!
+//! 1. A Service's new addresses are claimed atomically and set in one patch.
+//! 2. The claims stay if the patch fails. The next attempt finds them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use api::fields::Labels;
+use api::requests::ClaimCreate;
+use api::views::Allocation;
+use client::{Filter, Pager};
+use futures::{StreamExt, TryStreamExt, stream};
+use ipam_types::prefix::Family;
+use tokio::time::Instant;
+
+use super::decision::{Decider, Source};
+use super::metrics;
+use super::records::{claim_request, send_claims};
+use super::refusal::{Reason, Refusal, RefusedRequests};
+use super::service::{Holder, Service, ServiceId, ServiceStatus, Spec, format_addresses};
+use crate::kubernetes::KubernetesClient;
+use crate::log::log_to_stderr;
+use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX};
+
+const REWRITE_PAUSE_MIN: Duration = Duration::from_secs(2);
+const REWRITE_PAUSE_MAX: Duration = Duration::from_mins(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Assigner {
+    pub(super) refused: RefusedRequests<(Holder, Vec<Source>)>,
+    writes: BTreeMap<ServiceId, Write>,
+}
+
+/// What a round has done.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    pub(super) refusals: BTreeMap<ServiceId, Refusal>,
+    /// Claims were requested, so the list of claims is outdated.
+    pub(super) has_claimed: bool,
+    /// Another round would get further, even if nothing changes.
+    pub(super) has_more_work: bool,
+    /// A Service has changed since it was read, so it may have addresses that are not recorded.
+    pub(super) is_outdated: bool,
+}
+
+/// The last patch of a Service.
+#[derive(Debug)]
+struct Write {
+    version: String,
+    spec: Spec,
+    status: ServiceStatus,
+    at: Instant,
+    /// How long to wait before it is repeated. Another allocator may undo each one.
+    pause: Duration,
+    /// Of the API server.
+    refusal: Option<Refusal>,
+}
+
+/// The work of a round.
+#[derive(Default)]
+pub(super) struct Plan<'a> {
+    pub(super) claims: Vec<(&'a Service, Vec<Source>)>,
+    pub(super) statuses: Vec<(&'a Service, ServiceStatus)>,
+    /// A Service waits for another member of its group.
+    has_deferred: bool,
+}
+
+impl Assigner {
+    /// `conflicts` concern the addresses that Services have.
+    pub(super) async fn run(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        kubernetes: &KubernetesClient,
+        decider: &Decider<'_>,
+        conflicts: &BTreeMap<ServiceId, Refusal>,
+    ) -> Result<Progress> {
+        let mut plan = self.plan(decider);
+        let mut progress = Progress {
+            has_claimed: !plan.claims.is_empty(),
+            ..Progress::default()
+        };
+        let claimed = stream::iter(&plan.claims)
+            .map(|(service, sources)| claim_addresses(ipamd, decider, service, sources));
+        let results: Vec<_> = claimed
+            .buffered(REQUESTS_IN_FLIGHT_MAX)
+            .try_collect()
+            .await?;
+        for ((service, sources), result) in plan.claims.into_iter().zip(results) {
+            let status = match result {
+                Ok(addresses) => Some(decider.granted(service, addresses)),
+                Err(refusal) => {
+                    let counts = self
+                        .refused
+                        .add((service.requested_holder.clone(), sources), refusal.clone());
+                    progress.has_more_work |= !counts || plan.has_deferred;
+                    counts.then(|| decider.refused(service, refusal))
+                }
+            };
+            plan.statuses.extend(status.map(|it| (service, it)));
+        }
+        for (service, status) in &mut plan.statuses {
+            if status.refusal.is_none()
+                && service.spec.is_load_balancer
+                && status.applied.addresses == service.addresses
+            {
+                status.refusal = conflicts.get(&service.id).cloned();
+            }
+            progress
+                .refusals
+                .extend(status.refusal.clone().map(|it| (service.id.clone(), it)));
+        }
+        plan.statuses.retain(|(service, status)| {
+            !service.has_status(status) && !self.must_wait(service, Some(status))
+        });
+        progress.is_outdated = self.write(kubernetes, plan.statuses).await?;
+        let unwritten = self
+            .writes
+            .iter()
+            .filter_map(|(id, it)| Some((id.clone(), it.refusal.clone()?)));
+        progress.refusals.extend(unwritten);
+        Ok(progress)
+    }
+
+    pub(super) fn plan<'a>(&mut self, decider: &Decider<'a>) -> Plan<'a> {
+        let view = decider.view;
+        self.writes.retain(|id, write| {
+            let service = view.services.get(&id.to_string());
+            write.at.elapsed() < write.pause * 4
+                && service.is_some_and(|it| {
+                    it.id == *id
+                        && it.spec == write.spec
+                        && (write.refusal.is_none() || it.version == write.version)
+                })
+        });
+        let mut services: Vec<&Service> = view.services.values().collect();
+        // Versions are decimal numbers.
+        services.sort_by_key(|it| (it.version.len(), &it.version));
+        let (mut plan, mut changing, mut requests) =
+            (Plan::default(), BTreeSet::new(), BTreeSet::new());
+        for service in services {
+            if !view.settings.serves(service) {
+                // A change of the type has left the conditions.
+                let unset = (!service.spec.is_load_balancer).then(ServiceStatus::default);
+                plan.statuses.extend(unset.map(|it| (service, it)));
+                continue;
+            }
+            let outcome = decider.decide(service).and_then(|sources| {
+                let request = (service.requested_holder.clone(), sources.clone());
+                let refusal = self.refused.get(&request).cloned();
+                requests.insert(request);
+                refusal.map_or(Ok(sources), Err)
+            });
+            let sources = match outcome {
+                Ok(sources) => sources,
+                Err(refusal) => {
+                    plan.statuses
+                        .push((service, decider.refused(service, refusal)));
+                    continue;
+                }
+            };
+            let kept: Option<Vec<IpAddr>> = sources.iter().map(Source::kept).collect();
+            let holders = [&service.holder, &service.requested_holder];
+            if kept.is_none() || holders[0] != holders[1] {
+                let is_deferred = holders.iter().any(|it| changing.contains(it));
+                let is_paused = self.must_wait(service, None);
+                // A Service that cannot be patched must not hold up its group.
+                if !is_paused || self.writes[&service.id].is_pending(service) {
+                    changing.extend(holders);
+                }
+                plan.has_deferred |= is_deferred;
+                if is_deferred || is_paused {
+                    continue;
+                }
+            }
+            match kept {
+                Some(addresses) => plan
+                    .statuses
+                    .push((service, decider.granted(service, addresses))),
+                None => plan.claims.push((service, sources)),
+            }
+        }
+        self.refused.retain(|request| requests.contains(request));
+        plan
+    }
+
+    pub(super) fn has_pending_write(&self, services: &BTreeMap<String, Service>) -> bool {
+        let mut writes = self.writes.iter();
+        writes.any(|(id, write)| {
+            services
+                .get(&id.to_string())
+                .is_some_and(|it| write.is_pending(it))
+        })
+    }
+
+    fn must_wait(&self, service: &Service, status: Option<&ServiceStatus>) -> bool {
+        let write = self.writes.get(&service.id);
+        write.is_some_and(|it| it.at.elapsed() < it.pause && it.would_repeat(service, status))
+    }
+
+    /// Returns whether a Service had changed.
+    async fn write(
+        &mut self,
+        kubernetes: &KubernetesClient,
+        statuses: Vec<(&Service, ServiceStatus)>,
+    ) -> Result<bool> {
+        let patches = stream::iter(&statuses).map(|(service, status)| {
+            kubernetes.patch_service_status(
+                &service.id.namespace,
+                &service.id.name,
+                service.status_patch(status),
+            )
+        });
+        let patches = patches
+            .buffered(REQUESTS_IN_FLIGHT_MAX)
+            .map_ok(|result| result.map(|it| it.is_some()));
+        let results: Vec<Result<bool>> = patches.try_collect().await?;
+        let mut is_outdated = false;
+        for ((service, status), result) in statuses.into_iter().zip(results) {
+            let addresses = &status.applied.addresses;
+            match result {
+                Ok(false) => {
+                    is_outdated = true;
+                    continue;
+                }
+                Ok(true) if *addresses != service.addresses => {
+                    log_to_stderr(&format!(
+                        "{}: assigned {}",
+                        service.id,
+                        format_addresses(addresses)
+                    ));
+                    metrics::count_assignment();
+                }
+                Ok(true) | Err(_) => {}
+            }
+            let repeated = self
+                .writes
+                .get(&service.id)
+                .filter(|it| it.would_repeat(service, Some(&status)));
+            let write = Write {
+                version: service.version.clone(),
+                spec: service.spec.clone(),
+                status,
+                at: Instant::now(),
+                pause: repeated.map_or(REWRITE_PAUSE_MIN, |it| REWRITE_PAUSE_MAX.min(it.pause * 2)),
+                refusal: result
+                    .err()
+                    .map(|error| Reason::AssignmentFailed.because(format!("{error:#}"))),
+            };
+            self.writes.insert(service.id.clone(), write);
+        }
+        Ok(is_outdated)
+    }
+}
+
+impl Write {
+    /// Whether the watch has yet to show it.
+    fn is_pending(&self, service: &Service) -> bool {
+        self.version == service.version && self.refusal.is_none()
+    }
+
+    fn would_repeat(&self, service: &Service, status: Option<&ServiceStatus>) -> bool {
+        let was_undone =
+            self.refusal.is_none() && service.addresses != self.status.applied.addresses;
+        self.version == service.version || was_undone || status == Some(&self.status)
+    }
+}
+
+/// Returns all addresses of the Service, in the order of the sources.
+async fn claim_addresses(
+    ipamd: ClusterClient<'_>,
+    decider: &Decider<'_>,
+    service: &Service,
+    sources: &[Source],
+) -> Result<Result<Vec<IpAddr>, Refusal>> {
+    let mut released = Vec::new();
+    if sources.iter().any(|it| matches!(it, Source::New { .. })) {
+        released = list_released(ipamd, &service.requested_holder).await?;
+        released.retain(|it| decider.may_return(service, it.cidr.0.first()));
+    }
+    let requests = |released: &[Allocation]| {
+        sources
+            .iter()
+            .filter_map(|it| source_request(decider, service, it, released))
+            .collect()
+    };
+    let mut result = send_claims(ipamd, None, requests(&released)).await?;
+    // A former address may have been excluded since.
+    if !released.is_empty()
+        && result
+            .as_ref()
+            .is_err_and(|it| it.reason == Reason::AddressInUse)
+    {
+        result = send_claims(ipamd, None, requests(&[])).await?;
+    }
+    Ok(result.and_then(|claims| {
+        let mut blocks = claims.iter().map(|it| it.status.allocated_cidr.0);
+        let addresses = sources.iter().filter_map(|source| {
+            let address = source.kept().or_else(|| Some(blocks.next()?.first()))?;
+            // Its conflict has just ended, or ipamd was restored since the claims were read.
+            let user = decider.view.other_users(service, address).next();
+            Some(
+                match user.filter(|_| matches!(source, Source::New { .. })) {
+                    Some(user) => Err(Reason::AddressInUse.because(format!(
+                        "ipamd offers {address}, which Service {} has",
+                        user.id
+                    ))),
+                    None => Ok(address),
+                },
+            )
+        });
+        addresses.collect()
+    }))
+}
+
+/// ipamd would return the block of the claim's name, and only from the pool that the claim names.
+async fn list_released(ipamd: ClusterClient<'_>, holder: &Holder) -> Result<Vec<Allocation>> {
+    let filter = Filter::new()
+        .by("owner", ipamd.cluster.owner(&holder.0))
+        .by("phase", "Released");
+    let list = async |filter| ipamd.client.allocation_list(ipamd.tenant, &filter).await;
+    Pager::new(filter)
+        .collect(list)
+        .await
+        .context("cannot list the released addresses in ipamd")
+}
+
+fn source_request(
+    decider: &Decider<'_>,
+    service: &Service,
+    source: &Source,
+    released: &[Allocation],
+) -> Option<ClaimCreate> {
+    let (view, claims, holder) = (decider.view, decider.claims, &service.requested_holder);
+    let (family, pool, address, former_name) = match source {
+        Source::Kept(_) => return None,
+        Source::Held(address) => return Some(claims.by_address[address].repetition(view.cluster)),
+        Source::Exact { address, pool } => (
+            Family::of(*address),
+            pool.as_str().into(),
+            Some(*address),
+            None,
+        ),
+        Source::New { family, pool } => {
+            match released
+                .iter()
+                .filter(|it| it.family == *family)
+                .max_by_key(|it| it.revision)
+            {
+                Some(last) => (
+                    *family,
+                    last.pool.clone(),
+                    Some(last.cidr.0.first()),
+                    last.claim.as_ref(),
+                ),
+                None => (*family, pool.as_str().into(), None, None),
+            }
+        }
+    };
+    // A pool with `returnByName` needs the former name.
+    let former_name = former_name
+        .map(ToString::to_string)
+        .filter(|it| !claims.has_name(it));
+    Some(ClaimCreate {
+        name: former_name.or_else(|| claims.free_names(view.cluster, holder, family).next()),
+        prefix_length: address.is_none().then_some(family.bits()),
+        labels: view.labels(holder, &[service], Labels::default()),
+        ..claim_request(view.cluster, holder, pool, address)
+    })
+}

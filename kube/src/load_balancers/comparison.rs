@@ -1,0 +1,285 @@
+//! Compares the addresses of the Services with their claims. It does no I/O.
+//!
+//! An address is in use if it is in the status or the `externalIPs` of any Service, also of another class or a terminating one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use api::fields::Labels;
+use api::host_labels::DNS_NAME_LABEL;
+use ipam_types::name::{LABEL_VALUE_BYTES_MAX, Name};
+
+use super::pools::ServicePools;
+use super::records::{Claims, SHARED_BY_LABEL, ServiceClaim};
+use super::refusal::{Reason, Refusal};
+use super::service::{Holder, Service};
+use crate::reconcile::cluster::Cluster;
+
+pub(super) const OUTSIDE_POOLS: &str = "OutsidePools";
+pub(super) const IRREGULAR_SHARING: &str = "IrregularSharing";
+
+/// What the flags say about a round.
+#[derive(Debug, Default)]
+pub(super) struct Settings {
+    pub(super) pools: Vec<Name>,
+    pub(super) class: Option<String>,
+    /// With a leading dot.
+    pub(super) dns_suffix: Option<String>,
+    pub(super) is_record_only: bool,
+    /// How long an address must stay unused.
+    pub(super) grace: Duration,
+}
+
+/// One view of the Services, with its indexes.
+pub(super) struct Comparison<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) cluster: &'a Cluster,
+    pub(super) pools: &'a ServicePools,
+    pub(super) services: &'a BTreeMap<String, Service>,
+    users: BTreeMap<IpAddr, Vec<&'a Service>>,
+    /// The served Services that have or request each holder.
+    members: BTreeMap<&'a Holder, Vec<&'a Service>>,
+}
+
+impl Settings {
+    pub(super) fn serves(&self, service: &Service) -> bool {
+        service.spec.is_load_balancer && service.spec.class == self.class && !service.is_terminating
+    }
+
+    /// Checks the parts of a request that do not depend on the pools.
+    pub(super) fn check_request(&self, service: &Service) -> Result<(), Refusal> {
+        let request = &service.spec.request;
+        let problem = match (&request.problem, &request.dns_name, &self.dns_suffix) {
+            (Some(problem), ..) => problem.clone(),
+            (_, Some(_), None) => {
+                "ipamd/dns-name needs the controller's --dns-suffix (loadBalancers.dnsSuffix)"
+                    .to_owned()
+            }
+            (_, Some(name), Some(suffix)) if !name.ends_with(suffix) => {
+                format!("ipamd/dns-name must end with {suffix}")
+            }
+            _ => return Ok(()),
+        };
+        Err(Reason::InvalidRequest.because(problem))
+    }
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn new(
+        settings: &'a Settings,
+        cluster: &'a Cluster,
+        pools: &'a ServicePools,
+        services: &'a BTreeMap<String, Service>,
+    ) -> Self {
+        let (mut users, mut members) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+        for service in services.values() {
+            let used: BTreeSet<_> = service
+                .addresses
+                .iter()
+                .chain(&service.spec.external_ips)
+                .collect();
+            for address in used {
+                users.entry(*address).or_default().push(service);
+            }
+            if service.spec.is_load_balancer && service.spec.class == settings.class {
+                for holder in BTreeSet::from([&service.holder, &service.requested_holder]) {
+                    members.entry(holder).or_default().push(service);
+                }
+            }
+        }
+        Self {
+            settings,
+            cluster,
+            pools,
+            services,
+            users,
+            members,
+        }
+    }
+
+    pub(super) fn used_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.users.keys().copied()
+    }
+
+    pub(super) fn users(&self, address: IpAddr) -> &[&'a Service] {
+        self.users.get(&address).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn other_users(
+        &self,
+        service: &Service,
+        address: IpAddr,
+    ) -> impl Iterator<Item = &'a Service> {
+        self.users(address)
+            .iter()
+            .copied()
+            .filter(|it| it.id != service.id)
+    }
+
+    pub(super) fn members(&self, holder: &Holder) -> &[&'a Service] {
+        self.members.get(holder).map_or(&[], Vec::as_slice)
+    }
+
+    /// For whom an address in use must be held. Its claim keeps its holder for as long as that one uses it.
+    pub(super) fn rightful_holder(&self, claims: &Claims, address: IpAddr) -> Option<&'a Holder> {
+        let current = claims.by_address.get(&address).map(|claim| &claim.holder);
+        let rank = |user: &&&Service| {
+            (
+                Some(&user.holder) != current,
+                !user.had_claim_for(address),
+                !user.addresses.contains(&address),
+            )
+        };
+        Some(&self.users(address).iter().min_by_key(rank)?.holder)
+    }
+
+    pub(super) fn unused<'c>(&self, claims: &'c Claims) -> impl Iterator<Item = &'c ServiceClaim> {
+        claims
+            .by_address
+            .values()
+            .filter(|claim| self.users(claim.address).is_empty())
+    }
+
+    /// Whether the holder of an unused claim has moved to other addresses, so that no pending patch can have this one.
+    pub(super) fn is_superseded(&self, claim: &ServiceClaim) -> bool {
+        let is_settled = |member: &&Service| {
+            let spec = &member.spec;
+            *member.applied_request() == spec.request.placement
+                && spec
+                    .families
+                    .iter()
+                    .all(|family| member.addresses_of(*family).next().is_some())
+        };
+        let members = self.members(&claim.holder);
+        !members.is_empty() && members.iter().all(is_settled)
+    }
+
+    /// Why a Service's use of an address is a conflict, as far as no refusal of ipamd is needed to see it.
+    pub(super) fn conflict(
+        &self,
+        claims: &Claims,
+        service: &Service,
+        address: IpAddr,
+    ) -> Option<Refusal> {
+        if self.is_outside(claims, address) {
+            // The backup may lack the growth of a pool.
+            return service.had_claim_for(address).then(|| {
+                Reason::AssignmentFailed.because(format!(
+                    "{address} is outside {}, and has lost its claim. Grow its pool again",
+                    self.pools.describe()
+                ))
+            });
+        }
+        if self.rightful_holder(claims, address) == Some(&service.holder) {
+            return None;
+        }
+        // Other allocators let Services with different ports share an address across namespaces, or without a key.
+        let mut others = self.other_users(service, address);
+        let (other, port) =
+            others.find_map(|other| Some((&other.id, service.common_port(other)?)))?;
+        Some(Reason::AddressInUse.because(format!(
+            "Service {other} also has {address}, with the same port {port}"
+        )))
+    }
+
+    /// The reason and message of an event, if another allocator has given a Service an address that this one would not.
+    pub(super) fn irregularity(
+        &self,
+        claims: &Claims,
+        service: &Service,
+        address: IpAddr,
+    ) -> Option<(&'static str, String)> {
+        if !self.settings.serves(service) || !service.addresses.contains(&address) {
+            return None;
+        }
+        if self.is_outside(claims, address) {
+            let pools = self.pools.describe();
+            return Some((
+                OUTSIDE_POOLS,
+                format!("{address} is outside {pools}, so ipamd does not hold it"),
+            ));
+        }
+        let is_stranger = |it: &&Service| {
+            it.holder != service.holder && it.requested_holder != service.requested_holder
+        };
+        let other = &self.other_users(service, address).find(is_stranger)?.id;
+        Some((
+            IRREGULAR_SHARING,
+            format!(
+                "Service {other} also has {address}, but another namespace or sharing key. Once deleted, they may not be able to share it again"
+            ),
+        ))
+    }
+
+    /// Whether the address is of no concern to ipamd.
+    fn is_outside(&self, claims: &Claims, address: IpAddr) -> bool {
+        self.pools.containing(address).is_none() && !claims.by_address.contains_key(&address)
+    }
+
+    /// Updates the controller's labels among those of a claim.
+    pub(super) fn labels(&self, holder: &Holder, users: &[&Service], mut labels: Labels) -> Labels {
+        let namespace = holder.namespace();
+        let names = users.iter().map(|Service { id, .. }| {
+            if id.namespace == namespace {
+                id.name.clone()
+            } else {
+                id.to_string()
+            }
+        });
+        let mut names = names.collect::<Vec<_>>().join(",");
+        if names.len() > LABEL_VALUE_BYTES_MAX {
+            names.replace_range(LABEL_VALUE_BYTES_MAX - 3.., "...");
+        }
+        let own = [
+            ("cluster", self.cluster.name.as_str()),
+            ("namespace", namespace),
+            ("service", &names),
+        ];
+        labels.0.extend(Labels::from(own).0);
+        remember_sharers(holder, users, &mut labels);
+
+        // A Service that merely lists the address in its `externalIPs` has no say.
+        let holding = || {
+            users
+                .iter()
+                .filter(|it| it.holder == *holder || it.requested_holder == *holder)
+        };
+        let asked: Vec<&String> = holding()
+            .filter_map(|it| it.spec.request.dns_name.as_ref())
+            .collect();
+        let is_current = labels
+            .0
+            .get(DNS_NAME_LABEL)
+            .is_some_and(|it| asked.contains(&it));
+        let is_valid = holding().all(|it| self.settings.check_request(it).is_ok());
+        if self.settings.dns_suffix.is_some() && is_valid && !is_current {
+            labels.0.remove(DNS_NAME_LABEL);
+            labels.0.extend(
+                asked
+                    .first()
+                    .map(|name| (DNS_NAME_LABEL.to_owned(), (*name).clone())),
+            );
+        }
+        labels
+    }
+}
+
+/// Adds to [`SHARED_BY_LABEL`], as far as a label has room.
+fn remember_sharers(holder: &Holder, users: &[&Service], labels: &mut Labels) {
+    let sharers = users.iter().filter(|it| {
+        it.spec.external_ips.is_empty() && it.holder.sharing_key() == holder.sharing_key()
+    });
+    if sharers
+        .clone()
+        .all(|it| it.id.namespace == holder.namespace())
+    {
+        return;
+    }
+    let listed = labels.0.entry(SHARED_BY_LABEL.to_owned()).or_default();
+    for id in sharers.map(|it| it.id.to_string()) {
+        if listed.split(',').all(|it| it != id) && listed.len() + id.len() < LABEL_VALUE_BYTES_MAX {
+            listed.extend([if listed.is_empty() { "" } else { "," }, &id]);
+        }
+    }
+}

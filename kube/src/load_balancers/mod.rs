@@ -1,0 +1,141 @@
+//! `ipam-kube load-balancers`: gives each Service of type LoadBalancer its addresses from ipamd, in its status. Another
+//! program, such as MetalLB, announces them.
+//!
+//! It follows the rules of [`crate::reconcile`], and these:
+//!
+//! 1. A Service's address changes only if its request has changed. Its status records the request that was last applied, so
+//!    neither a restore nor an edit of a pool looks like such a change.
+//! 2. A claim is in use if any Service has its address. Its owner decides only who may newly get that address.
+//! 3. Replicas decide in the order of the Services' versions, and change one member of a group in a round. So two of them decide
+//!    alike, even if one has seen more.
+//!
+//! [`request`] and [`service`] read a Service. [`comparison`] and [`decision`] do no I/O. [`recording`] and [`assignment`] write.
+
+mod assignment;
+mod comparison;
+mod decision;
+mod metallb;
+mod metrics;
+mod pools;
+mod reconciler;
+mod recording;
+mod records;
+mod refusal;
+mod request;
+mod service;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use api::host_labels::parse_dns_name;
+use clap::builder::NonEmptyStringValueParser;
+use ipam_types::name::Name;
+use tokio::time::{sleep, timeout};
+
+use self::comparison::Settings;
+use self::reconciler::Reconciler;
+use self::status::Status;
+use crate::heartbeat::HeartbeatFlags;
+use crate::ipamd::{self, ReloadingClient};
+use crate::kubernetes::{ApiServerFlags, KubernetesClient, Watched};
+use crate::reconcile::cluster::Cluster;
+use crate::reconcile::requests::ClusterClient;
+use crate::reconcile::{FAILED_ROUND_PAUSE, IDLE_ROUND_INTERVAL, WATCH_RENEWAL_SECONDS};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct LoadBalancerArguments {
+    #[command(flatten)]
+    kubernetes: ApiServerFlags,
+    #[command(flatten)]
+    ipamd: ipamd::ConnectionFlags,
+    /// The name under which the pools list this controller, such as east-lb. No other controller or host of the tenant may have it
+    #[arg(long, value_name = "NAME", value_parser = ipamd::parse_name)]
+    cluster: Name,
+    /// The pools of the Services' addresses. The first of each family is the default
+    #[arg(long, value_name = "NAME", required = true, value_delimiter = ',', value_parser = ipamd::parse_name)]
+    pools: Vec<Name>,
+    /// Serve the Services of this class [default: those without a class]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    load_balancer_class: Option<String>,
+    /// Let Services ask for DNS names in this domain
+    #[arg(long, value_name = "DOMAIN", value_parser = parse_dns_suffix)]
+    dns_suffix: Option<String>,
+    /// Record the addresses that Services have and report conflicts, but change no Service
+    #[arg(long)]
+    record_only: bool,
+    /// How long an address must stay unused before it is released
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
+    grace_seconds: u32,
+    /// Serve Prometheus metrics on this address
+    #[arg(long, value_name = "IP")]
+    metrics_address: Option<IpAddr>,
+    /// The port of the metrics
+    #[arg(
+        long,
+        value_name = "PORT",
+        default_value_t = 7404,
+        requires = "metrics_address"
+    )]
+    metrics_port: u16,
+    #[command(flatten)]
+    heartbeat: HeartbeatFlags,
+}
+
+pub(crate) async fn run_load_balancer_controller(arguments: &LoadBalancerArguments) -> Result<()> {
+    let settings = Settings {
+        pools: arguments.pools.clone(),
+        class: arguments.load_balancer_class.clone(),
+        dns_suffix: arguments.dns_suffix.clone(),
+        is_record_only: arguments.record_only,
+        grace: Duration::from_secs(arguments.grace_seconds.into()),
+    };
+    let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
+    let mut connection = ReloadingClient::default();
+    // A wrong URL or a missing file fails now, and not in every round.
+    connection.client(&arguments.ipamd)?;
+    if let Some(address) = arguments.metrics_address {
+        metrics::CATALOG.serve((address, arguments.metrics_port).into(), &arguments.cluster)?;
+    }
+    let mut services = Watched::start(&kubernetes, WATCH_RENEWAL_SECONDS)?;
+    let mut status = Status::new(&kubernetes, &settings);
+    loop {
+        arguments.heartbeat.beat()?;
+        let failure: Result<()> = async {
+            let cluster = &Cluster::identify(&kubernetes, &arguments.cluster).await?;
+            let mut reconciler = Reconciler::new(&settings, &kubernetes);
+            loop {
+                let ipamd = ClusterClient {
+                    client: connection.client(&arguments.ipamd)?,
+                    tenant: &arguments.ipamd.tenant,
+                    cluster,
+                };
+                let findings = reconciler.run_round(ipamd, &services).await?;
+                let has_more_work = findings.has_more_work;
+                status.show_findings(findings).await;
+                arguments.heartbeat.beat()?;
+                if !has_more_work {
+                    drop(timeout(IDLE_ROUND_INTERVAL, services.changed()).await);
+                }
+            }
+        }
+        .await;
+        if let Err(error) = failure {
+            status
+                .show_failure(&error, &services.last_seen().unwrap_or_default())
+                .await;
+        }
+        sleep(FAILED_ROUND_PAUSE).await;
+    }
+}
+
+/// Returns it with a leading dot.
+fn parse_dns_suffix(text: &str) -> Result<String> {
+    let example = format!("x.{}", text.strip_prefix('.').unwrap_or(text));
+    Ok(parse_dns_name(&example)
+        .map_err(|reason| anyhow!(reason))?
+        .split_off(1))
+}

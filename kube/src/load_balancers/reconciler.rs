@@ -1,0 +1,333 @@
+//! One round of the controller: releases unused claims, records the addresses of Services, assigns new ones, and reports to ipamd.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use anyhow::Result;
+use api::problem::Code;
+use api::requests::ClaimCreate;
+use tokio::time::Instant;
+
+use super::assignment::{Assigner, Progress};
+use super::comparison::{Comparison, Settings};
+use super::decision::Decider;
+use super::pools::{ServicePools, unusable_address_warning};
+use super::recording::{Correction, Recorder, release_claims};
+use super::records::{Claims, claim_request, describe_other_cluster};
+use super::refusal::{Reason, Refusal};
+use super::service::{Holder, Service, ServiceId};
+use crate::differences::DifferenceTracker;
+use crate::kubernetes::{KubernetesClient, Objects, Watched};
+use crate::reconcile::RETRY_INTERVAL;
+use crate::reconcile::cluster::Cluster;
+use crate::reconcile::pools::{Change, PoolRecords};
+use crate::reconcile::requests::ClusterClient;
+
+/// No Service has this name.
+const PROBE_HOLDER: &str = "PROBE/PROBE";
+
+/// The memory between rounds. It only saves requests and counts the time: a new one is always correct.
+pub(super) struct Reconciler<'a> {
+    settings: &'a Settings,
+    kubernetes: &'a KubernetesClient,
+    pools: Option<PoolRecords>,
+    /// `None` if they must be listed again.
+    claims: Option<Claims>,
+    /// Why ipamd would refuse the claims of a new Service.
+    setup_problems: Vec<String>,
+    recorder: Recorder,
+    assigner: Assigner,
+    /// By generation.
+    unused: DifferenceTracker<u64>,
+    retry_at: Instant,
+    /// Releases need a list of all Services, during which new ones wait.
+    release_at: Instant,
+}
+
+/// What a round has found.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) services: Objects<Service>,
+    pub(super) recorded_count: usize,
+    /// The Services with an address that ipamd cannot hold for them.
+    pub(super) conflicts: BTreeMap<ServiceId, Refusal>,
+    /// Conflicts that concern no single Service.
+    pub(super) cluster_conflicts: BTreeSet<String>,
+    pub(super) refusals: BTreeMap<ServiceId, Refusal>,
+    /// By Service and the reason of the event.
+    pub(super) irregularities: BTreeMap<(ServiceId, &'static str), String>,
+    /// Each stops the assignments from a pool.
+    pub(super) problems: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    pub(super) has_more_work: bool,
+    /// `services` lacks a status that was just written.
+    pub(super) is_outdated: bool,
+}
+
+impl<'a> Reconciler<'a> {
+    pub(super) fn new(settings: &'a Settings, kubernetes: &'a KubernetesClient) -> Self {
+        Self {
+            settings,
+            kubernetes,
+            pools: None,
+            claims: None,
+            setup_problems: Vec::new(),
+            recorder: Recorder::default(),
+            assigner: Assigner::default(),
+            unused: DifferenceTracker::new(settings.grace),
+            retry_at: Instant::now(),
+            release_at: Instant::now(),
+        }
+    }
+
+    /// After an error, continue with a new `Reconciler`.
+    pub(super) async fn run_round(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        watched: &Watched<Service>,
+    ) -> Result<Findings> {
+        let (started, cluster) = (Instant::now(), ipamd.cluster);
+        // Before the claims, so that those include what another replica has assigned to these Services.
+        let seen = watched.current().await?;
+        let is_retry = started >= self.retry_at;
+        let (records, mut claims, change) = self.read_records(ipamd, is_retry).await?;
+        let pools = ServicePools::new(&self.settings.pools, &records.found);
+        let mut view = Comparison::new(self.settings, cluster, &pools, &seen);
+        let mut corrections = self.recorder.corrections(&view, &claims);
+        let due = self.due_generations(&view, &claims);
+        let is_due = |view: &Comparison<'_>, claim: &_| {
+            view.is_superseded(claim) || due.contains(&claim.generation)
+        };
+
+        let has_transfer = self.has_untried_transfer(&corrections);
+        if has_transfer {
+            // It copies the labels, and no pool shows that an operator has edited those.
+            claims = Claims::list(ipamd).await?;
+        }
+        let report = records.recovery.report_of(cluster.name.as_str());
+        let needs_list = change == Change::Pools
+            || (records.is_recovering() && report.is_none())
+            || has_transfer
+            || (started >= self.release_at && view.unused(&claims).any(|it| is_due(&view, it)));
+        let listed = if needs_list {
+            Some(self.list(watched).await?)
+        } else {
+            None
+        };
+        let mut warnings = Vec::new();
+        if let Some(listed) = &listed {
+            view = Comparison::new(self.settings, cluster, &pools, listed);
+            corrections = self.recorder.corrections(&view, &claims);
+            let unused = view
+                .unused(&claims)
+                .filter(|it| is_due(&view, it))
+                .cloned()
+                .collect();
+            warnings = release_claims(ipamd, &mut claims, unused).await?;
+        }
+        let is_current = self
+            .recorder
+            .correct(ipamd, &view, &mut claims, &corrections)
+            .await?;
+        warnings.extend(self.recorder.warnings(&corrections));
+        warnings.extend(records.found.iter().filter_map(unusable_address_warning));
+        let mut findings = self.findings(&view, &claims);
+
+        let decider = Decider::new(&view, &claims);
+        let progress = if self.settings.is_record_only {
+            Progress {
+                refusals: foreseen_refusals(&decider),
+                ..Progress::default()
+            }
+        } else {
+            self.assigner
+                .run(ipamd, self.kubernetes, &decider, &findings.conflicts)
+                .await?
+        };
+        // The waiting Services have been patched, so a delayed patch with an address of the lost cluster would now fail.
+        if is_current && !progress.is_outdated {
+            warnings.extend(send_report(ipamd, &records, &findings).await?);
+        }
+        if is_retry {
+            // A thousand refusals must leave time for new Services.
+            self.retry_at = started + RETRY_INTERVAL.max(started.elapsed() * 5);
+        }
+        findings.is_outdated =
+            progress.is_outdated || self.assigner.has_pending_write(view.services);
+        findings.has_more_work = progress.has_more_work || !is_current;
+        (findings.refusals, findings.warnings) = (progress.refusals, warnings);
+        findings.services = listed.as_ref().unwrap_or(&seen).clone();
+        self.pools = Some(records);
+        self.claims = (is_current && !progress.has_claimed).then_some(claims);
+        Ok(findings)
+    }
+
+    /// Lists the claims only if they may have changed, and lets the refused requests be repeated that may now succeed.
+    async fn read_records(
+        &mut self,
+        ipamd: ClusterClient<'_>,
+        is_retry: bool,
+    ) -> Result<(PoolRecords, Claims, Change)> {
+        let records = PoolRecords::read(ipamd, &self.settings.pools).await?;
+        let change = self
+            .pools
+            .as_ref()
+            .map_or(Change::Pools, |it| records.change_since(it));
+        let claims = match self.claims.take().filter(|_| change == Change::Nothing) {
+            Some(claims) => claims,
+            None => Claims::list(ipamd).await?,
+        };
+        let is_expired = |refusal: &Refusal| match change {
+            Change::Nothing => is_retry,
+            Change::Allocations => {
+                is_retry || matches!(refusal.reason, Reason::PoolExhausted | Reason::AddressInUse)
+            }
+            Change::Pools => true,
+        };
+        self.recorder.refused.expire(is_expired);
+        self.assigner.refused.expire(is_expired);
+        let recovery = &records.recovery;
+        self.recorder
+            .follow_recovery(recovery.restore_revision.filter(|_| recovery.active));
+        if change == Change::Pools || (is_retry && !self.setup_problems.is_empty()) {
+            self.setup_problems = probe_pools(ipamd, &records).await?;
+        }
+        Ok((records, claims, change))
+    }
+
+    async fn list(&mut self, watched: &Watched<Service>) -> Result<Objects<Service>> {
+        let started = Instant::now();
+        let listed = watched.listed().await?;
+        self.release_at = started + started.elapsed() * 10;
+        Ok(listed)
+    }
+
+    /// Of the claims that have been unused for the grace period.
+    fn due_generations(&mut self, view: &Comparison<'_>, claims: &Claims) -> BTreeSet<u64> {
+        let unused = view.unused(claims).map(|it| it.generation).collect();
+        BTreeSet::from_iter(self.unused.persistent_differences(unused, Instant::now()))
+    }
+
+    fn has_untried_transfer(&self, corrections: &BTreeMap<IpAddr, Correction>) -> bool {
+        corrections.iter().any(|(address, correction)| {
+            *correction == Correction::Transfer
+                && self
+                    .recorder
+                    .refused
+                    .get(&(*address, *correction))
+                    .is_none()
+        })
+    }
+
+    /// What is known once the addresses are recorded.
+    fn findings(&self, view: &Comparison<'_>, claims: &Claims) -> Findings {
+        let obstacles = view.pools.0.iter().filter_map(|pool| pool.obstacle.clone());
+        let unfit = obstacles
+            .filter(|it| it.reason != Reason::PoolClosed)
+            .map(|it| it.message);
+        let mut findings = Findings {
+            cluster_conflicts: cluster_conflicts(view.cluster, claims),
+            problems: unfit.chain(self.setup_problems.iter().cloned()).collect(),
+            ..Findings::default()
+        };
+        for address in view.used_addresses() {
+            let refusal = self.recorder.refused.get(&(address, Correction::Record));
+            let refusal = refusal.map(|it| {
+                it.reason
+                    .because(format!("cannot record {address}: {}", it.message))
+            });
+            findings.recorded_count +=
+                usize::from(refusal.is_none() && claims.by_address.contains_key(&address));
+            for user in view.users(address) {
+                if let Some(conflict) = refusal
+                    .clone()
+                    .or_else(|| view.conflict(claims, user, address))
+                {
+                    findings
+                        .conflicts
+                        .entry(user.id.clone())
+                        .or_insert(conflict);
+                } else if let Some((reason, message)) = view.irregularity(claims, user, address) {
+                    findings
+                        .irregularities
+                        .insert((user.id.clone(), reason), message);
+                }
+            }
+        }
+        findings
+    }
+}
+
+/// Finds mistakes in the token and the pools before a new Service meets them.
+async fn probe_pools(ipamd: ClusterClient<'_>, records: &PoolRecords) -> Result<Vec<String>> {
+    let mut problems = Vec::new();
+    for pool in &records.found {
+        let request = ClaimCreate {
+            name: Some(ipamd.cluster.claim_name("PROBE", pool.status.family)),
+            ..claim_request(
+                ipamd.cluster,
+                &Holder(PROBE_HOLDER.to_owned()),
+                pool.name.as_str().into(),
+                None,
+            )
+        };
+        problems.extend(ipamd.probe(&request).await?.and_then(|problem| {
+            match problem.known_code()? {
+                Code::Forbidden => Some(ipamd.describe_forbidden(&pool.name)),
+                Code::InvalidField | Code::VersionRefused => {
+                    Some(format!("cannot claim from pool {}: {problem}", pool.name))
+                }
+                _ => None,
+            }
+        }));
+    }
+    Ok(problems)
+}
+
+/// In record-only mode: the requests that will be refused after the switch-over.
+fn foreseen_refusals(decider: &Decider<'_>) -> BTreeMap<ServiceId, Refusal> {
+    let served = decider
+        .view
+        .services
+        .values()
+        .filter(|it| decider.view.settings.serves(it));
+    let refusals = served.filter_map(|service| {
+        let refusal = decider
+            .decide(service)
+            .err()
+            .or_else(|| decider.granted(service, service.addresses.clone()).refusal)?;
+        (refusal.reason == Reason::InvalidRequest).then(|| (service.id.clone(), refusal))
+    });
+    refusals.collect()
+}
+
+fn cluster_conflicts(cluster: &Cluster, claims: &Claims) -> BTreeSet<String> {
+    let ids: BTreeSet<&String> = claims.of_other_clusters.values().collect();
+    let name = &cluster.name;
+    let shared = claims.is_name_shared.then(|| {
+        format!("a node CIDR controller or a host also reports as {name}: give this controller its own name, such as {name}-lb")
+    });
+    ids.into_iter()
+        .map(|id| describe_other_cluster(cluster, id))
+        .chain(shared)
+        .collect()
+}
+
+async fn send_report(
+    ipamd: ClusterClient<'_>,
+    records: &PoolRecords,
+    findings: &Findings,
+) -> Result<Option<String>> {
+    let of_services = findings
+        .conflicts
+        .iter()
+        .map(|(id, it)| format!("Service {id}: {}", it.message));
+    let conflicts = records
+        .describe_missing()
+        .chain(findings.cluster_conflicts.iter().cloned())
+        .chain(of_services);
+    let recovered_count = records.is_recovering().then_some(findings.recorded_count);
+    ipamd
+        .report(&records.recovery, recovered_count, conflicts)
+        .await
+}

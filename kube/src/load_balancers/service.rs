@@ -1,0 +1,344 @@
+//! The parts of a Service that the controller keeps in memory, and the status that it writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
+
+use ipam_types::prefix::Family;
+use k8s_openapi::api::core::v1::{self as core, LoadBalancerIngress, ObjectReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::refusal::Refusal;
+use super::request::{Placement, Request};
+use crate::kubernetes::{EventSubject, Summary, parse_address};
+
+const ALLOCATED_CONDITION: &str = "ipamd/Allocated";
+/// Its message is an [`Applied`]. An annotation would be lost in `kubectl replace`, and copied with the manifest.
+const APPLIED_CONDITION: &str = "ipamd/RequestApplied";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ServiceId {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    pub(super) uid: String,
+}
+
+/// A Service, or the Services with one sharing key: `NAMESPACE/SERVICE` or `NAMESPACE/_KEY`. No Service's name has an underscore.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Holder(pub(super) String);
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Service {
+    key: String,
+    pub(super) id: ServiceId,
+    pub(super) version: String,
+    pub(super) is_terminating: bool,
+    pub(super) spec: Spec,
+    /// Those of its status.
+    pub(super) addresses: Vec<IpAddr>,
+    /// What this controller has last written. Another one may have changed `addresses` since.
+    pub(super) written: Option<Applied>,
+    /// For whom its current addresses are held.
+    pub(super) holder: Holder,
+    /// For whom they are held once its request is applied.
+    pub(super) requested_holder: Holder,
+    ingress: Vec<LoadBalancerIngress>,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Spec {
+    pub(super) is_load_balancer: bool,
+    pub(super) class: Option<String>,
+    /// The primary one first.
+    pub(super) families: Vec<Family>,
+    pub(super) prefers_dual_stack: bool,
+    pub(super) request: Request,
+    pub(super) external_ips: Vec<IpAddr>,
+    ports: BTreeSet<(i32, String)>,
+    has_local_traffic_policy: bool,
+    selector: BTreeMap<String, String>,
+}
+
+/// The addresses of a Service, with the request that it had when it got them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Applied {
+    pub(super) addresses: Vec<IpAddr>,
+    /// Those of them that ipamd has never held for it: they lie outside the pools, or are conflicts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unheld: Vec<IpAddr>,
+    pub(super) request: Placement,
+}
+
+/// The controller's part of a status. The default is that of a Service which is no load balancer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ServiceStatus {
+    pub(super) applied: Applied,
+    pub(super) refusal: Option<Refusal>,
+}
+
+impl Summary for Service {
+    type Object = core::Service;
+    const FIELD_SELECTOR: &str = "";
+
+    fn of(service: core::Service) -> Self {
+        let (metadata, status) = (service.metadata, service.status.unwrap_or_default());
+        let id = ServiceId {
+            namespace: metadata.namespace.unwrap_or_default(),
+            name: metadata.name.unwrap_or_default(),
+            uid: metadata.uid.unwrap_or_default(),
+        };
+        let spec = Spec::new(
+            service.spec.unwrap_or_default(),
+            &metadata.annotations.unwrap_or_default(),
+        );
+        let (key, conditions) = (id.to_string(), status.conditions.unwrap_or_default());
+        if !spec.is_load_balancer && spec.external_ips.is_empty() && !conditions.iter().any(is_own)
+        {
+            // Its changes then wake nobody.
+            return Self {
+                key,
+                ..Self::default()
+            };
+        }
+        let ingress = status
+            .load_balancer
+            .and_then(|it| it.ingress)
+            .unwrap_or_default();
+        let written = conditions.iter().find(|it| it.type_ == APPLIED_CONDITION);
+        let mut service = Self {
+            key,
+            version: metadata.resource_version.unwrap_or_default(),
+            is_terminating: metadata.deletion_timestamp.is_some(),
+            addresses: ingress.iter().filter_map(address_of).collect(),
+            written: written.and_then(|it| serde_json::from_str(&it.message).ok()),
+            holder: Holder::default(),
+            requested_holder: Holder::new(&id, &spec.request.placement),
+            id,
+            spec,
+            ingress,
+            conditions,
+        };
+        service.holder = Holder::new(&service.id, service.applied_request());
+        service
+    }
+
+    fn key(&self) -> &str {
+        &self.key
+    }
+}
+
+impl Service {
+    /// The request that its addresses are for. Those from another allocator count as the answer to the current one.
+    pub(super) fn applied_request(&self) -> &Placement {
+        let own = self
+            .written
+            .as_ref()
+            .filter(|it| it.addresses == self.addresses);
+        own.map_or(&self.spec.request.placement, |it| &it.request)
+    }
+
+    /// Whether the controller has written other addresses than it has.
+    pub(super) fn was_overwritten(&self) -> bool {
+        self.written
+            .as_ref()
+            .is_some_and(|it| it.addresses != self.addresses)
+    }
+
+    /// Whether ipamd has held this address for it, at least before a restore.
+    pub(super) fn had_claim_for(&self, address: IpAddr) -> bool {
+        let written = self.written.as_ref();
+        written.is_some_and(|it| it.addresses.contains(&address) && !it.unheld.contains(&address))
+    }
+
+    pub(super) fn addresses_of(&self, family: Family) -> impl Iterator<Item = IpAddr> + Clone {
+        self.addresses
+            .iter()
+            .copied()
+            .filter(move |it| Family::of(*it) == family)
+    }
+
+    pub(super) fn common_port(&self, other: &Self) -> Option<String> {
+        let (port, protocol) = self.spec.ports.intersection(&other.spec.ports).next()?;
+        Some(format!("{port}/{protocol}"))
+    }
+
+    /// Why the two cannot have one address.
+    pub(super) fn sharing_obstacle(&self, other: &Self) -> Option<String> {
+        let (own, theirs) = (&self.spec, &other.spec);
+        let dns_names = own
+            .request
+            .dns_name
+            .as_ref()
+            .zip(theirs.request.dns_name.as_ref());
+        let is_local = own.has_local_traffic_policy || theirs.has_local_traffic_policy;
+        if let Some(port) = self.common_port(other) {
+            Some(format!("both have the port {port}"))
+        } else if is_local && own.selector != theirs.selector {
+            Some("externalTrafficPolicy Local needs equal selectors".to_owned())
+        } else {
+            dns_names
+                .filter(|(one, other)| one != other)
+                .map(|_| "their DNS names differ".to_owned())
+        }
+    }
+
+    pub(super) fn has_status(&self, status: &ServiceStatus) -> bool {
+        let (own, wanted) = (
+            self.conditions.iter().filter(|it| is_own(it)),
+            self.own_conditions(status),
+        );
+        self.addresses == status.applied.addresses
+            && own.count() == wanted.len()
+            && wanted.iter().all(|it| self.conditions.contains(it))
+    }
+
+    /// A merge patch that applies only to this version. It keeps what others have written.
+    pub(super) fn status_patch(&self, status: &ServiceStatus) -> Value {
+        let others = self.conditions.iter().filter(|it| !is_own(it)).cloned();
+        let conditions: Vec<Condition> = others.chain(self.own_conditions(status)).collect();
+        let mut patch = json!({"metadata": {"resourceVersion": self.version}, "status": {"conditions": conditions}});
+        if self.addresses != status.applied.addresses {
+            let entries = status.applied.addresses.iter().map(|address| {
+                let kept = self
+                    .ingress
+                    .iter()
+                    .find(|it| address_of(it) == Some(*address));
+                kept.map_or_else(|| json!({"ip": address}), |it| json!(it))
+            });
+            let host_names = self.ingress.iter().filter(|it| address_of(it).is_none());
+            let ingress: Value = entries.chain(host_names.map(|it| json!(it))).collect();
+            patch["status"]["loadBalancer"] = json!({"ingress": ingress});
+        }
+        patch
+    }
+
+    fn own_conditions(&self, status: &ServiceStatus) -> Vec<Condition> {
+        let condition = |kind: &str, truth: &str, reason: &str, message: String| {
+            let same = self
+                .conditions
+                .iter()
+                .find(|it| it.type_ == kind && it.status == truth);
+            Condition {
+                last_transition_time: same.map_or_else(
+                    || Time(Timestamp::now()),
+                    |it| it.last_transition_time.clone(),
+                ),
+                message,
+                observed_generation: None,
+                reason: reason.to_owned(),
+                status: truth.to_owned(),
+                type_: kind.to_owned(),
+            }
+        };
+        let applied = Some(&status.applied).filter(|it| !it.addresses.is_empty());
+        let allocated = match &status.refusal {
+            Some(Refusal { reason, message }) => Some(condition(
+                ALLOCATED_CONDITION,
+                "False",
+                reason.as_str(),
+                message.clone(),
+            )),
+            None => applied.map(|it| {
+                condition(
+                    ALLOCATED_CONDITION,
+                    "True",
+                    "Allocated",
+                    format_addresses(&it.addresses),
+                )
+            }),
+        };
+        let applied = applied
+            .map(|it| condition(APPLIED_CONDITION, "True", "Applied", json!(it).to_string()));
+        allocated.into_iter().chain(applied).collect()
+    }
+}
+
+impl Spec {
+    fn new(spec: core::ServiceSpec, annotations: &BTreeMap<String, String>) -> Self {
+        let family = |text: &String| {
+            if text == "IPv6" {
+                Family::IPv6
+            } else {
+                Family::IPv4
+            }
+        };
+        let ports = spec.ports.into_iter().flatten();
+        Self {
+            is_load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
+            class: spec.load_balancer_class,
+            families: spec.ip_families.iter().flatten().map(family).collect(),
+            prefers_dual_stack: spec.ip_family_policy.as_deref() == Some("PreferDualStack"),
+            request: Request::parse(annotations, spec.load_balancer_ip.as_deref()),
+            external_ips: spec
+                .external_ips
+                .iter()
+                .flatten()
+                .filter_map(|it| parse_used_address(it))
+                .collect(),
+            ports: ports
+                .map(|it| (it.port, it.protocol.unwrap_or_else(|| "TCP".to_owned())))
+                .collect(),
+            has_local_traffic_policy: spec.external_traffic_policy.as_deref() == Some("Local"),
+            selector: spec.selector.unwrap_or_default(),
+        }
+    }
+}
+
+impl Holder {
+    fn new(service: &ServiceId, request: &Placement) -> Self {
+        Self(match &request.sharing_key {
+            Some(key) => format!("{}/_{key}", service.namespace),
+            None => service.to_string(),
+        })
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        self.0.split('/').next().unwrap_or_default()
+    }
+
+    pub(super) fn sharing_key(&self) -> Option<&str> {
+        Some(self.0.split_once("/_")?.1)
+    }
+}
+
+impl fmt::Display for ServiceId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+impl EventSubject for ServiceId {
+    fn reference(&self) -> ObjectReference {
+        ObjectReference {
+            api_version: Some("v1".to_owned()),
+            kind: Some("Service".to_owned()),
+            namespace: Some(self.namespace.clone()),
+            name: Some(self.name.clone()),
+            uid: Some(self.uid.clone()),
+            ..ObjectReference::default()
+        }
+    }
+}
+
+pub(super) fn format_addresses(addresses: &[IpAddr]) -> String {
+    let texts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+    texts.join(", ")
+}
+
+fn is_own(condition: &Condition) -> bool {
+    [ALLOCATED_CONDITION, APPLIED_CONDITION].contains(&condition.type_.as_str())
+}
+
+fn address_of(entry: &LoadBalancerIngress) -> Option<IpAddr> {
+    parse_used_address(entry.ip.as_deref()?)
+}
+
+/// For kube-proxy, `::ffff:192.0.2.1` is an IPv4 address.
+fn parse_used_address(text: &str) -> Option<IpAddr> {
+    Some(parse_address(text)?.to_canonical())
+}

@@ -1,0 +1,30 @@
+//! Describes why ipamd cannot hold a block for the object that uses it.
+
+use api::views::{Allocation, Lookup};
+use ipam_types::view::Phase;
+
+pub(crate) fn describe_lookup(lookup: &Lookup) -> Option<String> {
+    if let Some(held) = &lookup.allocation {
+        return Some(describe_overlap(held));
+    }
+    let pool = lookup.pools.last()?;
+    Some(if lookup.held_in_part {
+        format!("overlaps allocations in pool {pool}")
+    } else {
+        format!("lies in pool {pool}")
+    })
+}
+
+/// The name of a controller's claim has its cluster and its object.
+pub(crate) fn describe_overlap(held: &Allocation) -> String {
+    let (cidr, pool) = (held.cidr, &held.pool);
+    match (&held.claim, &held.child, &held.tenant) {
+        (Some(claim), ..) if held.phase == Phase::Released => {
+            format!("overlaps {cidr}, which pool {pool} keeps for the released claim {claim}")
+        }
+        (Some(claim), ..) => format!("overlaps {cidr} of claim {claim} in pool {pool}"),
+        (_, Some(child), _) => format!("overlaps pool {child} ({cidr})"),
+        (.., Some(tenant)) => format!("overlaps {cidr} of tenant {tenant}"),
+        _ => format!("overlaps {cidr}, which pool {pool} reserves"),
+    }
+}

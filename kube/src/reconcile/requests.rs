@@ -1,0 +1,182 @@
+//! The requests of a controller to ipamd. The inner error of a result is a refusal, which concerns one object.
+
+use anyhow::{Context, Result};
+use api::Problem;
+use api::problem::Code;
+use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease, RecoveryReport};
+use api::views::{Claim, TenantRecovery};
+use client::{Client, Filter};
+use ipam_types::name::Name;
+use ipam_types::recovery::CONFLICT_MESSAGES_MAX;
+use serde::Deserialize;
+
+use super::cluster::Cluster;
+use crate::ipamd::list_claims;
+
+/// The number of requests for objects that are in flight at once.
+pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 16;
+
+/// A client that acts for this cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterClient<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) tenant: &'a Name,
+    pub(crate) cluster: &'a Cluster,
+}
+
+/// Why an atomic batch changed nothing.
+#[derive(Debug)]
+pub(crate) struct BatchRefusal {
+    /// Of the refused operation. `None` if the batch was refused as a whole.
+    pub(crate) index: Option<usize>,
+    pub(crate) problem: Box<Problem>,
+}
+
+impl ClusterClient<'_> {
+    /// What `keep` makes of the claims under this cluster's name, whatever their ID.
+    pub(crate) async fn list_claims<T>(self, keep: impl Fn(Claim) -> Option<T>) -> Result<Vec<T>> {
+        let filter = Filter::new().by("ownerPrefix", self.cluster.name.as_str());
+        let claims = list_claims(self.client, self.tenant, filter, keep).await;
+        claims.context("cannot list the claims in ipamd")
+    }
+
+    /// Creates all claims or none, after the release of the one that they replace.
+    pub(crate) async fn claim_atomically(
+        self,
+        replaced: Option<ClaimRelease>,
+        requests: &[ClaimCreate],
+    ) -> Result<Result<Vec<Claim>, BatchRefusal>> {
+        let release_count = usize::from(replaced.is_some());
+        let release = replaced.map(|release| BatchOperation {
+            release_claim: Some(release),
+            ..BatchOperation::default()
+        });
+        let creations = requests.iter().map(|request| BatchOperation {
+            create_claim: Some(request.clone()),
+            ..BatchOperation::default()
+        });
+        let batch = Batch {
+            atomic: true,
+            operations: release.into_iter().chain(creations).collect(),
+        };
+        let result = split_refusal(self.client.batch_apply(self.tenant, &batch).await)?;
+        Ok(result.map_err(BatchRefusal::new).map(|answer| {
+            let results = answer.body.results.into_iter().skip(release_count);
+            results.filter_map(|it| Some(*it.body?)).collect()
+        }))
+    }
+
+    /// Why ipamd would refuse a claim.
+    pub(crate) async fn probe(self, request: &ClaimCreate) -> Result<Option<Box<Problem>>> {
+        let dry_run = self.client.with_dry_run();
+        Ok(split_refusal(dry_run.claim_create(self.tenant, request).await)?.err())
+    }
+
+    /// Returns false if that generation is gone.
+    pub(crate) async fn release(
+        self,
+        name: &Name,
+        generation: u64,
+    ) -> Result<Result<bool, Box<Problem>>> {
+        let released = self
+            .client
+            .claim_release(self.tenant, name, generation)
+            .await;
+        Ok(match split_refusal(released)? {
+            Ok(_) => Ok(true),
+            Err(problem) => match problem.known_code() {
+                Some(Code::ClaimNotFound | Code::GenerationStale) => Ok(false),
+                _ => Err(problem),
+            },
+        })
+    }
+
+    /// Reports changed conflicts. If closed pools wait for it, `recovered_count` is set, and a first report is sent even without
+    /// conflicts. Returns a problem for the log if ipamd refuses it.
+    pub(crate) async fn report(
+        self,
+        recovery: &TenantRecovery,
+        recovered_count: Option<usize>,
+        conflicts: impl Iterator<Item = String>,
+    ) -> Result<Option<String>> {
+        let name = self.cluster.name.as_str();
+        let conflicts: Vec<String> = conflicts.take(CONFLICT_MESSAGES_MAX).collect();
+        let is_first = recovered_count.is_some() && recovery.report_of(name).is_none();
+        if !is_first && recovery.conflict_report(name, conflicts.clone()).is_none() {
+            return Ok(None);
+        }
+        let report = RecoveryReport {
+            node: name.to_owned(),
+            restore_revision: recovery.restore_revision.unwrap_or(0),
+            recovered: recovered_count.unwrap_or(0) as u64,
+            conflicts,
+            ..RecoveryReport::default()
+        };
+        let sent = split_refusal(self.client.recovery_report(self.tenant, &report).await)?;
+        Ok(sent
+            .err()
+            .map(|problem| format!("cannot report to ipamd: {problem}")))
+    }
+
+    /// The problem of a token that [`Self::probe`] has found too weak.
+    pub(crate) fn describe_forbidden(self, pool: &Name) -> String {
+        let (cluster, tenant) = (&self.cluster.name, self.tenant);
+        format!(
+            "the token may not claim from pool {pool} for cluster {cluster}: create one with `--role node@{tenant} --node {cluster}`"
+        )
+    }
+}
+
+impl BatchRefusal {
+    fn new(whole: Box<Problem>) -> Self {
+        let index = whole.facts.get("failedIndex");
+        let index = index.and_then(|it| usize::try_from(it.as_u64()?).ok());
+        let own = index.and_then(|index| {
+            Problem::deserialize(&whole.facts.get("results")?[index]["problem"]).ok()
+        });
+        Self {
+            index,
+            problem: own.map_or(whole, Box::new),
+        }
+    }
+}
+
+/// Separates a refusal that concerns one request from a failure that would also hit the next one.
+///
+/// `retryable` cannot tell them apart: it is also set for a closed pool, and for a full one in which a grace period will end.
+pub(crate) fn split_refusal<T>(
+    result: Result<T, client::Error>,
+) -> Result<Result<T, Box<Problem>>> {
+    match result {
+        Err(client::Error::Refused(problem)) if !is_general_failure(&problem) => Ok(Err(problem)),
+        result => Ok(Ok(result.context("cannot write to ipamd")?)),
+    }
+}
+
+fn is_general_failure(problem: &Problem) -> bool {
+    match problem.known_code() {
+        Some(Code::PoolExhausted | Code::PoolClosed) => false,
+        Some(Code::Unauthenticated) => true,
+        _ => problem.retryable,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_or_closed_pool_is_a_refusal_although_it_is_retryable() {
+        for (code, is_refusal) in [
+            (Code::PoolExhausted, true),
+            (Code::PoolClosed, true),
+            (Code::NoLeader, false),
+            (Code::Unauthenticated, false),
+        ] {
+            let mut problem = Problem::new(code, "");
+            problem.retryable = true;
+            let result = split_refusal::<()>(Err(client::Error::Refused(Box::new(problem))));
+            assert_eq!(result.is_ok(), is_refusal, "{code:?}");
+        }
+    }
+}

@@ -114,7 +114,10 @@ groups:
           count by (instance) (
             up{job="ipam-node-cidrs"} == 0
             or ipam_node_cidr_controller_up == 0
-            or (ipam_node_cidr_waiting_nodes > ipam_node_cidr_starved_nodes and increase(ipam_node_cidr_assignments_total[2m]) == 0)
+            or (
+              ipam_node_cidr_waiting_nodes > ipam_node_cidr_starved_nodes
+              and on (cluster) sum by (cluster) (increase(ipam_node_cidr_assignments_total[2m])) == 0
+            )
           )
         for: 5m
         labels:
@@ -122,6 +125,36 @@ groups:
         annotations:
           summary: "The node CIDR controller at {{ $labels.instance }} assigns no pod CIDRs"
           description: "New Nodes cannot run pods. The log of the Deployment ipamd-node-cidrs gives the cause. Runbook: `ipamctl runbook IPAMNodeCIDRControllerFailing`"
+
+  # From `ipam-kube load-balancers`, whose scrape job must be named `ipam-load-balancers`.
+  - name: ipamd-load-balancers
+    rules:
+      - alert: IPAMLoadBalancerRefused
+        expr: max by (cluster, reason) (ipam_load_balancer_refused_services) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Services of cluster {{ $labels.cluster }} are refused with {{ $labels.reason }}"
+          description: "They lack the addresses that they ask for. Their events give the cause. Runbook: `ipamctl runbook IPAMLoadBalancerRefused`"
+
+      - alert: IPAMLoadBalancerConflict
+        expr: max by (cluster) (ipam_load_balancer_conflicts) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Services of cluster {{ $labels.cluster }} have addresses that ipamd cannot hold for them"
+          description: "Others may use the same addresses. `ipamctl cluster recover --status` names the Services. Runbook: `ipamctl runbook IPAMLoadBalancerConflict`"
+
+      - alert: IPAMLoadBalancerControllerFailing
+        expr: count by (instance) (up{job="ipam-load-balancers"} == 0 or ipam_load_balancer_controller_up == 0)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The load balancer controller at {{ $labels.instance }} is failing"
+          description: "New Services may get no address. The log of the Deployment ipamd-load-balancers gives the cause. Runbook: `ipamctl runbook IPAMLoadBalancerControllerFailing`"
 
   - name: ipamd-cluster
     rules:

@@ -962,3 +962,47 @@ tests:
         alertname: IPAMNodeCIDRControllerFailing
       - eval_time: 5m
         alertname: IPAMNodeDown
+
+  - name: a load balancer controller refuses a Service, has a conflict and fails, each for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'ipam_load_balancer_refused_services{job="ipam-load-balancers",instance="east-1:7404",cluster="east-lb",reason="PoolExhausted"}'
+        values: 1x9 0x9
+      - series: 'ipam_load_balancer_conflicts{job="ipam-load-balancers",instance="east-1:7404",cluster="east-lb"}'
+        values: 1x9 0x9
+      - series: 'ipam_load_balancer_controller_up{job="ipam-load-balancers",instance="east-1:7404",cluster="east-lb"}'
+        values: 0x9 1x9
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: IPAMLoadBalancerRefused
+      - eval_time: 6m
+        alertname: IPAMLoadBalancerRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "east-lb", reason: "PoolExhausted"}
+            exp_annotations:
+              summary: "Services of cluster east-lb are refused with PoolExhausted"
+              description: "They lack the addresses that they ask for. Their events give the cause. Runbook: `ipamctl runbook IPAMLoadBalancerRefused`"
+      - eval_time: 12m
+        alertname: IPAMLoadBalancerRefused
+      - eval_time: 2m
+        alertname: IPAMLoadBalancerConflict
+      - eval_time: 6m
+        alertname: IPAMLoadBalancerConflict
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "east-lb"}
+            exp_annotations:
+              summary: "Services of cluster east-lb have addresses that ipamd cannot hold for them"
+              description: "Others may use the same addresses. `ipamctl cluster recover --status` names the Services. Runbook: `ipamctl runbook IPAMLoadBalancerConflict`"
+      - eval_time: 12m
+        alertname: IPAMLoadBalancerConflict
+      - eval_time: 2m
+        alertname: IPAMLoadBalancerControllerFailing
+      - eval_time: 6m
+        alertname: IPAMLoadBalancerControllerFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "east-1:7404"}
+            exp_annotations:
+              summary: "The load balancer controller at east-1:7404 is failing"
+              description: "New Services may get no address. The log of the Deployment ipamd-load-balancers gives the cause. Runbook: `ipamctl runbook IPAMLoadBalancerControllerFailing`"
+      - eval_time: 12m
+        alertname: IPAMLoadBalancerControllerFailing

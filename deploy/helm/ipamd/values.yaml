@@ -97,7 +97,7 @@ aggregatedApi:
 podNetwork:
   enabled: false
   # The IPv4 addresses of all pods, such as 10.244.0.0/16. It can grow later.
-  # It must not contain the address of another CNI's bridge or tunnel.
+  # No other CNI may use them.
   cidr: ""
   # Their IPv6 addresses, such as fd00:10:244::/56. Set one range or both.
   cidr6: ""
@@ -130,6 +130,8 @@ cni:
   confDir: /etc/cni/net.d
   # How long a Node must stay deleted before its addresses and blocks are released.
   deletedNodeGraceSeconds: 600
+  # The replicas of the controller, each on its own host. Default: 2, or 1 if Helm finds only one host for them.
+  controllerReplicas: null
 
 # Give each Node its spec.podCIDRs, in place of kube-controller-manager. See docs/guides/node-pod-cidrs.md.
 nodeCidrs:
@@ -147,9 +149,42 @@ nodeCidrs:
   apiServerPort: 6443
   # The port of the controller's metrics, or 0 for none. With an external ipamd, it is a port of the host.
   metricsPort: 7403
+  # The replicas of the controller, each on its own host. Default: 2, or 1 if Helm finds only one host for them.
+  replicas: null
   nodeSelector: {}
 
-# Use an ipamd outside this cluster for nodeCidrs, and install none. The values of ipamd's own pods, such as resources, then do not apply.
+# Give each Service of type LoadBalancer its addresses, which MetalLB or another program announces. See docs/guides/load-balancers.md.
+loadBalancers:
+  # The name under which the pools list this cluster's controller, such as east-lb. Setting it installs the controller.
+  cluster: ""
+  tenant: default
+  # The pools of the addresses. The first of each address family is the default.
+  pools: []
+  # Record the addresses that Services have and report conflicts, but change no Service.
+  recordOnly: false
+  # Serve the Services of this class. Default: those without a class.
+  loadBalancerClass: ""
+  # The domain in which Services may ask for DNS names, such as apps.example.org.
+  dnsSuffix: ""
+  # How long an address must stay unused before it is released into its pool's grace period.
+  deletedServiceGraceSeconds: 60
+  # The Secret with this controller's token and CA, if nodeCidrs uses external.secretName.
+  secretName: ""
+  # The port of the controller's metrics, or 0 for none. With podNetwork, it is a port of the host.
+  metricsPort: 7404
+  # The replicas of the controller, each on its own host. Default: 2, or 1 if Helm finds only one host for them.
+  replicas: null
+  nodeSelector: {}
+  # Enough for about 5,000 Services.
+  resources:
+    requests:
+      cpu: 10m
+      memory: 32Mi
+    limits:
+      memory: 256Mi
+
+# Use an ipamd outside this cluster for nodeCidrs and loadBalancers, and install none.
+# The values of ipamd's own pods, such as resources, then do not apply.
 external:
   # Its URLs.
   endpoints: []

@@ -23,6 +23,9 @@ from checks.documents import Documents
 from checks.external import External
 from checks.installation import Context
 from checks.kubectl import KubernetesApi, install_python_client
+from checks.load_balancers import LoadBalancers
+from checks.load_balancers_benchmark import LoadBalancersBenchmark
+from checks.load_balancers_guide import LoadBalancersInside, LoadBalancersOutside
 from checks.node_cidrs import NodeCidrs
 from checks.node_cidrs_benchmark import NodeCidrsBenchmark
 from checks.node_cidrs_guide import ExternalIpamd, IpamdInCluster
@@ -41,6 +44,7 @@ WORKSPACE = HERE.parents[2]
 # Without these binaries, the cases that upgrade are skipped.
 BEFORE = kube.attempt(WORKSPACE / ".ci/released", "--no-build").stdout.strip() or WORKSPACE / "target" / "released"
 
+DUAL_STACK_API = ["--control-plane-only", "--no-pod-network", "--ipv6", "dual"]
 # Each suite has a cluster of its own: the flags of up.sh, the class, the cases that always run, and the others.
 SUITES = {
     "control-plane": (
@@ -48,7 +52,7 @@ SUITES = {
         ControlPlane,
         [],
         ["refusing_values", "matching_kustomize", "configuring_single_sign_on", "creating_secrets", "releasing_nodes",
-         "approving_values"],
+         "electing", "refusing_another_cni", "approving_values"],
     ),
     "kubectl": (
         ["--control-plane-only"],
@@ -111,23 +115,34 @@ SUITES = {
         NodeCidrs,
         [],
         ["recording", "conflicting", "sharing_a_name", "exhausting", "changing_the_plan", "releasing", "restoring",
-         "throttled", "churning"],
+         "starving", "throttled", "churning"],
     ),
     "node-cidrs-guide": (
         ["--node-cidrs", "--nodes", "4"],
         ExternalIpamd,
         ["switching"],
-        ["losing_ipamd", "restoring", "growing"],
+        ["losing_ipamd", "restoring", "growing", "losing_a_host"],
     ),
-    "node-cidrs-inside": (["--node-cidrs", "--nodes", "4"], IpamdInCluster, ["switching"], []),
+    "node-cidrs-inside": (["--node-cidrs", "--nodes", "4"], IpamdInCluster, ["switching"], ["losing_a_host", "uninstalling"]),
     "node-cidrs-benchmark": (
         ["--control-plane-only"],
         NodeCidrsBenchmark,
         ["baseline", "assigning"],
         ["idling", "idling_before"],
     ),
+    "load-balancers": (
+        DUAL_STACK_API,
+        LoadBalancers,
+        [],
+        ["assigning", "sharing", "refusing", "switching", "competing", "changing_the_plan", "restoring", "starting_over",
+         "rebuilding", "churning_briefly"],
+    ),
+    "load-balancers-history": (DUAL_STACK_API, LoadBalancers, ["churning"], []),
+    "load-balancers-guide": ([], LoadBalancersOutside, ["switching"], ["restoring"]),
+    "load-balancers-inside": ([], LoadBalancersInside, ["switching"], []),
+    "load-balancers-benchmark": (DUAL_STACK_API, LoadBalancersBenchmark, ["assigning"], ["idling"]),
 }
-QUICK = ["control-plane", "kubectl", "roll-call", "node-cidrs", "pod-network/installing"]
+QUICK = ["control-plane", "kubectl", "roll-call", "node-cidrs", "load-balancers", "pod-network/installing"]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 
@@ -167,7 +182,7 @@ def run_locally(work, options):
         say(f"--- {suite}")
         (folder := work / suite).mkdir()
         context = Context(folder, options.programs, Path(options.before or BEFORE), Reader(folder, options.programs),
-                          contextlib.ExitStack())
+                          contextlib.ExitStack(), options.seed)
         if "informing" in names:
             install_python_client(folder)
         with kube.local_cluster(folder / "cluster", tools, flags), context.cleanup:

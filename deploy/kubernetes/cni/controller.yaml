@@ -27,6 +27,8 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [ipam-cni-controller], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -43,7 +45,10 @@ metadata:
   labels:
     app.kubernetes.io/name: ipam-cni-controller
 spec:
-  replicas: 1
+  replicas: 2
+  # There may be no host for an additional pod.
+  strategy:
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
   selector:
     matchLabels:
       app.kubernetes.io/name: ipam-cni-controller
@@ -57,6 +62,13 @@ spec:
       # It must run when the pool has no block left.
       hostNetwork: true
       priorityClassName: system-cluster-critical
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: ipam-cni-controller
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -72,6 +84,14 @@ spec:
             - --grace-seconds=600
             - --token=/token/token
             - --ca=/authority/ca.crt
+            - --leader-elect
+            - --heartbeat-file=/heartbeat/file
+          readinessProbe:
+            exec: {command: [/usr/bin/ipam-kube, probe, /heartbeat/file]}
+            timeoutSeconds: 10
+          livenessProbe:
+            exec: {command: [/usr/bin/ipam-kube, probe, /heartbeat/file]}
+            timeoutSeconds: 10
           envFrom:
             - configMapRef:
                 name: ipam-cni
@@ -87,9 +107,11 @@ spec:
             capabilities:
               drop: [ALL]
           volumeMounts:
+            - {name: heartbeat, mountPath: /heartbeat}
             - {name: token, mountPath: /token, readOnly: true}
             - {name: authority, mountPath: /authority, readOnly: true}
       volumes:
+        - {name: heartbeat, emptyDir: {medium: Memory}}
         - name: authority
           configMap:
             name: ipam-cni-authority

@@ -64,6 +64,11 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{ if (.Values.nodeCidrs | default dict).cluster }}true{{ end }}
 {{- end }}
 
+{{/* The same for the load balancer controller. */}}
+{{- define "ipamd.hasLoadBalancers" -}}
+{{ if (.Values.loadBalancers | default dict).cluster }}true{{ end }}
+{{- end }}
+
 {{/* Not empty if ipamd itself is installed. */}}
 {{- define "ipamd.hasServer" -}}
 {{ if not (.Values.external | default dict).endpoints }}true{{ end }}
@@ -71,7 +76,7 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 
 {{/* Not empty if ipamd must accept this cluster's service account tokens. */}}
 {{- define "ipamd.trustsServiceAccounts" -}}
-{{ or (include "ipamd.hasCni" .) (include "ipamd.hasNodeCidrs" .) }}
+{{ or (include "ipamd.hasCni" .) (include "ipamd.hasNodeCidrs" .) (include "ipamd.hasLoadBalancers" .) }}
 {{- end }}
 
 {{/* The label of the Nodes that run ipamd on the host network. */}}

@@ -1,10 +1,14 @@
 {{- if include "ipamd.hasCni" . }}
 {{- $rules := list
+  "apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]"
+  "apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [ipam-cni-controller], verbs: [get, update]"
   "resources: [configmaps], verbs: [create]"
   "resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]" }}
 {{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, watch, patch" "list, watch" .Values.podNetwork.enabled)) }}
 {{- $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}
 {{- $clusterRules = append $clusterRules "resources: [pods], verbs: [list, watch]" }}
+{{- $replicas := empty (include "ipamd.isImageFrom060" .) | ternary 1 .Values.cni.controllerReplicas }}
+{{- $tolerations := (include "ipamd.helperPod" . | fromYaml).tolerations }}
 {{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: apps/v1
@@ -15,18 +19,15 @@ metadata:
     app.kubernetes.io/name: ipamd-controller
   annotations: {{ include "ipamd.guarded" . }}
 spec:
-  replicas: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: ipamd-controller
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: ipamd-controller
+  replicas: {{ include "ipamd.controllerReplicas" (dict "stated" $replicas "tolerations" $tolerations) }}
+  {{- include "ipamd.controllerRollout" "ipamd-controller" | nindent 2 }}
     spec:
       {{- include "ipamd.helperPod" . | nindent 6 }}
       serviceAccountName: ipamd-controller
       priorityClassName: system-cluster-critical
+      affinity:
+        podAntiAffinity:
+          {{- include "ipamd.hostOf" "ipamd-controller" | nindent 10 }}
       containers:
         - name: controller
           {{- include "ipamd.image" . | nindent 10 }}
@@ -47,11 +48,17 @@ spec:
             - --pod-pools={{ .name }}={{ .blockLength }}
             {{- end }}
             {{- end }}
+            {{- if include "ipamd.isImageFrom060" . }}
+            - --leader-elect
+            {{- end }}
+          {{- include "ipamd.controllerProbes" . | indent 10 }}
           {{- include "ipamd.smallResources" . | nindent 10 }}
           {{- include "ipamd.unprivileged" . | nindent 10 }}
           volumeMounts:
+            - {name: heartbeat, mountPath: /heartbeat}
             {{- include "ipamd.credentialMounts" . | nindent 12 }}
       volumes:
+        - {name: heartbeat, emptyDir: {medium: Memory}}
         {{- include "ipamd.caVolume" . | nindent 8 }}
         {{- include "ipamd.tokenVolume" . | nindent 8 }}
 {{- end }}

@@ -62,6 +62,12 @@ spec:
             - --pod-cidr={{ .cidr }}
             {{- end }}
             {{- end }}
+            {{- if and .Values.podNetwork.enabled (include "ipamd.isImageFrom060" .) }}
+            - --refuse-other-cni
+            {{- if not .Values.podNetwork.routes }}
+            - --no-routes
+            {{- end }}
+            {{- end }}
             {{- if include "ipamd.hasPreflight" . }}
             - {{ print "--approve=" (include "ipamd.guardedValues" .) | quote }}
             - --endpoints={{ include "ipamd.endpoints" . }}

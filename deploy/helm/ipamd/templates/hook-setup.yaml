@@ -85,6 +85,10 @@ spec:
             - --node-cidr-cluster={{ .Values.nodeCidrs.cluster }}
             - --node-cidr-tenant={{ .Values.nodeCidrs.tenant }}
             {{- end }}
+            {{- if include "ipamd.hasLoadBalancers" . }}
+            - --load-balancer-cluster={{ .Values.loadBalancers.cluster }}
+            - --load-balancer-tenant={{ .Values.loadBalancers.tenant }}
+            {{- end }}
             {{- if .Values.backup.enabled }}
             - --backup-token
             {{- end }}

@@ -25,22 +25,24 @@ spec:
           name: ipamd-metrics
           key: token
 {{- end }}
-{{- if and (include "ipamd.hasNodeCidrs" .) .Values.nodeCidrs.metricsPort }}
+{{- range $name, $settings := dict "node-cidrs" .Values.nodeCidrs "load-balancers" .Values.loadBalancers }}
+{{- if and $settings $settings.cluster $settings.metricsPort }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: ipamd-node-cidrs
+  name: ipamd-{{ $name }}
   labels: {{ toJson $labels }}
 spec:
   selector:
     matchLabels:
-      app.kubernetes.io/name: ipamd-node-cidrs
+      app.kubernetes.io/name: ipamd-{{ $name }}
   podMetricsEndpoints:
     - port: metrics
       # The rules take a job whose name starts with `ipamd` for a cluster of ipamd nodes.
       relabelings:
-        - {action: replace, targetLabel: job, replacement: ipam-node-cidrs}
+        - {action: replace, targetLabel: job, replacement: "ipam-{{ $name }}"}
+{{- end }}
 {{- end }}
 {{- range list "alerts" "recording" }}
 ---

@@ -45,7 +45,7 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- if and .Values.secondaryNetworks.sticky (not (and .Values.secondaryNetworks.enabled (include "ipamd.hasPreflight" .))) }}
   {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled, and the image of 0.5.0 or later" }}
 {{- end }}
-{{- if and .Values.backup.continuous (regexMatch "^v?0\\.[0-5]\\.[0-9]+$" (include "ipamd.tag" .)) }}
+{{- if and .Values.backup.continuous (not (include "ipamd.isImageFrom060" .)) }}
   {{- fail "backup.continuous needs the image of 0.6.0 or later" }}
 {{- end }}
 {{- if and .Values.backup.continuousVolume (not .Values.backup.continuous) }}
@@ -70,8 +70,33 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- if $pods.enabled }}
     {{- fail "nodeCidrs cannot be used with podNetwork, whose plugin does not read a Node's CIDR" }}
   {{- end }}
-{{- else if or $nodeCidrs.pools $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $external.endpoints }}
-  {{- fail "nodeCidrs or external has a value, but nodeCidrs.cluster is empty: give this Kubernetes cluster a name" }}
+{{- else if or $nodeCidrs.pools $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $nodeCidrs.replicas }}
+  {{- fail "nodeCidrs has a value, but nodeCidrs.cluster is empty: give this Kubernetes cluster a name" }}
+{{- end }}
+{{- $balancers := .Values.loadBalancers | default dict }}
+{{- if $balancers.cluster }}
+  {{- if not (include "ipamd.isImageFrom060" .) }}
+    {{- fail "loadBalancers needs the image of 0.6.0 or later" }}
+  {{- end }}
+  {{- if not $balancers.pools }}
+    {{- fail "loadBalancers.pools is empty: name the pools of the Services' addresses" }}
+  {{- end }}
+  {{- if eq $balancers.cluster ($nodeCidrs.cluster | default "") }}
+    {{- fail (printf "loadBalancers.cluster equals nodeCidrs.cluster, but each controller reports under its own name: use %s-lb" $balancers.cluster) }}
+  {{- end }}
+  {{- if and $balancers.secretName (not $external.secretName) }}
+    {{- fail "loadBalancers.secretName is only for a second token, beside that of external.secretName" }}
+  {{- end }}
+  {{- if and $nodeCidrs.cluster $external.secretName (not $balancers.secretName) }}
+    {{- fail "the token in external.secretName is that of nodeCidrs: name another Secret in loadBalancers.secretName" }}
+  {{- end }}
+{{- else if omit $balancers "tenant" "deletedServiceGraceSeconds" "metricsPort" "resources" | values | compact }}
+  {{- fail "loadBalancers has a value, but loadBalancers.cluster is empty: give this controller a name" }}
+{{- else if and $external.endpoints (not $nodeCidrs.cluster) }}
+  {{- fail "external.endpoints is set, but nodeCidrs.cluster is empty, and so is loadBalancers.cluster" }}
+{{- end }}
+{{- if and .Values.cni.controllerReplicas (not (and (include "ipamd.hasCni" .) (include "ipamd.isImageFrom060" .))) }}
+  {{- fail "cni.controllerReplicas needs podNetwork or secondaryNetworks, and the image of 0.6.0 or later" }}
 {{- end }}
 {{- if and $nodeCidrs (not $nodeCidrs.apiServerHost) (ne (int $nodeCidrs.apiServerPort) 6443) }}
   {{- fail "nodeCidrs.apiServerPort needs nodeCidrs.apiServerHost" }}
@@ -85,7 +110,7 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- end }}
 {{- end }}
 {{- if $external.endpoints }}
-  {{- $ofServer := dict "secondaryNetworks" .Values.secondaryNetworks.enabled "aggregatedApi" .Values.aggregatedApi.enabled
+  {{- $ofServer := dict "podNetwork" $pods.enabled "secondaryNetworks" .Values.secondaryNetworks.enabled "aggregatedApi" .Values.aggregatedApi.enabled
     "backup" (or .Values.backup.enabled .Values.backup.continuous) "sso" $sso.issuer "env" .Values.env "nodeSelector" .Values.nodeSelector
     "tls" (or .Values.tls.certManager.enabled .Values.tls.extraNames) "storage" .Values.storage.className
     "replicas" (ne (int .Values.replicas) 3) }}
@@ -206,7 +231,7 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- end }}
 {{- end }}
 
-{{- if or (include "ipamd.hasCni" .) $external.endpoints }}
+{{- if or (include "ipamd.hasCni" .) (and $external.endpoints $nodeCidrs.cluster) }}
   {{- $level := lookup "v1" "Namespace" "" .Release.Namespace | dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" }}
   {{- $need := empty (include "ipamd.hasCni" .) | ternary "the node CIDR controller needs the host's network" "the agent needs the host's network and directories" }}
   {{- if ne $level "privileged" }}

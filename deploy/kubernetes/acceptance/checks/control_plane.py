@@ -43,6 +43,10 @@ BAD_VALUES = {
     "nodeCidrs.cluster=east,external.secretName=s": "external.endpoints is empty",
     "nodeCidrs.cluster=east,external.endpoints={https://ipamd}": "https needs external.secretName",
     "nodeCidrs.cluster=east,external.endpoints={http://ipamd},backup.enabled=true": "backup does not apply",
+    "loadBalancers.pools={a}": "loadBalancers.cluster is empty",
+    "loadBalancers.cluster=east": "loadBalancers.pools is empty",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},nodeCidrs.cluster=east": "use east-lb",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},image.tag=0.5.0": "needs the image of 0.6.0",
 }
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 GRACE_SECONDS = 2
@@ -147,6 +151,30 @@ class ControlPlane:
                 wait("the other one is released", lambda: "Node gone: released" in log.read_text())
                 expect(everything - self._held(), {"claim gone", "block of gone"}, "released")
 
+    def electing(self) -> None:
+        """One replica of the controller works, and the other takes over when it is killed"""
+        command = self._ipam_kube("ipamd-controller", "controller.yaml", "controller")
+        command += ["--endpoints=http://127.0.0.1:7400", "--leader-elect"]
+        first, second = self._work / "first.log", self._work / "second.log"
+        with running(command, first) as leader:
+            wait("the first one leads", lambda: "this replica is the leader" in first.read_text())
+            with running(command, second):
+                wait("the second one stands by", lambda: "is the leader" in second.read_text())
+                expect("this replica" in second.read_text(), False, "two leaders")
+                leader.kill()
+                wait("the second one leads", lambda: "this replica is the leader" in second.read_text())
+
+    def refusing_another_cni(self) -> None:
+        """The hook refuses a range with the routes of another CNI, but not with those of the pod network"""
+        hook = self._ipam_kube("ipamd-secrets", "hook-secrets.yaml", "secrets")
+        hook += ["--pod-cidr=10.244.0.0/16", "--refuse-other-cni"]
+        run("ip", "route", "add", "10.244.0.64/26", "via", "10.99.0.12", "proto", "173")
+        run("ip", "route", "add", "10.244.0.130", "dev", "lan")
+        run("ip", "route", "add", "10.244.1.0/24", "via", "10.99.0.12")
+        refused("a host has a route to 10.244.1.0/24", *hook)
+        run("ip", "route", "delete", "10.244.1.0/24")
+        run(*hook)
+
     def approving_values(self) -> None:
         """The API server refuses changed values until the hook has approved them"""
         command = ["kubectl", "--namespace", NAMESPACE, "apply", "--filename=-"]
@@ -206,8 +234,8 @@ def ipam_kube(context: Context, values: str, account: str, template: str, comman
 
 def define_foreign_kinds() -> None:
     """Lets the API server accept the objects of cert-manager and the Prometheus operator, which do not run here."""
-    apply(*(_definition("cert-manager.io", kind) for kind in ("Issuer", "Certificate")))
-    apply(*(_definition("monitoring.coreos.com", kind) for kind in ("PodMonitor", "PrometheusRule")))
+    apply(*(custom_resource_definition("cert-manager.io", kind) for kind in ("Issuer", "Certificate")))
+    apply(*(custom_resource_definition("monitoring.coreos.com", kind) for kind in ("PodMonitor", "PrometheusRule")))
     kubectl("wait", "crd", "--all", "--for=condition=Established")
 
 
@@ -252,7 +280,7 @@ def _without_namespace(text: str) -> str:
     return "\n---\n".join(part for part in text.split("\n---\n") if "\nkind: Namespace\n" not in part)
 
 
-def _definition(group: str, kind: str) -> Object:
+def custom_resource_definition(group: str, kind: str, version: str = "v1") -> Object:
     plural = f"{kind.lower()}s"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     return {
@@ -263,6 +291,6 @@ def _definition(group: str, kind: str) -> Object:
             "group": group,
             "scope": "Namespaced",
             "names": {"kind": kind, "plural": plural},
-            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+            "versions": [{"name": version, "served": True, "storage": True, "schema": schema}],
         },
     }

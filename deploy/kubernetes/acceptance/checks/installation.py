@@ -37,6 +37,7 @@ class Context:
     reader: Reader
     # Ends the processes of a suite.
     cleanup: ExitStack
+    seed: int
 
 
 def expect(actual: object, expected: object, what: str) -> None:

@@ -13,8 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from kube import CONTROL_PLANE
 
 from .cases import wait
+from .controller_setup import Ipamd, kill, start_process
 from .installation import PATIENCE, Context, expect
-from .node_cidr_setup import NODES, Ipamd, Kubernetes, NodeHistory, check_no_overlap, kill, start_process
+from .node_cidr_setup import NODES, Kubernetes, NodeHistory, check_no_overlap
 
 # A deleted Node's CIDR is free for another after three seconds.
 QUICK_RELEASE = "--grace-seconds=1"
@@ -47,9 +48,9 @@ class NodeCidrs:
         west.start_controller("--record-only")
         west.wait_for_event("a", "CIDRConflict", "overlaps 10.244.0.0/24 of claim east.a.ipv4")
         west.wait_for_metrics(recorded=1, conflicts=1)
-        self._wait_for_status("Node a: 10.244.0.0/24 is outside the pools of cluster west")
+        ipamd.wait_for_status("Node a: 10.244.0.0/24 is outside the pools of cluster west")
         west.delete("a")
-        wait("the conflict is withdrawn", lambda: "Node a" not in self._status())
+        wait("the conflict is withdrawn", lambda: "Node a" not in ipamd.status())
         expect(east.cidrs()["new"], [], "the CIDRs of a new Node")
 
         east.restart_controller()
@@ -99,7 +100,7 @@ class NodeCidrs:
         west.restart_controller("--record-only")
         wait("the token is refused", lambda: "the token may not claim from pool west for cluster west" in west.log())
         west.restart_controller(QUICK_RELEASE, cluster="east")
-        self._wait_for_status("another cluster with the ID")
+        ipamd.wait_for_status("another cluster with the ID")
         time.sleep(4)
         expect(west.cidrs(), {"same": []}, "the Nodes of the second cluster")
         expect(ipamd.held("east"), east.cidrs(), "the claims")
@@ -187,7 +188,7 @@ class NodeCidrs:
         for name in ("kept", "replaced"):
             east.join(name)
         taken = east.assigned("replaced")
-        backup = self._back_up()
+        backup = ipamd.back_up()
         east.delete("replaced")
         wait("its block is free", lambda: taken[0] not in [it["cidr"] for it in ipamd.items("allocations")])
         east.join("successor")
@@ -198,10 +199,10 @@ class NodeCidrs:
         west.kill_controllers()
         ipamd.replace(*backup)
         east.join("waiting")
-        self._wait_for_status("cluster east: reported", "2 recovered, 0 conflicts", "cluster west: has not reported")
+        ipamd.wait_for_status("cluster east: reported", "2 recovered, 0 conflicts", "cluster west: has not reported")
         east.wait_for_event("waiting", "CIDRAssignmentFailed", "pool east is closed after a restore")
         west.start_controller()
-        self._wait_for_status("cluster west: reported")
+        ipamd.wait_for_status("cluster west: reported")
         time.sleep(3)
         expect(east.cidrs()["waiting"], [], "the CIDRs of a Node while its pool is closed")
         ipamd.ctl("pool drain pods --end")
@@ -209,6 +210,32 @@ class NodeCidrs:
         ipamd.ctl("cluster recover --end")
         for cluster in self._clusters:
             cluster.wait_until_recorded(ipamd)
+
+    def starving(self) -> None:
+        """After a restart with a full pool, only the Nodes that do not fit wait"""
+        ipamd, east, _ = self._start_over("10.244.0.0/22", "10.245.0.0/16")
+        east.start_controller(QUICK_RELEASE)
+        for name in "abcd":
+            east.join(name)
+        east.wait_until_recorded(ipamd)
+        before = east.cidrs()
+        east.delete("a")
+        east.wait_until_recorded(ipamd)
+        east.restart_controller(QUICK_RELEASE)
+        east.join("new")
+        east.wait_for_event("new", "CIDRNotAvailable", "pool east has no free /24")
+        east.delete("b")
+        east.join("a")
+        expect(east.assigned("a"), before["a"], "the CIDR of the Node that returned")
+        east.wait_for_metrics(controller_up=1, starved_nodes=1, releases_total=1)
+
+        ipamd.create_pool("east-6", "east", "fd00:244::/64", "--default-length=64 --grace=1h")
+        ipamd.ctl("claim create filler --pool=east-6 --ttl=1h")
+        east.restart_controller(QUICK_RELEASE, "--pools=east,east-6")
+        ipamd.ctl("pool resize east --to=10.244.0.0/21")
+        east.wait_for_event("new", "CIDRNotAvailable", "pool east-6 has no free /64")
+        east.delete("c")
+        east.wait_for_metrics(controller_up=1, starved_nodes=1, releases_total=1)
 
     def throttled(self) -> None:
         """A request that the API server answers with 429 is repeated no sooner than `Retry-After` allows"""
@@ -257,7 +284,7 @@ class NodeCidrs:
                 time.sleep(faults.uniform(0.2, 1.5))
                 if all(churn.done() for churn in churns):
                     break
-                backups.append(self._back_up())
+                backups.append(ipamd.back_up())
                 cluster = faults.choice(self._clusters)
                 kind = 2 if step % 10 == 9 else faults.randrange(2)
                 counts[kind] += 1
@@ -270,7 +297,7 @@ class NodeCidrs:
                     ipamd.kill_leader()
                 else:
                     ipamd.replace(*faults.choice(backups[:-4]))
-                    wait("both report without conflicts", lambda: self._status().count(" 0 conflicts") == 2, PATIENCE)
+                    wait("both report without conflicts", lambda: ipamd.status().count(" 0 conflicts") == 2, PATIENCE)
                     ipamd.ctl("cluster recover --end --yes")
             for churn in churns:
                 churn.result()
@@ -300,18 +327,6 @@ class NodeCidrs:
             cluster.issue_token(ipamd, cluster.name)
             ipamd.create_pool(cluster.name, cluster.name, cidr)
         return ipamd, self._east, self._west
-
-    def _back_up(self) -> list[str]:
-        """Returns the flags that restore the backup."""
-        file = self._context.work / f"backup-{time.monotonic_ns()}"
-        self._ipamd.ctl(f"cluster backup {file}")
-        return [f"--from={file}", "--keep-tokens"]
-
-    def _status(self) -> str:
-        return self._ipamd.ctl("cluster recover --status")
-
-    def _wait_for_status(self, *texts: str) -> None:
-        wait(f"the status of the recovery has {texts}", lambda: all(text in self._status() for text in texts), 60, 0.2)
 
 
 def _delete_nodes(cluster: Kubernetes) -> None:

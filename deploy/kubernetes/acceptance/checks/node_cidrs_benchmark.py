@@ -1,6 +1,5 @@
 """The benchmark of `ipam-kube` with 1,000 Nodes. It prints times, and fails only for a wrong result."""
 
-import re
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -9,8 +8,9 @@ from pathlib import Path
 from kube import run
 
 from .cases import wait
+from .controller_setup import Ipamd, kill, peak_memory, start_process
 from .installation import PATIENCE, Context, expect
-from .node_cidr_setup import Ipamd, Kubernetes, NodeHistory, check_no_overlap, kill, start_process
+from .node_cidr_setup import Kubernetes, NodeHistory, check_no_overlap
 from .requests import released
 
 NODE_COUNT = 1000
@@ -46,7 +46,7 @@ class NodeCidrsBenchmark:
         recording = time.monotonic() - begun
         figures = self._measure_joins("new")
         self._east.wait_until_recorded(self._ipamd)
-        return f"{figures}; the first recording took {recording:.1f} s; {_peak_memory(controller.pid)}"
+        return f"{figures}; the first recording took {recording:.1f} s; {peak_memory(controller.pid)}"
 
     def idling(self) -> str:
         """Idle agents and an idle controller list no Nodes"""
@@ -94,17 +94,10 @@ class NodeCidrsBenchmark:
         time.sleep(IDLE_SECONDS)
         expect([agent.poll() for agent in agents], [None] * AGENTS, "the exit codes of the agents")
         expect(self._requests("WATCH") > watches, True, "that the API server counts watches")
-        found = self._requests("LIST") - lists, _peak_memory(agents[0].pid)
+        found = self._requests("LIST") - lists, peak_memory(agents[0].pid)
         for agent in agents:
             kill(agent)
         return found
 
     def _requests(self, verbs: str) -> int:
-        """By the API server's own count."""
-        pattern = rf'^apiserver_request_total{{.*resource="nodes".*verb="(?:{verbs})".*}} (\d+)$'
-        return sum(map(int, re.findall(pattern, self._east.kubectl("get", "--raw=/metrics"), re.MULTILINE)))
-
-
-def _peak_memory(pid: int) -> str:
-    (kibibytes,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
-    return f"at most {int(kibibytes) // 1024} MiB resident"
+        return self._east.request_count("nodes", verbs)

@@ -2,14 +2,16 @@
 
 import ipaddress
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import images
 from kube import Object, get, helm_upgrade, kubectl, on, run
 
 from .cases import wait
+from .controller_setup import URLS, Ipamd
 from .installation import PATIENCE, REPOSITORY, VERSION, Context, expect, ipamctl, logs, start_pods
-from .node_cidr_setup import URLS, Ipamd, Kubernetes
+from .node_cidr_setup import Kubernetes
 from .pod_record import addresses_in_use, check_ring
 
 # The reader puts in the endpoints of the own ipamd.
@@ -24,6 +26,29 @@ class RunningCluster:
         self._context, self._east, self._follow = context, Kubernetes(context, "east"), context.reader.follow
         images.load_ipamd(context.programs, f"{REPOSITORY}:{VERSION}")
         self._retire("node-4")
+
+    def losing_a_host(self) -> str:
+        """With the host of either replica powered off, a new Node gets its CIDR"""
+        hosts, seconds = sorted({it["spec"]["nodeName"] for it in _replicas()}), []
+        expect(len(hosts), 2, "the number of hosts with a replica")
+        for host in hosts:
+            self._prepare_loss_of(host)
+            run("cluster", "power-off", host)
+            begun = time.monotonic()
+            self._east.join(f"after-{host}")
+            self._east.assigned(f"after-{host}")
+            seconds.append(f"{time.monotonic() - begun:.1f} s")
+            self._east.delete(f"after-{host}")
+            run("cluster", "power-on", host)
+            run("cluster", "route-pods")
+            wait("its replica has restarted", lambda it=host: _has_restarted(it), PATIENCE, 1)
+            kubectl("wait", "pod", "--all", "--for=condition=Ready", f"--timeout={PATIENCE}s")
+        run(*helm_upgrade("nodeCidrs.replicas=3"))
+        expect(len(_replicas()), 3, "the replicas")
+        return f"after {' and '.join(seconds)}"
+
+    def _prepare_loss_of(self, host: str) -> None:
+        pass
 
     def _retire(self, node: str) -> None:
         on(node, "rm /etc/cni/net.d/*")
@@ -85,8 +110,7 @@ class ExternalIpamd(RunningCluster):
         self._ipamd.ctl(f"cluster backup {self._context.work}/backup")
         self._switch_over()
         self._east.wait_until_recorded(self._ipamd)
-        host = get("pods", "--selector=app.kubernetes.io/name=ipamd-node-cidrs")["items"][0]["status"]["podIP"]
-        metrics = on("node-1", f"busybox wget -qO- http://{host}:7403/metrics")
+        metrics = "".join(on("node-1", f"busybox wget -qO- http://{it['status']['podIP']}:7403/metrics") for it in _replicas())
         expect('ipam_node_cidr_assignments_total{cluster="east"} 1' in metrics, True, metrics)
 
     def losing_ipamd(self) -> None:
@@ -121,9 +145,9 @@ class ExternalIpamd(RunningCluster):
         expect(self._containers(), self._first_pods, "the containers that ran before")
 
     def growing(self) -> None:
-        """The guide grows the pool and adds IPv6"""
-        self._follow("docs/guides/node-pod-cidrs.md", "Grow a pool", 1)
+        """The guide adds IPv6 and grows the pools"""
         self._follow("docs/guides/node-pod-cidrs.md", "IPv6", 1)
+        self._follow("docs/guides/node-pod-cidrs.md", "Grow a pool", 1)
         self._east.join("dual")
         expect(self._east.assigned("dual")[1], "fd00:244::/64", "the second CIDR")
         self._east.wait_until_recorded(self._ipamd)
@@ -140,5 +164,22 @@ class IpamdInCluster(RunningCluster):
         self._wait_for_log("CIDRs recorded: 3, conflicts: 0")
         self._switch_over()
         expect(self._east.cidrs()["node-4"][0] in ipamctl("--tenant=default", "claim", "list"), True, "the new claim")
-        run(*helm_upgrade("nodeCidrs.cluster=,nodeCidrs.recordOnly=false"))
+
+    def uninstalling(self) -> None:
+        """Without its name, the controller is removed"""
+        run(*helm_upgrade("nodeCidrs.cluster=,nodeCidrs.recordOnly=false,nodeCidrs.replicas=null"))
         expect(kubectl("get", "deployment", "ipamd-node-cidrs", "--ignore-not-found"), "", "the removed controller")
+
+    def _prepare_loss_of(self, host: str) -> None:
+        """ipamd's leader is lost with it."""
+        (pod,) = get("pods", "--selector=app.kubernetes.io/name=ipamd", f"--field-selector=spec.nodeName={host}")["items"]
+        ipamctl("cluster", "transfer", str(int(pod["metadata"]["name"][-1]) + 1))
+
+
+def _replicas() -> list[Object]:
+    pods = get("pods", "--selector=app.kubernetes.io/name=ipamd-node-cidrs")["items"]
+    return [it for it in pods if "deletionTimestamp" not in it["metadata"]]
+
+
+def _has_restarted(host: str) -> bool:
+    return any(it["status"]["containerStatuses"][0]["restartCount"] for it in _replicas() if it["spec"]["nodeName"] == host)

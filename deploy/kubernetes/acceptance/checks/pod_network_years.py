@@ -168,8 +168,15 @@ class Reinstallation(Installation):
     """Its pods are in the namespace `default`, which outlives ipamd's."""
 
     def installing(self) -> str:
-        """The pods of a former CNI keep their addresses, and their hosts are named"""
+        """Another CNI's range is refused. Without its routes, its pods keep their addresses, and their hosts are named"""
         self._start({f"former-{node[-1]}": node for node in NODES})
+        refused("another CNI or network uses the range 10.244.0.0/16", *self._install_command(*WIDE_RANGE))
+        expect(get("daemonsets")["items"], [], "what was rolled out")
+        run("helm", "uninstall", "ipamd", "--namespace", NAMESPACE)
+        for number, node in enumerate(NODES, 1):
+            on(node, "ip route flush root 10.244.0.0/16")
+            # It stays unused, also through the reinstallations.
+            run("kubectl", "patch", "node", node, "--patch", json.dumps({"spec": {"podCIDR": f"10.244.{number - 1}.0/24"}}))
         self._install(*WIDE_RANGE)
         wait("the pool opens", lambda: "opened pool pods" in logs("ipamd-controller"), PATIENCE, pause=1)
         for node in NODES:
@@ -178,7 +185,7 @@ class Reinstallation(Installation):
         count = check_record(self._ipamd)
         run("kubectl", "delete", "pods", "--all")
         for node in NODES:
-            on(node, "ip link delete local0; ip route flush root 10.244.0.0/16 proto boot")
+            on(node, "ip link delete local0")
         self._start({f"old-{number}": f"node-{number % 3 + 1}" for number in range(6)})
         check_record(self._ipamd)
         return f"{count} addresses"

@@ -1,0 +1,85 @@
+"""The guide to load balancers on real kubelets. A docstring's first line is its case's title."""
+
+import os
+
+import images
+from kube import on
+
+from .cases import wait
+from .controller_setup import Ipamd
+from .installation import PATIENCE, REPOSITORY, VERSION, Context, expect, logs, start_pods
+from .load_balancer_setup import Services
+from .node_cidrs_guide import ENDPOINTS
+
+# The reader has one cluster.
+WITHOUT_WEST = "for pool in services services-6; do ipamctl pool edit $pool --remove-controller west-lb; done"
+
+
+class RunningCluster:
+    def __init__(self, context: Context) -> None:
+        self._context, self._east, self._follow = context, Services(context, "east-lb"), context.reader.follow
+        images.load_ipamd(context.programs, f"{REPOSITORY}:{VERSION}")
+
+    def _record_first_service(self) -> None:
+        start_pods({"web": "node-1"})
+        self._east.create("ipam/old", selector={"app": "web"})
+        self._east.overwrite("ipam/old", "192.0.2.128")
+        wait("it is recorded", lambda: "recorded: 1, conflicts: 0" in logs("ipamd-load-balancers"), PATIENCE, 1)
+
+    def _switch_over(self, ipamctl: str = "") -> None:
+        self._follow("docs/guides/load-balancers.md", "Switch over", 1, f"{ipamctl}\n{WITHOUT_WEST}")
+        self._east.create("ipam/new", selector={"app": "web"})
+        for name, address in {"ipam/old": "192.0.2.128", "ipam/new": "192.0.2.129"}.items():
+            self._east.wait_for(name, address)
+            fetch = f"timeout 3 busybox wget -qO- http://{address}/cgi-bin/peer || true"
+            wait(f"kube-proxy serves {address}", lambda it=fetch: on("node-2", it), PATIENCE, 1)
+        shown = self._follow("docs/guides/load-balancers.md", "Ask for an address", 1, ipamctl)
+        expect("service=shop" in shown, True, shown)
+
+
+class LoadBalancersOutside(RunningCluster):
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._ipamd = Ipamd(context)
+        # The cluster restores the environment when it ends.
+        os.environ.update(self._ipamd.settings)
+        (context.reader.folder / "ca.crt").write_text(self._ipamd.ca.read_text())
+
+    def switching(self) -> None:
+        """A running cluster switches over by the guide, and an old and a new address serve a page"""
+        self._follow("docs/guides/load-balancers.md", "Create the pools", 1)
+        self._follow("docs/guides/load-balancers.md", "Install the controller", 1, ENDPOINTS)
+        self._record_first_service()
+        shown = self._follow("docs/guides/load-balancers.md", "Install the controller", 2)
+        expect("cluster west-lb: has not reported" in shown, True, shown)
+        self._switch_over()
+        self._follow("docs/guides/load-balancers.md", "Add or remove a cluster", 1)
+        self._follow("docs/guides/load-balancers.md", "Add or remove a cluster", 2)
+        self._follow("docs/guides/load-balancers.md", "Change the plan", 1)
+
+    def restoring(self) -> None:
+        """The guide recovers a Service that the backup lacks"""
+        backup, _ = self._ipamd.back_up()
+        self._east.create("late")
+        self._east.wait_for("late", "192.0.2.130")
+        self._ipamd.replace(backup)
+        self._follow("docs/guides/load-balancers.md", "After a restore", 1)
+
+        def status() -> str:
+            return self._follow("docs/guides/load-balancers.md", "After a restore", 2)
+
+        wait("the cluster reports", lambda: "4 recovered, 0 conflicts" in status(), PATIENCE, 2)
+        self._follow("docs/guides/load-balancers.md", "After a restore", 3)
+        self._east.create("later")
+        self._east.wait_for("later", "192.0.2.131")
+
+
+class LoadBalancersInside(RunningCluster):
+    def switching(self) -> None:
+        """A cluster that runs ipamd itself switches over without a token"""
+        self._follow("docs/guides/kubernetes.md", "Install", 1)
+        inside = 'ipamctl() { kubectl -n ipam exec service/ipamd -- ipamctl --tenant=default "$@"; }'
+        self._follow("docs/guides/load-balancers.md", "Create the pools", 1, inside)
+        self._follow("docs/guides/load-balancers.md", "ipamd in the same cluster", 1)
+        self._record_first_service()
+        self._switch_over(inside)

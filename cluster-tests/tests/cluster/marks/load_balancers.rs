@@ -51,7 +51,8 @@ async fn recovery_waits_for_the_controllers_of_the_backup_and_of_an_export() -> 
     check_transcript(
         &terminal,
         &format!(
-            "cluster recover {files} | 0 | pool lb stays closed: the controllers of east
+            "cluster recover {files} | 0 | pool lb stays closed: its controllers have yet to report
+            cluster recover {files} | 0 | pool lb stays closed: the controllers of east, west
             cluster recover --end --yes | 5 | conflicts: east, west."
         ),
     )

@@ -118,6 +118,8 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) terraform_pools: BTreeSet<String>,
     /// Pools that are draining in the backup only.
     pub(crate) no_longer_draining: BTreeSet<String>,
+    /// Pools of the backup to whose controllers a row adds.
+    with_added_controllers: BTreeSet<String>,
     /// The pools whose reserved addresses a row sets, with the DHCP ranges of that row.
     stated_ranges: BTreeMap<String, Vec<Range>>,
     /// Number of sightings in DHCP ranges that may be no leases.
@@ -148,6 +150,7 @@ impl<'a> RecoveryDiff<'a> {
             exported_pools: BTreeSet::new(),
             terraform_pools: BTreeSet::new(),
             no_longer_draining: BTreeSet::new(),
+            with_added_controllers: BTreeSet::new(),
             stated_ranges: BTreeMap::new(),
             seen_in_dhcp_ranges: 0,
             recovery,

@@ -1,7 +1,9 @@
 //! Decides which pools a recovery opens, once every row is applied.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 
+use api::requests::PoolCreate;
 use api::views::TenantRecovery;
 
 use super::RecoveryDiff;
@@ -35,6 +37,11 @@ impl RecoveryDiff<'_> {
         for alias in self.pools.iter().flat_map(|(_, it)| &it.aliases) {
             pools.remove(&alias.name);
         }
+        let new_pools = self
+            .pools
+            .iter()
+            .map(|(_, row)| (row.name.as_str(), row))
+            .collect();
         let decided = pools.into_iter().map(|pool| {
             let known = inventory.pools.get(pool);
             let is_listed = self.coverage.has_holders(pool) || self.is_exported(pool);
@@ -57,6 +64,8 @@ impl RecoveryDiff<'_> {
                 Some("it belongs to another tenant".to_owned())
             } else if self.shared.contains(pool) || known.is_some_and(|it| !it.shared_with.is_empty()) {
                 Some("it is shared, so other tenants have to recover their claims first".to_owned())
+            } else if self.awaits_new_reports(pool, &new_pools) {
+                Some("its controllers have yet to report on it".to_owned())
             } else {
                 let has_pods = with_pods.contains(&inventory.parent_if_node_block(pool));
                 hosts.clone().filter(|_| has_pods || known.is_none())
@@ -64,6 +73,23 @@ impl RecoveryDiff<'_> {
             (pool.as_str(), reason)
         });
         decided.collect()
+    }
+
+    /// Whether the pool has controllers, and the rows create it or add to those.
+    fn awaits_new_reports(&self, pool: &str, new_pools: &BTreeMap<&str, &PoolCreate>) -> bool {
+        let new_pool = |name: &str| new_pools.get(name).copied();
+        // The bound ends a cycle of rows.
+        let created: Vec<_> =
+            iter::successors(new_pool(pool), |row| new_pool(&row.parent.as_ref()?.name))
+                .take(self.pools.len())
+                .collect();
+        let above = created.last().and_then(|row| row.parent.as_ref());
+        let above = above.map_or_else(|| pool.to_owned(), ToString::to_string);
+        created.iter().any(|row| !row.controllers.is_empty())
+            || self.inventory.pool_and_ancestors(&above).any(|it| {
+                self.with_added_controllers.contains(it.name.as_str())
+                    || !(created.is_empty() || it.controllers.is_empty())
+            })
     }
 
     /// The pools with a claim whose exact block no file shows, each with one of those. Its client may have made more.

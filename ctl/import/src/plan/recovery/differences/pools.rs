@@ -7,7 +7,7 @@ use api::views::Pool;
 use ctl_core::output::{joined, shown};
 use ipam_types::legacy::POOL_KEYS;
 use ipam_types::prefix::Prefix;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::RecoveryDiff;
 use crate::inventory::claims::ClaimSummary;
@@ -166,6 +166,29 @@ impl RecoveryDiff<'_> {
             .insert(row.name.clone(), ranges.collect());
     }
 
+    /// A file may predate a controller, so only a complete export of 0.6.0 or later removes one that the pool waits for.
+    fn patch_controllers(
+        &mut self,
+        patch: &mut Map<String, Value>,
+        location: &RowRef,
+        known: &Pool,
+        row: &PoolCreate,
+    ) {
+        let added = row
+            .controllers
+            .iter()
+            .filter(|it| !known.controllers.contains(it));
+        let mut all: Vec<String> = known.controllers.iter().chain(added).cloned().collect();
+        if all != known.controllers {
+            self.with_added_controllers.insert(row.name.clone());
+        }
+        if self.is_complete(location) && location.origin.stamp().is_some() {
+            all.clone_from(&row.controllers);
+        }
+        patch.remove("controllers");
+        patch.extend((all != known.controllers).then(|| ("controllers".to_owned(), json!(all))));
+    }
+
     /// Gives a closed pool the settings of its export. Any row adds exclusions, DHCP ranges and draining, which keep addresses from
     /// being allocated.
     fn compare_existing_pool(&mut self, location: &RowRef, known: &Pool, row: &PoolCreate) {
@@ -178,16 +201,7 @@ impl RecoveryDiff<'_> {
         } else {
             pool_settings_patch(known, row)
         };
-        // A file may predate a controller, so it only adds to those that the pool waits for.
-        patch.remove("controllers");
-        let added = row
-            .controllers
-            .iter()
-            .filter(|it| !known.controllers.contains(it));
-        let all: Vec<&String> = known.controllers.iter().chain(added).collect();
-        if all.len() > known.controllers.len() {
-            patch.insert("controllers".to_owned(), json!(all));
-        }
+        self.patch_controllers(&mut patch, location, known, row);
         // Ending the draining would open the pool before the result is checked.
         if !row.drain && patch.remove("drain").is_some() {
             self.no_longer_draining.insert(row.name.clone());

@@ -138,7 +138,7 @@ SUITES = {
          "rebuilding", "churning_briefly"],
     ),
     "load-balancers-history": (DUAL_STACK_API, LoadBalancers, ["churning"], []),
-    "load-balancers-guide": ([], LoadBalancersOutside, ["switching"], ["restoring"]),
+    "load-balancers-guide": ([], LoadBalancersOutside, ["switching"], ["restoring", "missing_a_cluster"]),
     "load-balancers-inside": ([], LoadBalancersInside, ["switching"], []),
     "load-balancers-benchmark": (DUAL_STACK_API, LoadBalancersBenchmark, ["assigning"], ["idling"]),
 }

@@ -61,7 +61,7 @@ class LoadBalancersOutside(RunningCluster):
         """The guide recovers a Service that the backup lacks"""
         backup, _ = self._ipamd.back_up()
         self._east.create("late")
-        self._east.wait_for("late", "192.0.2.130")
+        self._east.wait_for("late", "192.0.2.64")
         self._ipamd.replace(backup)
         self._follow("docs/guides/load-balancers.md", "After a restore", 1)
 
@@ -71,7 +71,19 @@ class LoadBalancersOutside(RunningCluster):
         wait("the cluster reports", lambda: "4 recovered, 0 conflicts" in status(), PATIENCE, 2)
         self._follow("docs/guides/load-balancers.md", "After a restore", 3)
         self._east.create("later")
-        self._east.wait_for("later", "192.0.2.131")
+        self._east.wait_for("later", "192.0.2.65")
+
+    def missing_a_cluster(self) -> None:
+        """While a silent cluster keeps the pool closed, the guide gives new Services another"""
+        self._ipamd.ctl("pool edit services --add-controller=west-lb")
+        self._ipamd.replace(*self._ipamd.back_up())
+        before = self._east.addresses()
+        self._east.create("urgent")
+        self._follow("docs/guides/load-balancers.md", "If a cluster does not report", 1)
+        self._ipamd.wait_for_status("cluster east-lb: reported", "cluster west-lb: has not reported")
+        self._ipamd.ctl("pool drain spare --end")
+        self._east.wait_for("urgent", "192.0.2.32")
+        expect(self._east.addresses(), before | {"default/urgent": ["192.0.2.32"]}, "the addresses")
 
 
 class LoadBalancersInside(RunningCluster):

@@ -109,10 +109,7 @@ pub async fn check_recovery_from_exports(
         let check = async {
             check_outdated_export(&terminal, &tenant)?;
             // The pool of a Node's CIDR or a Service's address is never replaced.
-            let claims = terminal.run_ok(&tenant, "export claims")?;
-            let has_node = [Manager::NodeCidrs, Manager::LoadBalancers]
-                .iter()
-                .any(|it| claims.contains(it.as_str()));
+            let has_node = names_controller(&terminal.run_ok(&tenant, "export claims")?);
             let command = format!("cluster recover --release-unlisted {files}");
             let dry = terminal.run(&tenant, &format!("{command} --dry-run"))?;
             let real = terminal.run_ok(&tenant, &command);
@@ -128,34 +125,7 @@ pub async fn check_recovery_from_exports(
                     (is_empty || has_node) && text.contains("needs the export of the claims");
                 return if is_documented { Ok(()) } else { Err(error) };
             }
-            // The backup's other pools and released blocks stay, and so more may be taken.
-            let mut recovered = terminal.tenant_contents(&tenant).await?;
-            let without_free = |line: &String| {
-                let Some((before, after)) = line.split_once(r#""free":""#) else {
-                    return line.clone();
-                };
-                format!(
-                    r#"{before}"free":"{}"#,
-                    after.trim_start_matches(char::is_numeric)
-                )
-            };
-            let original: BTreeSet<_> = original.iter().map(without_free).collect();
-            recovered = recovered.iter().map(without_free).collect();
-            let name = |line: &str| {
-                line.split(r#""name":"#)
-                    .nth(1)?
-                    .split(',')
-                    .next()
-                    .map(str::to_owned)
-            };
-            let lost: Vec<_> = original
-                .difference(&recovered)
-                .filter_map(|line| name(line))
-                .collect();
-            recovered.retain(|line| {
-                original.contains(line) || name(line).is_some_and(|it| lost.contains(&it))
-            });
-            check_same_contents(&original, &recovered)
+            check_recovered_contents(&original, &terminal.tenant_contents(&tenant).await?)
         };
         failures.extend(
             check
@@ -165,6 +135,53 @@ pub async fn check_recovery_from_exports(
         );
     }
     Ok(failures)
+}
+
+fn names_controller(text: &str) -> bool {
+    [Manager::NodeCidrs, Manager::LoadBalancers]
+        .iter()
+        .any(|it| text.contains(it.as_str()))
+}
+
+/// The backup's other pools and released blocks stay, and so more may be taken.
+fn check_recovered_contents(
+    original: &BTreeSet<String>,
+    recovered: &BTreeSet<String>,
+) -> Result<()> {
+    let without_free = |line: &String| {
+        let Some((before, after)) = line.split_once(r#""free":""#) else {
+            return line.clone();
+        };
+        format!(
+            r#"{before}"free":"{}"#,
+            after.trim_start_matches(char::is_numeric)
+        )
+    };
+    let mut original: BTreeSet<_> = original.iter().map(without_free).collect();
+    let mut recovered: BTreeSet<_> = recovered.iter().map(without_free).collect();
+    let is_held =
+        |line: &String| line.contains("allocatedCIDR") && !line.contains(r#""phase":"Released""#);
+    if recovered
+        .difference(&original)
+        .any(|it| is_held(it) && names_controller(it))
+    {
+        // Its pool has stayed, too, so only the claims in use can be equal.
+        original.retain(is_held);
+    }
+    let name = |line: &str| {
+        line.split(r#""name":"#)
+            .nth(1)?
+            .split(',')
+            .next()
+            .map(str::to_owned)
+    };
+    let lost: Vec<_> = original
+        .difference(&recovered)
+        .filter_map(|line| name(line))
+        .collect();
+    recovered
+        .retain(|line| original.contains(line) || name(line).is_some_and(|it| lost.contains(&it)));
+    check_same_contents(&original, &recovered)
 }
 
 /// An export from before the backup is refused, or leaves each claim its name and block. A claim may have changed its pool.

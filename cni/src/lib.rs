@@ -23,6 +23,7 @@ mod identity;
 mod install;
 mod migrate;
 mod pending_deletes;
+mod prev_result;
 mod protocol;
 mod range_pools;
 pub mod reading;

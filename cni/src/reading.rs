@@ -31,7 +31,7 @@ pub fn ranges(bytes: &[u8]) -> Option<Vec<ConfiguredRange>> {
     drop(config.parse_connection_config());
     drop(config.parse_status_failure_conditions());
     drop(config.parse_valid_attachments());
-    drop(config.parse_prev_result_addresses());
+    drop(config.parse_prev_result());
     let addresses = config.parse_addresses_for_add(&BTreeMap::new()).ok()?;
     let mut ranges = Vec::new();
     for set in addresses.range_sets() {

@@ -1,7 +1,7 @@
-//! Serializes the result of ADD in the format of each CNI version (CNI specification, section "ADD Success").
+//! The result of ADD, and its format in each CNI version (CNI specification, section "ADD Success").
 
 use api::network_config::{Dns, Route};
-use ipam_types::prefix::{Address, Family};
+use ipam_types::prefix::{Address, Family, Prefix, is_link_local};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -66,6 +66,31 @@ impl AddResult {
         serde_json::to_string(&document).expect("a result is JSON")
     }
 
+    /// Describes each gateway and next hop that is outside the subnets. `ptp` or a route of link scope can still reach it.
+    pub(crate) fn off_link_warnings(&self) -> Vec<String> {
+        let is_on_link = |hop: Address, ip: &InterfaceAddress| {
+            is_link_local(hop)
+                || hop.is_unspecified()
+                || subnet_of(&ip.address).is_some_and(|it| it.contains_address(hop))
+        };
+        let gateways = self.ips.iter().filter_map(|ip| {
+            let gateway = ip.gateway.filter(|it| !is_on_link(*it, ip))?;
+            Some(format!(
+                "the gateway {gateway} is outside the subnet of {}",
+                ip.address
+            ))
+        });
+        let next_hops = self.routes.iter().filter_map(|route| {
+            let (hop, dst) = (route.gw.as_ref()?.parse().ok()?, &route.dst);
+            (!self.ips.iter().any(|ip| is_on_link(hop, ip))).then(|| {
+                format!(
+                    "the next hop {hop} of the route to {dst} is outside the interface's subnets"
+                )
+            })
+        });
+        gateways.chain(next_hops).collect()
+    }
+
     /// The format before CNI 0.3.0: one address per family, each with its routes.
     fn to_legacy_json(&self, version: CniVersion) -> Value {
         let mut document = json!({ "cniVersion": version.to_string(), "dns": self.dns });
@@ -92,4 +117,10 @@ impl AddResult {
         }
         document
     }
+}
+
+/// The subnet of an address in CIDR notation.
+pub(crate) fn subnet_of(address: &str) -> Option<Prefix> {
+    let (address, length) = address.split_once('/')?;
+    Prefix::around(address.parse().ok()?, length.parse().ok()?)
 }

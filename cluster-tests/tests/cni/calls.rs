@@ -305,3 +305,71 @@ async fn a_node_token_works_only_for_its_host() -> Result<()> {
     ensure!(left["items"] == json!([]), "{left}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn check_fails_without_the_gateway_or_a_route_of_add() -> Result<()> {
+    let cluster = TestCluster::single_node().await?;
+    tenant_with_pools(&mut cluster.connection(1), &[]).await?;
+    let host = SimulatedHost::new(&cluster, "node-1")?;
+    let (default, far) = (
+        json!({ "dst": "0.0.0.0/0" }),
+        json!({ "dst": "10.9.0.0/16", "gw": "10.1.0.9" }),
+    );
+    let mut config = host.config(
+        "net",
+        &json!({ "subnet": "10.1.0.0/24", "routes": [default, far] }),
+    );
+    let added = call_ipam_cni("ADD", "a", &config)?.success()?;
+    for (pointer, value, missing) in [
+        ("/ips/0/gateway", json!("10.1.0.7"), "the gateway 10.1.0.1"),
+        ("/ips/0/gateway", json!(null), "the gateway 10.1.0.1"),
+        ("/routes", json!(null), "the route to 0.0.0.0/0"),
+        (
+            "/routes/0",
+            json!({ "dst": "0.0.0.0/0", "gw": "10.1.0.7" }),
+            "the route to 0.0.0.0/0",
+        ),
+        ("/routes/1/gw", json!("10.1.0.1"), "via 10.1.0.9"),
+        ("/routes/1/dst", json!("10.9.0.0/17"), "10.9.0.0/16"),
+        (
+            "/routes/0",
+            json!({ "dst": "0.0.0.0/0", "gw": "10.1.0.1" }),
+            "",
+        ),
+        (
+            "/routes",
+            json!([far, { "dst": "10.8.0.0/16" }, default]),
+            "",
+        ),
+    ] {
+        config["prevResult"] = added.clone();
+        *config["prevResult"].pointer_mut(pointer).context(pointer)? = value;
+        let checked = call_ipam_cni("CHECK", "a", &config)?;
+        if missing.is_empty() {
+            checked.success()?;
+        } else {
+            let (code, message) = checked.expect_error()?;
+            ensure!(code == 101 && message.contains(missing), "{message}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn add_warns_of_a_gateway_or_next_hop_outside_the_subnet() -> Result<()> {
+    let cluster = TestCluster::single_node().await?;
+    tenant_with_pools(&mut cluster.connection(1), &[]).await?;
+    let host = SimulatedHost::new(&cluster, "node-1")?;
+    for (network, subnet, gateway, hop, expected) in [
+        ("a", "10.1.0.0/24", "10.2.0.1", "10.1.0.9", [true, false]),
+        ("b", "10.1.0.0/24", "10.1.0.1", "10.2.0.9", [false, true]),
+        ("c", "fd00::/64", "fe80::1", "fe80::2", [false, false]),
+    ] {
+        let section = json!({ "subnet": subnet, "gateway": gateway, "routes": [{ "dst": subnet, "gw": hop }] });
+        let added = call_ipam_cni("ADD", "a", &host.config(network, &section))?;
+        let warned =
+            ["warning: the gateway", "warning: the next hop"].map(|it| added.stderr.contains(it));
+        ensure!(added.ok && warned == expected, "{added:?}");
+    }
+    Ok(())
+}

@@ -94,6 +94,7 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         boot,
         labels: labels.0,
         claims: claims_held.collect(),
+        routes: result.routes.clone(),
         ..AttachmentRecord::new(&call.attachment, owner)
     };
     // The agent frees claims that have no record, so the ADD must fail without one.
@@ -195,6 +196,9 @@ fn build_add_result(
     }
     if let Some(dns) = &addresses.dns {
         result.dns.clone_from(dns);
+    }
+    for warning in result.off_link_warnings() {
+        crate::log_to_stderr(&format!("warning: {warning}, so the pod may not reach it"));
     }
     Ok(result)
 }

@@ -1,4 +1,5 @@
-//! The CNI command CHECK: verifies that the attachment still holds the addresses that ADD returned.
+//! The CNI command CHECK: verifies that the attachment still holds the addresses that ADD returned, and that `prevResult`
+//! has them, with their gateways and routes.
 
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use crate::config::CniConfig;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{HostNetworkContext, claim_record};
 use crate::identity::AttachmentIdentity;
+use crate::prev_result::PrevResult;
 use crate::state::AttachmentRecord;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -16,7 +18,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(), CniError> {
     let args = call.parse_cni_args()?;
     let (state_dir, server) = (config.parse_state_dir()?, config.parse_connection_config()?);
-    let previous = config.parse_prev_result_addresses()?;
+    let previous = config.parse_prev_result()?;
     let host = HostNetworkContext::new(&state_dir, &config.network, server, REQUEST_TIMEOUT)?;
     let holder = AttachmentIdentity {
         network: &host.network,
@@ -25,8 +27,10 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
         attachment: &call.attachment,
     };
     let known = host.state.read_record(&call.attachment);
+    let (claims, routes) = known.map(|it| (it.claims, it.routes)).unwrap_or_default();
     let record = AttachmentRecord {
-        claims: known.map(|record| record.claims).unwrap_or_default(),
+        claims,
+        routes,
         ..AttachmentRecord::new(&call.attachment, holder.owner(&args, host.server.sticky)?)
     };
     let Err(failure) = verify_attachment_claims(&host, &record, &previous).await else {
@@ -47,7 +51,7 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
 async fn verify_attachment_claims(
     host: &HostNetworkContext,
     record: &AttachmentRecord,
-    previous: &[String],
+    previous: &PrevResult,
 ) -> Result<(), CniError> {
     let there = host.list_attachment_claims(record).await?;
     let mismatch = |message: String| Err(CniError::new(CniErrorCode::Mismatch, message));
@@ -57,10 +61,7 @@ async fn verify_attachment_claims(
     }
     for claim in &there {
         let held = claim_record(claim);
-        // The result has the prefix length of the range, which may not be the pool's.
-        let is_same =
-            |address: &String| address.split('/').next() == held.address.split('/').next();
-        if !previous.iter().any(is_same) {
+        if !previous.has_address(held.ip()) {
             return mismatch(format!(
                 "container {container} holds {}, which is not in prevResult",
                 held.address
@@ -79,5 +80,14 @@ async fn verify_attachment_claims(
             ));
         }
     }
-    Ok(())
+    let gateways = record
+        .claims
+        .iter()
+        .filter_map(|it| it.ip().zip(it.gateway));
+    match previous.first_missing(gateways, &record.routes) {
+        Some(missing) => mismatch(format!(
+            "ADD returned {missing} to container {container}, which is not in prevResult"
+        )),
+        None => Ok(()),
+    }
 }

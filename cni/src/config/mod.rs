@@ -22,6 +22,7 @@ use serde_json::{Map, Value};
 
 use crate::call::is_valid_cni_identifier;
 use crate::failure::{CniError, CniErrorCode};
+use crate::prev_result::PrevResult;
 use crate::version::CniVersion;
 
 use self::fields::JsonFieldReader;
@@ -208,22 +209,11 @@ impl CniConfig {
         })
     }
 
-    /// The addresses in `prevResult`, for CHECK.
-    pub(crate) fn parse_prev_result_addresses(&mut self) -> Result<Vec<String>, CniError> {
-        #[derive(Deserialize)]
-        struct PrevResult {
-            #[serde(default)]
-            ips: Vec<PrevResultIp>,
-        }
-        #[derive(Deserialize)]
-        struct PrevResultIp {
-            address: String,
-        }
-        let previous: Option<PrevResult> = self.top_level.take("prevResult")?;
-        let previous = previous.ok_or_else(|| {
+    /// `prevResult`, for CHECK.
+    pub(crate) fn parse_prev_result(&mut self) -> Result<PrevResult, CniError> {
+        self.top_level.take("prevResult")?.ok_or_else(|| {
             CniError::invalid_config("prevResult is missing: CHECK requires the result of ADD")
-        })?;
-        Ok(previous.ips.into_iter().map(|ip| ip.address).collect())
+        })
     }
 }
 

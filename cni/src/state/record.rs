@@ -5,11 +5,13 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use api::network_config::Route;
 use ipam_types::prefix::{Address, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Attachment;
 use crate::config::addresses::AddressOrigin;
+use crate::result::subnet_of;
 
 /// An attachment, and the network namespace in which it holds its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +35,9 @@ pub(crate) struct AttachmentRecord {
     /// Its claims. Empty if they are not known on this host.
     #[serde(default)]
     pub(crate) claims: Vec<ClaimRecord>,
+    /// The routes in the result of ADD. 0.5.0 did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) routes: Vec<Route>,
 }
 
 /// A claim, with the generation that a release must name.
@@ -54,7 +59,7 @@ pub(crate) struct ClaimRecord {
 impl ClaimRecord {
     /// The subnet of the pod's interface.
     pub(crate) fn subnet(&self) -> Option<Prefix> {
-        Prefix::around(self.ip()?, self.address.split_once('/')?.1.parse().ok()?)
+        subnet_of(&self.address)
     }
 
     /// The address without its prefix length.
@@ -89,6 +94,7 @@ impl AttachmentRecord {
             owner,
             labels: BTreeMap::new(),
             claims: Vec::new(),
+            routes: Vec::new(),
         }
     }
 

@@ -35,10 +35,10 @@ groups:
       - alert: HighAllocationFailureRate
         # At least one a minute: a few client errors in a quiet period must not fire it.
         expr: |
-          sum by (job, tenant, pool) (rate(ipam_allocations_total{status="failure"}[5m]))
-            / sum by (job, tenant, pool) (rate(ipam_allocations_total[5m])) > 0.1
+          sum by (job, tenant, pool) (rate(ipam_allocations_total{slice="",status="failure"}[5m]))
+            / sum by (job, tenant, pool) (rate(ipam_allocations_total{slice=""}[5m])) > 0.1
           and
-          sum by (job, tenant, pool) (rate(ipam_allocations_total{status="failure"}[5m])) > 1 / 60
+          sum by (job, tenant, pool) (rate(ipam_allocations_total{slice="",status="failure"}[5m])) > 1 / 60
         for: 5m
         labels:
           severity: warning

@@ -10,8 +10,8 @@ groups:
       - record: pool:ipam_fullness_ratio:median
         expr: quantile by (job, tenant, pool, family) (0.5, ipam_fullness_ratio)
 
-  # Pools under the names of KubeSlice's dynamic IPAM, where a slice is a pool that hands out subnets. KubeSlice's
-  # counters have the same names here, with the slice in the label `pool`.
+  # Pools under the names of KubeSlice's dynamic IPAM, where a slice is a pool that hands out subnets. Its
+  # counters are in kubeslice.yaml.
   - name: ipamd-kubeslice
     interval: 1m
     rules:

@@ -65,6 +65,8 @@ monitoring:
   enabled: false
   # Labels that your Prometheus selects on.
   labels: {}
+  # Also record the allocation and release counters by `slice`. See docs/guides/kubeslice.md.
+  kubeslice: false
 
 # See docs/guides/backup-kubernetes.md.
 backup:

@@ -44,7 +44,7 @@ spec:
         - {action: replace, targetLabel: job, replacement: "ipam-{{ $name }}"}
 {{- end }}
 {{- end }}
-{{- range list "alerts" "recording" }}
+{{- range list "alerts" "recording" (and .Values.monitoring.kubeslice "kubeslice") | compact }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -52,6 +52,7 @@ pub mod recovery;
 pub mod search;
 mod selector;
 pub mod settings;
+pub mod slice;
 mod tenant;
 pub mod versioned;
 pub mod view;

@@ -4,8 +4,11 @@
 //! Slices in two namespaces may have the same name and subnets. If there is a routing domain with the name of the namespace, its
 //! pools are used.
 
+use api::scalar::Time;
+use ctl_core::clock;
 use ipam_types::name::Name;
-use serde_json::Value;
+use ipam_types::slice::SLICE_GRACE_SECONDS;
+use serde_json::{Value, json};
 
 use super::{build_claim_record, skip_other_kind, string_at_path};
 use crate::facts::SpaceHint;
@@ -23,8 +26,9 @@ pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
     let subnets = item["status"]["allocatedSubnets"].as_array();
     let rows = subnets.into_iter().flatten().map(|subnet| {
         let cluster = string_at_path(subnet, &["clusterName"]);
-        // A released subnet has no holder.
-        if string_at_path(subnet, &["status"]) == "Released" {
+        let is_released = string_at_path(subnet, &["status"]) == "Released";
+        let grace_end = grace_period_end(subnet).filter(|_| is_released);
+        if is_released && grace_end.is_none() {
             return ParsedRow::Skipped(format!("cluster {cluster} has left slice {slice}"));
         }
         let short = format!("{slice}.{cluster}");
@@ -39,6 +43,10 @@ pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
         ];
         let mut record =
             build_claim_record(&name, string_at_path(subnet, &["subnet"]), cluster, &labels);
+        let status = grace_end.map(|end| json!({ "phase": "Released", "endsAt": end }));
+        record
+            .fields
+            .extend(status.map(|it| ("exported".to_owned(), it)));
         if !namespace.is_empty() {
             record.former_name = short;
             record.space = Name::new(namespace)
@@ -54,4 +62,11 @@ pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
         subnet_size: item["spec"]["subnetSize"].as_u64(),
         rows: rows.collect(),
     }))]
+}
+
+/// Until when `KubeSlice` keeps a released subnet for its cluster; `None` if that time has passed, or is unknown.
+fn grace_period_end(subnet: &Value) -> Option<Time> {
+    let released: Time = string_at_path(subnet, &["releasedAt"]).parse().ok()?;
+    let end_ms = released.0 + u64::from(SLICE_GRACE_SECONDS) * 1_000;
+    (end_ms > clock::now_ms()).then_some(Time(end_ms))
 }

@@ -9,6 +9,7 @@ use api::fields::ClaimTarget;
 use api::requests::{AllocationReclaim, ClaimCreate};
 use ipam_types::command::Placement;
 use ipam_types::name::Name;
+use ipam_types::view::Phase;
 
 use super::RecoveryDiff;
 use crate::facts::origin::Origin;
@@ -75,7 +76,10 @@ impl<'a> RecoveryDiff<'a> {
             return;
         }
         self.coverage.add_row(origin, claim, pool);
-        if claim.exported.is_some()
+        // A `SliceIpam` has released blocks too, but is no export.
+        if claim
+            .exported
+            .is_some_and(|it| origin.export.is_some() || it.phase != Phase::Released)
             && origin.terraform.is_none()
             && claim.target != Some(ClaimTarget::ScopeRange)
         {

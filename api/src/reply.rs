@@ -159,9 +159,10 @@ fn outcome_status_and_body<'a>(
         | Outcome::TenantEdited(view)
         | Outcome::TenantDeleted(view) => (200, Body::Tenant(Box::new(Tenant::from(&**view)))),
         Outcome::PoolCreated(view) => (201, Body::Pool(Box::new(Pool::from(&**view)))),
-        Outcome::PoolRepeated(view) | Outcome::PoolEdited(view) | Outcome::PoolDeleted(view) => {
-            (200, Body::Pool(Box::new(Pool::from(&**view))))
-        }
+        Outcome::PoolRepeated(view)
+        | Outcome::PoolEdited(view)
+        | Outcome::PoolDeleted(view)
+        | Outcome::SliceWritten(view, _) => (200, Body::Pool(Box::new(Pool::from(&**view)))),
         Outcome::ClaimCreated(view) => (201, Body::Claim(Box::new(Claim::from(&**view)))),
         Outcome::ClaimRepeated(view)
         | Outcome::ClaimEdited(view)

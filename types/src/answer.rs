@@ -105,6 +105,8 @@ pub enum Outcome {
     ClassEdited(Box<ClassView>),
     /// A class was deleted; its last state.
     ClassDeleted(Box<ClassView>),
+    /// A slice was created or updated: its pool afterwards, and the outcomes of its releases and claims. Added in version 7.
+    SliceWritten(Box<PoolView>, Vec<Outcome>),
 }
 
 /// Counts of the allocations that expiry has processed.

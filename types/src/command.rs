@@ -18,6 +18,7 @@ use super::plan::PlanChange;
 use super::reconcile::Reconcile;
 use super::recovery::RecoveryReport;
 use super::settings::SettingsEdit;
+use super::slice::SliceWrite;
 
 pub use super::claim::{
     AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimGrow, ClaimHandover, ClaimMove, ClaimRelease,
@@ -265,6 +266,8 @@ pub enum Command {
     ClaimRename(Box<ClaimRename>),
     /// Gives a claim another block, and keeps the old one from other holders for a while.
     ClaimMove(Box<ClaimMove>),
+    /// Creates, changes or deletes a pool together with the claims of its clusters. Added in version 7.
+    SliceWrite(Box<SliceWrite>),
 }
 
 impl Command {

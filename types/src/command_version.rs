@@ -47,6 +47,7 @@ impl Command {
             | Self::ClassDelete { .. }
             | Self::RecoveryEnd => 4,
             Self::ClaimRename(_) | Self::ClaimMove(_) => 5,
+            Self::SliceWrite(_) => 7,
             Self::PoolEdit(edit) => edit
                 .changes
                 .iter()

@@ -5,6 +5,7 @@ use super::claim::{ClaimSpec, Placement};
 use super::command::{Command, Conditional, Operation};
 use super::edit::ClaimChange;
 use super::name::Name;
+use super::slice::SliceWrite;
 
 impl Command {
     /// The permission that the command requires; `None` for the nodes' own commands, which carry no credential.
@@ -28,6 +29,7 @@ impl Command {
             Self::Batch { operations, .. } if operations.iter().any(operation_overrides_policy) => {
                 Permission::Manage
             }
+            Self::SliceWrite(write) if changes_only_clusters(write) => Permission::Claim,
             Self::ClaimCreate(_)
             | Self::ClaimEdit(_)
             | Self::ClaimRelease(_)
@@ -52,6 +54,7 @@ impl Command {
             | Self::ClassCreate(_)
             | Self::ClassEdit(_)
             | Self::ClassDelete { .. }
+            | Self::SliceWrite(_)
             | Self::AllocationReclaim(_) => Permission::Manage,
             Self::TenantCreate(_)
             | Self::TenantDelete { .. }
@@ -100,6 +103,7 @@ impl Command {
             Self::ClaimHandover(handover) => Some(&handover.tenant),
             Self::ClaimRename(rename) => Some(&rename.tenant),
             Self::ClaimMove(request) => Some(&request.tenant),
+            Self::SliceWrite(write) => Some(write.pool().0),
             Self::PlanChange(change) => Some(&change.tenant),
             Self::Batch { tenant, .. }
             | Self::AliasDelete { tenant, .. }
@@ -120,6 +124,11 @@ impl Command {
             },
         }
     }
+}
+
+fn changes_only_clusters(write: &SliceWrite) -> bool {
+    matches!(write, SliceWrite::Update(_, changes, clusters)
+        if changes.is_empty() && !clusters.joining.iter().any(overrides_policy))
 }
 
 fn operation_overrides_policy(operation: &Operation) -> bool {

@@ -11,8 +11,8 @@ use alloc::vec::Vec;
 use crate::types::{
     AllocationView, Bearer, ChangeView, ClaimFrom, ClaimView, ClassChoice, ClassView,
     CredentialView, FeedEvent, Grant, HoldingView, LabelRequirement, Labels, Name, NetworkConfig,
-    ObjectChange, PoolGrant, PoolSelector, PoolView, Sharing, TenantView, ViewBytes, WatchedEvent,
-    WatchedObject, len_to_u64,
+    ObjectChange, PoolGrant, PoolSelector, PoolView, Sharing, SliceRecord, TenantView, ViewBytes,
+    WatchedEvent, WatchedObject, len_to_u64,
 };
 
 use super::{
@@ -140,6 +140,7 @@ impl MemoryFootprint for Pool {
             // With their entries in the index of gateways.
             items_footprint(self.next_hops.len(), 256),
             items_footprint(self.leased_ranges().count(), 192),
+            self.slice.as_deref().map_or(0, slice_footprint),
             saturating_sum(
                 spec.taken_from
                     .iter()
@@ -392,6 +393,11 @@ impl ViewBytes for HoldingView {
 impl ViewBytes for AllocationView {}
 
 impl ViewBytes for ChangeView {}
+
+fn slice_footprint(record: &SliceRecord) -> u64 {
+    let metadata = boxed_string_footprint(&record.client_metadata);
+    saturating_sum([64, names_footprint(&record.order), metadata])
+}
 
 fn sharing_footprint(sharing: &Sharing) -> u64 {
     match sharing {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::legacy;
 use crate::types::{
     Address, Alias, Family, Gateway, Manager, Name, PoolOrigin, PoolSpec, Prefix, Range,
+    SliceRecord,
 };
 
 use super::{AllocationId, InternedStringId, PoolId, TenantId, seconds_to_ms};
@@ -58,6 +59,9 @@ pub(crate) struct Pool {
     /// The addresses that have left its DHCP ranges, in order of address.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) former_dhcp_ranges: Vec<FormerDhcpRange>,
+    /// The record of its last write as a slice.
+    #[serde(with = "crate::versioned::v7")]
+    pub(crate) slice: Option<Arc<SliceRecord>>,
 }
 
 /// Addresses that have left a DHCP range, and that clients may still lease.

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use crate::rules::VersionedRule;
 use crate::types::{
     ClaimSpec, Command, Conditional, Envelope, MemoryBudget, MemoryUse, Outcome, Rejection,
+    SliceWrite,
 };
 
 use super::State;
@@ -153,6 +154,7 @@ impl State {
     pub(super) fn command_growth_class(&self, command: &Command) -> MemoryGrowthClass {
         match command {
             Command::ClaimCreate(spec) => MemoryGrowthClass::growth_class_of_claim(spec),
+            Command::SliceWrite(write) => MemoryGrowthClass::growth_class_of_slice_write(write),
             // A recovery creates the tenants and pools that the backup lacks.
             Command::TenantCreate(_) | Command::PoolCreate(_) | Command::ClassCreate(_)
                 if self.is_recovering() =>
@@ -213,6 +215,19 @@ impl State {
 }
 
 impl MemoryGrowthClass {
+    /// A cluster may always leave. Claims are checked one by one, as in a batch.
+    fn growth_class_of_slice_write(write: &SliceWrite) -> Self {
+        match write {
+            SliceWrite::Update(_, changes, clusters)
+                if changes.is_empty() && !clusters.leaving.is_empty() =>
+            {
+                Self::AlwaysAllowed
+            }
+            SliceWrite::Delete(_) => Self::AlwaysAllowed,
+            SliceWrite::Create(..) | SliceWrite::Update(..) => Self::BlockedByAlarm,
+        }
+    }
+
     pub(crate) fn growth_class_of_claim(spec: &ClaimSpec) -> Self {
         if spec.recovery {
             Self::MayUseReserve

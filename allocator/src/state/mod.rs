@@ -249,9 +249,7 @@ impl State {
                 operations,
             } => self.batch_apply_atomic(actor, tenant, operations),
             Command::Batch {
-                tenant,
-                atomic: false,
-                operations,
+                tenant, operations, ..
             } => self.batch_apply_non_atomic(actor, tenant, operations),
             Command::IfRevision { revision, change } => {
                 self.apply_command_if_revision(actor, *revision, change)
@@ -275,6 +273,7 @@ impl State {
             Command::ClaimHandover(handover) => self.claim_handover(actor, handover),
             Command::ClaimRename(rename) => self.claim_rename(actor, rename),
             Command::ClaimMove(request) => self.claim_move(actor, request),
+            Command::SliceWrite(write) => self.slice_write(actor, write),
             Command::ClassCreate(spec) => self.class_create(actor, spec),
             Command::ClassEdit(edit) => self.class_edit(actor, edit),
             Command::ClassDelete {

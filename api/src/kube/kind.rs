@@ -1,10 +1,14 @@
 //! The description of a Kubernetes kind: its names, verbs, fields and columns.
 
+use serde_json::{Value, json};
+
 /// Milo's API group.
 pub const MILO: &str = "ipam.miloapis.com";
 /// `KubeSlice`'s API group.
 pub const KUBESLICE: &str = "controller.kubeslice.io";
-/// The version of both groups.
+/// `KubeSlice`'s API group for its workers.
+pub(super) const KUBESLICE_WORKER: &str = "worker.kubeslice.io";
+/// The version of all groups.
 pub const VERSION: &str = "v1alpha1";
 
 /// The verbs of a kind that can be written.
@@ -140,6 +144,15 @@ impl Kind {
     /// The value of `apiVersion`.
     pub fn api_version(&self) -> String {
         format!("{}/{VERSION}", self.group)
+    }
+
+    /// An object of which only the name is known.
+    pub fn stub(&self, namespace: Option<&str>, name: &str) -> Value {
+        let mut object = json!({ "apiVersion": self.api_version(), "kind": self.name, "metadata": { "name": name }, "spec": {} });
+        if let Some(namespace) = namespace {
+            object["metadata"]["namespace"] = namespace.into();
+        }
+        object
     }
 
     /// Its name in messages: `ipclaims.ipam.miloapis.com`.

@@ -15,7 +15,7 @@ use super::status::{Status, Subject};
 /// Maximum depth of a tracked field.
 const FIELD_DEPTH_MAX: usize = 6;
 const OWNER_REFERENCES_KEY: &str = "ownerReferences";
-const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub(super) const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// A field's path in the `FieldsV1` format: `f:spec`, `f:poolRef`, `f:name`.
 type ManagedFieldPath = Vec<String>;

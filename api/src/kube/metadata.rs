@@ -113,6 +113,20 @@ pub(super) fn annotations_to_store(
     mut annotations: Map<String, Value>,
     echoed: Map<String, Value>,
 ) -> Map<String, Value> {
+    let rest = take_unfitting_metadata(metadata, &mut annotations);
+    for (key, content) in [(SPEC_ANNOTATION, echoed), (METADATA_ANNOTATION, rest)] {
+        if !content.is_empty() {
+            annotations.insert(key.to_owned(), Value::from(content).to_string().into());
+        }
+    }
+    annotations
+}
+
+/// Removes and returns the metadata that fits no field of a record: long annotations, owner references and managed fields.
+pub(super) fn take_unfitting_metadata(
+    metadata: &mut Map<String, Value>,
+    annotations: &mut Map<String, Value>,
+) -> Map<String, Value> {
     let mut long = Map::new();
     annotations.retain(|key, value| {
         let bytes = value.as_str().map_or(0, str::len);
@@ -130,12 +144,7 @@ pub(super) fn annotations_to_store(
         let list = metadata.remove(field).filter(|list| list.get(0).is_some());
         rest.extend(list.map(|list| (field.to_owned(), list)));
     }
-    for (key, content) in [(SPEC_ANNOTATION, echoed), (METADATA_ANNOTATION, rest)] {
-        if !content.is_empty() {
-            annotations.insert(key.to_owned(), Value::from(content).to_string().into());
-        }
-    }
-    annotations
+    rest
 }
 
 /// The fields of `spec` that were stored as the client wrote them.

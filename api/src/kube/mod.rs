@@ -5,7 +5,7 @@
 //!
 //! 1. An object is never stored. [`translate`] turns it into the fields of a `/v1` request, and each kind's module renders it
 //!    from a view of the state. So both APIs have the same rules.
-//! 2. Whatever has no field in ipamd is kept in the annotations that [`metadata`] reserves.
+//! 2. Whatever has no field in ipamd is kept in the annotations that [`metadata`] reserves, or in a slice's record.
 //! 3. A claim without such an annotation is shown in the namespace `default`, and cannot be changed through this API.
 
 mod class_fields;
@@ -23,9 +23,12 @@ pub mod patch;
 mod paths;
 pub mod saved;
 pub mod schema;
+pub mod slice_config;
 pub mod slice_ipam;
+pub mod slice_manifest;
 mod status;
 pub mod translate;
+pub mod worker_slice_config;
 
 pub use kind::{KUBESLICE, Kind, MILO, VERSION};
 pub use status::{Status, Subject};

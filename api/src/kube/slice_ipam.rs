@@ -13,7 +13,7 @@ use super::kind::{AGE_COLUMN, FieldShape, KUBESLICE, Kind, SchemaField, TableCol
 use super::metadata::{self, KubeMetadataFields, format_kube_timestamp};
 
 /// Maximum number of subnets in an object, which is `KubeSlice`'s limit of clusters.
-pub const SUBNETS_MAX: usize = 4_096;
+pub const SUBNETS_MAX: usize = ipam_types::slice::SLICE_CLUSTERS_MAX;
 /// The prefix lengths that `KubeSlice` allows for the subnet of a cluster.
 pub const SUBNET_SIZES: RangeInclusive<u8> = 16..=30;
 /// The prefix of the namespace of a project.

@@ -36,6 +36,7 @@ mod plans;
 mod pools;
 mod released_data;
 mod round_trip;
+mod slice_config;
 mod stopping;
 mod synced_before_answer;
 mod upgrade;

@@ -5,12 +5,14 @@
 //! 2. A cluster has left if the files lack its claim, which is named `SLICE.CLUSTER` or `NAMESPACE.SLICE.CLUSTER`. Other claims
 //!    in the pool are left alone.
 
+use api::kube::slice_config;
+use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS};
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
-use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS};
 use ctl_core::manifest::{Key, Kind, ManifestDocument, Slice};
+use ctl_core::output;
 use ipam_types::name::Owner;
 
 /// The claim of a cluster that its slice no longer lists.
@@ -37,14 +39,14 @@ pub(super) async fn compare_slice(
             (Some(shown?.body), collect(filter, None, page).await?.0)
         }
     };
+    warn_of_kubeslice_rules(slice, pool.as_ref());
     let key_of = |claim: &Claim| Key {
         kind: Kind::Claim,
         tenant: tenant.clone(),
         name: claim.name.clone(),
     };
     let is_of_slice = |claim: &&Claim| {
-        cluster_of(claim)
-            .is_some_and(|it| format!(".{}", claim.name).ends_with(&format!(".{name}.{it}")))
+        slice_config::cluster_of(name, &claim.name, claim.owner.as_ref()).is_some()
     };
     for document in documents.iter_mut() {
         if document.key == slice.pool {
@@ -79,6 +81,26 @@ pub(super) async fn compare_slice(
     Ok(departed.collect())
 }
 
+fn warn_of_kubeslice_rules(slice: &Slice, pool: Option<&Pool>) {
+    let mut manifest = slice.manifest.clone();
+    let fixed = pool.and_then(fixed_subnet_size);
+    let size = *manifest
+        .subnet_size
+        .get_or_insert(fixed.unwrap_or(SUBNET_SIZE_DEFAULT));
+    let range = pool.and_then(|it| it.allocated_cidrs().next());
+    let mut problems = range.map_or_else(Vec::new, |it| {
+        manifest.update_problems(it, fixed.unwrap_or(size))
+    });
+    problems.extend(manifest.creation_problem());
+    problems.extend((0..manifest.clusters.len()).filter_map(|it| manifest.cluster_problem(it)));
+    for one in problems {
+        output::note(&format!(
+            "warning: KubeSlice would refuse slice {}: {} {}; allowed: {}",
+            slice.pool.name, one.field, one.problem, one.allowed
+        ));
+    }
+}
+
 fn two_subnets_error(slice: &Slice, claims: [&Claim; 2]) -> CliError {
     let [one, other] = claims.map(|it| format!("{} ({})", it.name, it.status.allocated_cidr));
     CliError::File(format!(
@@ -93,10 +115,14 @@ fn cluster_of(claim: &Claim) -> Option<&str> {
 
 /// Without `subnetSize`, a pool that has subnets of one size keeps it: the `SliceIpam` of an imported slice may have stated it.
 fn set_default_subnet_size(document: &mut ManifestDocument, pool: Option<&Pool>) {
-    let status = pool.map(|pool| &pool.status);
-    let fixed = status.filter(|it| it.min_prefix_length == it.max_prefix_length);
-    let size = fixed.map_or(SUBNET_SIZE_DEFAULT, |it| it.max_prefix_length);
+    let size = pool
+        .and_then(fixed_subnet_size)
+        .unwrap_or(SUBNET_SIZE_DEFAULT);
     for field in SUBNET_SIZE_FIELDS {
         document.fields.entry(field).or_insert(size.into());
     }
+}
+
+fn fixed_subnet_size(pool: &Pool) -> Option<u8> {
+    Some(pool.status.max_prefix_length).filter(|it| *it == pool.status.min_prefix_length)
 }

@@ -59,7 +59,7 @@ SUITES = {
         KubernetesApi,
         ["installing"],
         ["using_verbs", "replacing_milo", "following_the_documents", "claiming_by_class", "refusing_strangers",
-         "collecting_garbage", "informing"],
+         "collecting_garbage", "informing", "managing_slices"],
     ),
     "kubectl-blocks": (
         ["--control-plane-only"],

@@ -68,6 +68,11 @@ pub(crate) fn count_and_log_claim_outcome(
             );
             events::log_claim_released(claim, asked);
         }
+        Outcome::SliceWritten(_, outcomes) => {
+            for outcome in outcomes {
+                count_and_log_claim_outcome(server, call, outcome, revision);
+            }
+        }
         Outcome::OwnerReleased(released) => {
             record_bulk_release(server, &released.pools, asked);
         }

@@ -9,21 +9,23 @@
 use std::collections::BTreeSet;
 
 use allocator::State;
+use allocator::answer::Rejection;
 use allocator::memory::PAGE_VIEW_BYTES;
 use allocator::name::Name;
 use allocator::state::{ClaimBlock, ClaimBlockChange, EventRef, ListKey};
-use allocator::view::{ClaimView, EventId, EventKind};
+use allocator::view::{ClaimView, EventId, EventKind, Page};
 use allocator::watch::{WatchedKind, WatchedObject};
 use api::kube::format::Format;
 use api::kube::metadata::{self, ClaimIdentity, DEFAULT_NAMESPACE};
 use api::kube::options::Selection;
 use api::kube::{Status, ip_allocation, slice_ipam};
 use api::problem::Problem;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::client_cache::{ClientCache, ObjectChange, relist_status};
 use super::request::KubeRequest;
 use super::resource::{KubeObjectRecord, ResourceKind, is_listed_block};
+use super::{slices, worker_changes};
 use crate::http::watch::feed::EVENTS_PER_LOCK;
 
 /// Maximum number of events that one step examines.
@@ -40,6 +42,8 @@ pub(super) struct ChangeCursor {
     /// Everything up to here has been read. It is the end of a revision only after that revision's sweep.
     position: EventId,
     sweep_after: Option<ListKey>,
+    /// The last revision that may have changed the names of `WorkerSliceConfig`s.
+    workers_renamed_at: Option<u64>,
 }
 
 /// The changes that were read under one hold of the state's lock.
@@ -63,6 +67,7 @@ impl ChangeCursor {
             selection,
             position,
             sweep_after: None,
+            workers_renamed_at: None,
         }
     }
 
@@ -90,7 +95,13 @@ impl ChangeCursor {
         let (mut page, mut examined, mut needs_sweep) = (ChangePage::default(), 0, false);
         while let Some(event) = events.next() {
             let id = event.id();
-            if self.may_end_alias(event) && !cache.knows_aliases_at(id.revision) {
+            if self.may_rename_workers(event) {
+                self.workers_renamed_at = Some(id.revision);
+            }
+            if (self.may_end_alias(event) && !cache.knows_aliases_at(id.revision))
+                || (self.workers_renamed_at == Some(id.revision)
+                    && !cache.knows_objects_at(id.revision))
+            {
                 return Err(relist_status());
             }
             needs_sweep = needs_sweep || self.has_side_effects(event);
@@ -130,7 +141,10 @@ impl ChangeCursor {
     /// Whether records have changed without any event: a restore closes pools, a correction of the time changes dates, and a new
     /// state version may reserve addresses.
     fn is_rewritten_after(&self, state: &State, revision: u64) -> bool {
-        let shows_pools = matches!(self.resource, ResourceKind::Pools | ResourceKind::Slices);
+        let shows_pools = matches!(
+            self.resource,
+            ResourceKind::Pools | ResourceKind::Slices | ResourceKind::SliceConfigs
+        );
         let activation = state.activated().filter(|it| {
             shows_pools
                 && revision < it.revision
@@ -162,14 +176,22 @@ impl ChangeCursor {
             && event.is_of(&self.tenant)
     }
 
+    /// No event has their former names either.
+    fn may_rename_workers(&self, event: EventRef<'_>) -> bool {
+        self.resource == ResourceKind::Workers
+            && event.is_of(&self.tenant)
+            && (event.may_transfer_claims_of(&self.tenant) || event.deletes_child_pool())
+    }
+
     /// Whether an event's revision needs a sweep (2).
     fn has_side_effects(&self, event: EventRef<'_>) -> bool {
         let is_of_pool = event.kind().concerns() == Some(WatchedKind::Pool);
         match self.resource {
             // Another tenant's pool may be a child, or have its gateway here. An alias has the status of its pools.
-            ResourceKind::Pools | ResourceKind::Slices => {
+            ResourceKind::Pools | ResourceKind::Slices | ResourceKind::SliceConfigs => {
                 is_of_pool || (self.needs_fields && self.resource.lists_aliases(&self.selection))
             }
+            ResourceKind::Workers => is_of_pool && event.is_of(&self.tenant),
             ResourceKind::Classes => self.needs_fields && is_of_pool && event.is_of(&self.tenant),
             ResourceKind::Claims | ResourceKind::Allocations => {
                 self.needs_fields && event.may_transfer_claims_of(&self.tenant)
@@ -180,29 +202,55 @@ impl ChangeCursor {
     /// One step of the sweep that ends the current revision.
     fn sweep(&mut self, state: &State, cache: &ClientCache, page: &mut ChangePage) {
         let (revision, after) = (self.position.revision, self.sweep_after.take());
-        let found = self.resource.list_records_page(
-            state,
-            &self.tenant,
-            &self.selection,
-            Some(revision),
-            after.as_ref(),
-            usize::MAX,
-        );
         // A tenant that does not exist has no objects.
-        if let Ok(found) = found {
-            for record in found.items {
-                page.push(revision, self.position, ObjectChange::MaybeModified(record));
+        if let Ok(found) = self.sweep_page(state, revision, after.as_ref()) {
+            for change in found.items {
+                page.push(revision, self.position, change);
             }
             self.sweep_after = found.next;
         }
         if self.sweep_after.is_none() {
             for alias in cache.aliases() {
                 if !state.has_pool_or_alias(&self.tenant, alias) {
-                    page.push(revision, self.position, self.deletion_of(alias));
+                    page.push(revision, self.position, self.deletion_of(alias.as_str()));
+                }
+            }
+            if self.workers_renamed_at == Some(revision) {
+                let is_gone =
+                    |name: &&str| slices::worker_named(state, &self.tenant, name).is_none();
+                for name in cache.names().filter(is_gone) {
+                    page.push(revision, self.position, self.deletion_of(name));
                 }
             }
             self.position = EventId::end_of(revision);
         }
+    }
+
+    fn sweep_page(
+        &self,
+        state: &State,
+        revision: u64,
+        after: Option<&ListKey>,
+    ) -> Result<Page<ObjectChange, ListKey>, Rejection> {
+        let (tenant, limit) = (&self.tenant, usize::MAX);
+        if self.resource == ResourceKind::Workers {
+            let Page { items, next } =
+                slices::possible_cluster_claims(state, tenant, after, limit)?;
+            let changes =
+                |it: &ClaimBlock| worker_changes::change_of_pool(state, &it.view, revision);
+            let items = items.iter().filter_map(changes).collect();
+            return Ok(Page { items, next });
+        }
+        let Page { items, next } = self.resource.list_records_page(
+            state,
+            tenant,
+            &self.selection,
+            Some(revision),
+            after,
+            limit,
+        )?;
+        let items = items.into_iter().map(ObjectChange::MaybeModified).collect();
+        Ok(Page { items, next })
     }
 
     /// The changes of the objects that an event names (1).
@@ -212,11 +260,11 @@ impl ChangeCursor {
         event: EventRef<'_>,
         names_read: &mut BTreeSet<Name>,
     ) -> Result<Vec<ObjectChange>, Status> {
-        use ResourceKind::{Allocations, Claims, Classes, Pools, Slices};
+        use ResourceKind::{Allocations, Claims, Classes, Pools, SliceConfigs, Slices, Workers};
         let (kind, revision) = (event.kind(), event.id().revision);
         let change = match (self.resource, kind.concerns()) {
             // The claim may be a guest's. A pool that has changed again is left to that later revision.
-            (Pools | Slices, Some(WatchedKind::Claim)) => event
+            (Pools | Slices | SliceConfigs, Some(WatchedKind::Claim)) => event
                 .name()
                 .filter(|name| {
                     state.pool_last_changed_at(&self.tenant, name, revision)
@@ -226,10 +274,9 @@ impl ChangeCursor {
                 .and_then(|pool| self.resource.record_for_pool(state, pool, &self.selection))
                 .map(ObjectChange::Modified),
             _ if !event.is_of(&self.tenant) => None,
-            (Pools | Slices, Some(WatchedKind::Pool)) | (Classes, Some(WatchedKind::Class)) => {
-                self.pool_or_class_change(state, event)
-            }
-            (Claims | Allocations, Some(WatchedKind::Claim)) => {
+            (Pools | Slices | SliceConfigs, Some(WatchedKind::Pool))
+            | (Classes, Some(WatchedKind::Class)) => self.pool_or_class_change(state, event),
+            (Claims | Allocations | Workers, Some(WatchedKind::Claim)) => {
                 return self.claim_changes(state, event, names_read);
             }
             _ => None,
@@ -254,7 +301,7 @@ impl ChangeCursor {
         Some(match (record, event.kind()) {
             (Some(record), PoolCreated | ClassCreated) => ObjectChange::Added(record),
             (Some(record), _) => ObjectChange::Modified(record),
-            (None, _) => self.deletion_of(&event.name()?),
+            (None, _) => self.deletion_of(event.name()?.as_str()),
         })
     }
 
@@ -268,17 +315,25 @@ impl ChangeCursor {
             return Err(relist_status());
         }
         let (mut changes, is_edit) = (Vec::new(), event.kind() == EventKind::ClaimChanged);
-        if is_edit && let WatchedObject::Claim(view) = event.object() {
+        let is_of_workers = self.resource == ResourceKind::Workers;
+        if is_edit
+            && !is_of_workers
+            && let WatchedObject::Claim(view) = event.object()
+        {
             changes.extend(
                 self.stub_in_other_namespace(&view)
                     .map(ObjectChange::MaybeLeftNamespace),
             );
         }
-        if self.resource == ResourceKind::Allocations {
+        if is_of_workers || self.resource == ResourceKind::Allocations {
             for name in event.claim_names() {
                 if names_read.insert(name.clone()) || is_edit {
                     let blocks = event.block_change(name).ok_or_else(relist_status)?;
-                    changes.extend(self.allocation_changes(state, blocks));
+                    changes.extend(if is_of_workers {
+                        worker_changes::changes_of_blocks(state, &blocks, event.id().revision)
+                    } else {
+                        self.allocation_changes(state, blocks)
+                    });
                 }
             }
         } else if let WatchedObject::Claim(view) = event.object() {
@@ -330,29 +385,22 @@ impl ChangeCursor {
             })?,
             _ => (DEFAULT_NAMESPACE, whole),
         };
+        let kind = self.resource.kind();
         Some(match self.resource {
             ResourceKind::Allocations => {
-                self.stub(Some(namespace), &ip_allocation::name(namespace, name))
+                kind.stub(Some(namespace), &ip_allocation::name(namespace, name))
             }
-            _ => self.stub(Some(namespace), name),
+            _ => kind.stub(Some(namespace), name),
         })
     }
 
-    /// The deletion of a pool, slice or class.
-    fn deletion_of(&self, name: &Name) -> ObjectChange {
-        let namespace =
-            (self.resource == ResourceKind::Slices).then(|| slice_ipam::namespace(&self.tenant));
-        ObjectChange::DeletedWithoutRecord(self.stub(namespace.as_deref(), name.as_str()))
-    }
-
-    /// An object of which only the name is known.
-    fn stub(&self, namespace: Option<&str>, name: &str) -> Value {
+    /// The deletion of a pool, a class, or an object of `KubeSlice`.
+    fn deletion_of(&self, name: &str) -> ObjectChange {
         let kind = self.resource.kind();
-        let mut object = json!({ "apiVersion": kind.api_version(), "kind": kind.name, "metadata": { "name": name }, "spec": {} });
-        if let Some(namespace) = namespace {
-            object["metadata"]["namespace"] = namespace.into();
-        }
-        object
+        let namespace = kind
+            .is_namespaced
+            .then(|| slice_ipam::namespace(&self.tenant));
+        ObjectChange::DeletedWithoutRecord(kind.stub(namespace.as_deref(), name))
     }
 }
 

@@ -96,6 +96,18 @@ impl ClientCache {
         self.uncertain_until == u64::MAX
     }
 
+    /// The names of the objects, without their namespaces.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.objects
+            .keys()
+            .filter_map(|key| Some(key.split_once('/')?.1))
+    }
+
+    /// Whether [`Self::names`] has all that the client had before a revision.
+    pub(super) fn knows_objects_at(&self, revision: u64) -> bool {
+        revision > self.uncertain_until
+    }
+
     pub(super) fn aliases(&self) -> &BTreeSet<Name> {
         &self.aliases
     }
@@ -125,7 +137,7 @@ impl ClientCache {
             return Ok(None);
         }
         let cached = self.remove(&object);
-        let is_uncertain = cached.is_none() && revision <= self.uncertain_until;
+        let is_uncertain = cached.is_none() && !self.knows_objects_at(revision);
         let may_have_it = cached.is_some() || is_uncertain;
         let is_selected = self.selection.matches(&object);
         let is_deleted = match change {
@@ -221,8 +233,6 @@ pub(super) fn relist_status() -> Status {
 }
 
 fn object_key(object: &Value) -> String {
-    format!(
-        "{}/{}",
-        object["metadata"]["namespace"], object["metadata"]["name"]
-    )
+    let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
+    format!("{}/{}", text("namespace"), text("name"))
 }

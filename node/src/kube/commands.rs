@@ -1,4 +1,4 @@
-//! The commands that create, edit and delete an object of each kind. They come from the parsers of `/v1`.
+//! The commands that create, edit and delete an object of each of Milo's kinds. They come from the parsers of `/v1`.
 
 use allocator::State;
 use allocator::command::{AllocationReclaim, ClaimRelease, Command};
@@ -59,9 +59,7 @@ pub(super) fn build_create_command(
                 },
             )
         }
-        ResourceKind::Allocations | ResourceKind::Slices => {
-            return Err(read_only_kind_error(subject));
-        }
+        _ => return Err(read_only_kind_error(subject)),
     };
     Ok((
         command.map_err(|problem| subject.refused(problem, &paths))?,
@@ -83,9 +81,7 @@ pub(super) fn build_update_command(
         KubeObjectRecord::Pool(_) => PoolCreate::FIELDS,
         KubeObjectRecord::Class(_) => ClassCreate::FIELDS,
         KubeObjectRecord::Claim(_) => ClaimCreate::FIELDS,
-        KubeObjectRecord::Allocation(_) | KubeObjectRecord::Slice(..) => {
-            return Err(read_only_kind_error(subject));
-        }
+        _ => return Err(read_only_kind_error(subject)),
     };
     let mut changes = declared.patch(
         &translate_kube_object(resource, subject, current)?.fields,
@@ -125,9 +121,7 @@ pub(super) fn build_update_command(
             );
             edit.map(|edit| edit.if_revision(Some(view.revision)))
         }
-        KubeObjectRecord::Allocation(_) | KubeObjectRecord::Slice(..) => {
-            return Err(read_only_kind_error(subject));
-        }
+        _ => return Err(read_only_kind_error(subject)),
     };
     Ok((
         command.map_err(|problem| subject.refused(problem, &paths))?,
@@ -185,7 +179,7 @@ pub(super) fn build_delete_command(
                 generation: view.generation,
             }))
         }
-        KubeObjectRecord::Slice(..) => Err(read_only_kind_error(subject)),
+        _ => Err(read_only_kind_error(subject)),
     }
 }
 
@@ -194,6 +188,20 @@ fn translate_kube_object(
     subject: Subject<'_>,
     object: &Value,
 ) -> Result<Translation, Status> {
+    require_no_finalizers(subject, object)?;
+    let translation = match resource {
+        ResourceKind::Classes => translate::class(object),
+        ResourceKind::Pools => translate::pool(object),
+        ResourceKind::Claims => translate::claim(object),
+        _ => return Err(read_only_kind_error(subject)),
+    };
+    let mut translation = translation.map_err(|fields| subject.invalid(&fields))?;
+    // A released block goes back to any claim of the same owner, and anybody can write any `spec.ownerRef`.
+    translation.fields.remove("owner");
+    Ok(translation)
+}
+
+pub(super) fn require_no_finalizers(subject: Subject<'_>, object: &Value) -> Result<(), Status> {
     if object["metadata"]["finalizers"].get(0).is_some() {
         return Err(subject.invalid_field(
             "metadata.finalizers",
@@ -201,18 +209,7 @@ fn translate_kube_object(
             "none",
         ));
     }
-    let translation = match resource {
-        ResourceKind::Classes => translate::class(object),
-        ResourceKind::Pools => translate::pool(object),
-        ResourceKind::Claims => translate::claim(object),
-        ResourceKind::Allocations | ResourceKind::Slices => {
-            return Err(read_only_kind_error(subject));
-        }
-    };
-    let mut translation = translation.map_err(|fields| subject.invalid(&fields))?;
-    // A released block goes back to any claim of the same owner, and anybody can write any `spec.ownerRef`.
-    translation.fields.remove("owner");
-    Ok(translation)
+    Ok(())
 }
 
 fn require_kube_managed_claim(subject: Subject<'_>, claim: &ClaimView) -> Result<(), Status> {
@@ -230,6 +227,6 @@ fn read_only_kind_error(subject: Subject<'_>) -> Status {
     )
 }
 
-fn encode_json_body(fields: &Map<String, Value>) -> Vec<u8> {
+pub(super) fn encode_json_body(fields: &Map<String, Value>) -> Vec<u8> {
     serde_json::to_vec(fields).expect("fields are JSON")
 }

@@ -2,7 +2,8 @@
 //!
 //! Clients connect directly to the HTTP port, with ipamd's own credentials, or through a kube-apiserver to a port of its own.
 //!
-//! 1. A request becomes the same commands and reads as one to `/v1`. The state machine makes every allocation decision.
+//! 1. A request becomes the same commands and reads as one to `/v1`; the write of a slice combines several in one. The state
+//!    machine makes every allocation decision.
 //! 2. Every failure is a Kubernetes `Status`.
 //! 3. The headers of a front proxy count only on its own port, and only with its certificate. That port serves nothing else, and
 //!    trusts no other CA, so a front proxy and a client can never pass for each other.
@@ -16,7 +17,9 @@ mod list;
 mod request;
 mod resource;
 mod serve;
+mod slices;
 mod watch;
+mod worker_changes;
 mod write;
 
 use std::convert::Infallible;

@@ -130,19 +130,23 @@ impl KubeVerb {
     /// The memory of a write. It has several copies of its object as JSON values, which are larger than their text.
     pub(super) fn write_memory_bytes(self, resource: ResourceKind) -> usize {
         match (self, resource) {
+            (_, ResourceKind::SliceConfigs) => 2 * POOL_RESERVATION_BYTES,
             (Self::Create, _) => OBJECT_RESERVATION_BYTES,
             (_, ResourceKind::Pools | ResourceKind::Slices) => 4 * POOL_RESERVATION_BYTES,
             (Self::DeleteCollection, _) | (_, ResourceKind::Classes) => POOL_RESERVATION_BYTES,
-            (_, ResourceKind::Claims | ResourceKind::Allocations) => 4 * OBJECT_RESERVATION_BYTES,
+            (_, ResourceKind::Claims | ResourceKind::Allocations | ResourceKind::Workers) => {
+                4 * OBJECT_RESERVATION_BYTES
+            }
         }
     }
 
+    /// The least that it needs. The state machine checks each command again.
     pub(super) fn permission(self, resource: ResourceKind) -> Permission {
-        match self {
-            Self::Get | Self::List | Self::Watch => Permission::Read,
-            Self::Create | Self::Update | Self::Patch | Self::Delete | Self::DeleteCollection => {
-                resource.write_permission()
-            }
+        match (self, resource) {
+            (Self::Get | Self::List | Self::Watch, _) => Permission::Read,
+            (Self::Update | Self::Patch, ResourceKind::SliceConfigs)
+            | (_, ResourceKind::Claims | ResourceKind::Allocations) => Permission::Claim,
+            _ => Permission::Manage,
         }
     }
 }

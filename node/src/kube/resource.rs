@@ -3,20 +3,23 @@
 //! Views are taken under the state's lock, and rendered as objects afterwards.
 
 use allocator::State;
-use allocator::access::Permission;
 use allocator::answer::{Outcome, Rejection};
 use allocator::class::ClassView;
 use allocator::filter::{AllocationFilter, LabelSelector};
 use allocator::lifecycle::ReclaimPolicy;
 use allocator::memory::ViewBytes;
 use allocator::name::Name;
+use allocator::slice::SliceRecord;
 use allocator::state::{ClaimBlock, ListKey};
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::kube::metadata;
 use api::kube::options::{ReleasedBlocks, Selection};
-use api::kube::{Kind, ip_allocation, ip_claim, ip_class, ip_pool, slice_ipam};
+use api::kube::{
+    Kind, ip_allocation, ip_claim, ip_class, ip_pool, slice_config, slice_ipam, worker_slice_config,
+};
 use serde_json::Value;
 
+use super::slices::{self, ClusterSubnet};
 use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK};
 
 /// A kind that is served.
@@ -26,6 +29,8 @@ pub(super) enum ResourceKind {
     Claims,
     Allocations,
     Slices,
+    SliceConfigs,
+    Workers,
     Classes,
 }
 
@@ -36,6 +41,8 @@ pub(super) enum KubeObjectRecord {
     Claim(Box<ClaimView>),
     Allocation(Box<ClaimBlock>),
     Slice(Box<PoolView>, Vec<AllocationView>),
+    SliceConfig(Box<PoolView>, SliceRecord),
+    Worker(Box<ClusterSubnet>),
     Class(Box<ClassView>),
 }
 
@@ -46,6 +53,8 @@ impl ResourceKind {
         Self::Allocations,
         Self::Classes,
         Self::Slices,
+        Self::SliceConfigs,
+        Self::Workers,
     ];
 
     pub(super) fn kind(self) -> &'static Kind {
@@ -54,15 +63,9 @@ impl ResourceKind {
             Self::Claims => &ip_claim::KIND,
             Self::Allocations => &ip_allocation::KIND,
             Self::Slices => &slice_ipam::KIND,
+            Self::SliceConfigs => &slice_config::KIND,
+            Self::Workers => &worker_slice_config::KIND,
             Self::Classes => &ip_class::KIND,
-        }
-    }
-
-    /// The least that a write needs. The state machine checks each command again.
-    pub(super) fn write_permission(self) -> Permission {
-        match self {
-            Self::Pools | Self::Slices | Self::Classes => Permission::Manage,
-            Self::Claims | Self::Allocations => Permission::Claim,
         }
     }
 
@@ -83,7 +86,7 @@ impl ResourceKind {
             selection.namespace.as_deref(),
             selection.name.as_deref(),
         ) {
-            (Self::Pools | Self::Slices, _, Some(name)) => {
+            (Self::Pools | Self::Slices | Self::SliceConfigs, _, Some(name)) => {
                 let pool = Name::new(name)
                     .ok()
                     .and_then(|name| state.pool(tenant, &name).ok());
@@ -94,12 +97,12 @@ impl ResourceKind {
                     None,
                 )
             }
-            (Self::Pools | Self::Slices, _, None) => {
+            (Self::Pools | Self::Slices | Self::SliceConfigs, _, None) => {
                 // A slice comes with thousands of allocations.
-                let step = if self == Self::Slices {
-                    1
-                } else {
+                let step = if self == Self::Pools {
                     POOLS_PER_LOCK
+                } else {
+                    1
                 };
                 let with_aliases = self.lists_aliases(selection);
                 // An alias also changes with its other pools.
@@ -139,6 +142,19 @@ impl ResourceKind {
                     Vec::from_iter(claim.map(Box::new).map(KubeObjectRecord::Claim)),
                     None,
                 )
+            }
+            (Self::Workers, _, Some(name)) => {
+                let subnet = slices::worker_named(state, tenant, name);
+                (Vec::from_iter(subnet.map(KubeObjectRecord::from)), None)
+            }
+            (Self::Workers, _, None) => {
+                let Page { items, next } =
+                    slices::possible_cluster_claims(state, tenant, after, limit)?;
+                let subnets = items
+                    .iter()
+                    .filter_map(|it| slices::worker_of_claim(state, &it.view));
+                let items = subnets.map(KubeObjectRecord::from).collect();
+                return Ok(Page { items, next });
             }
             (Self::Claims | Self::Allocations, ..) => {
                 return self.list_blocks_page(state, tenant, selection, changed_at, after, limit);
@@ -204,29 +220,28 @@ impl ResourceKind {
         if !pool.alias_of.is_empty() && !self.lists_aliases(selection) {
             return None;
         }
-        if self != Self::Slices {
+        if self == Self::Pools {
             return Some(KubeObjectRecord::Pool(Box::new(pool)));
         }
         if !slice_ipam::is_slice(&pool) {
             return None;
         }
+        if self == Self::SliceConfigs {
+            let record = slices::current_record(state, &pool);
+            return Some(KubeObjectRecord::SliceConfig(Box::new(pool), record));
+        }
         let filter = AllocationFilter {
-            pool: Some(pool.spec.name.clone()),
             purpose: Some(Purpose::Claim),
             ..AllocationFilter::default()
         };
-        let (mut allocations, mut after) = (Vec::new(), None);
-        loop {
-            let limit = slice_ipam::SUBNETS_MAX - allocations.len();
-            let page = state
-                .allocations(&pool.spec.tenant, &filter, after.as_ref(), limit)
-                .ok()?;
-            allocations.extend(page.items);
-            after = page.next;
-            if after.is_none() || allocations.len() >= slice_ipam::SUBNETS_MAX {
-                return Some(KubeObjectRecord::Slice(Box::new(pool), allocations));
-            }
-        }
+        let allocations = slices::pool_allocations(state, &pool, filter, slice_ipam::SUBNETS_MAX);
+        Some(KubeObjectRecord::Slice(Box::new(pool), allocations))
+    }
+}
+
+impl From<ClusterSubnet> for KubeObjectRecord {
+    fn from(subnet: ClusterSubnet) -> Self {
+        Self::Worker(Box::new(subnet))
     }
 }
 
@@ -239,6 +254,10 @@ impl KubeObjectRecord {
             Self::Claim(view) => view.view_bytes(),
             Self::Allocation(block) => block.view_bytes(),
             Self::Slice(view, allocations) => view.view_bytes() + 256 * allocations.len() as u64,
+            Self::SliceConfig(view, record) => {
+                view.view_bytes() + (256 * record.order.len() + record.client_metadata.len()) as u64
+            }
+            Self::Worker(subnet) => subnet.slice.view_bytes() + 1_024,
         }
     }
 
@@ -259,6 +278,8 @@ impl KubeObjectRecord {
             Self::Claim(view) => ip_claim::object(view),
             Self::Allocation(block) => ip_allocation::object(block),
             Self::Slice(view, allocations) => slice_ipam::object(view, allocations),
+            Self::SliceConfig(view, record) => slice_config::object(view, record),
+            Self::Worker(it) => worker_slice_config::object(&it.slice, &it.cluster, &it.allocation),
         }
     }
 
@@ -266,6 +287,9 @@ impl KubeObjectRecord {
     pub(super) fn revision(&self) -> u64 {
         match self {
             Self::Pool(view) | Self::Slice(view, _) => view.revision,
+            // Its `spec` lists the allocations.
+            Self::SliceConfig(view, _) => view.revision.max(view.content_revision),
+            Self::Worker(subnet) => subnet.allocation.revision,
             Self::Class(view) => view.revision,
             Self::Claim(view) => view.revision,
             Self::Allocation(block) => block.view.revision,
@@ -275,7 +299,8 @@ impl KubeObjectRecord {
     /// Whether it is known to have been created after the state had issued this generation.
     pub(super) fn is_created_after_generation(&self, generation: u64) -> bool {
         match self {
-            Self::Pool(_) | Self::Slice(..) | Self::Class(_) => false,
+            Self::Pool(_) | Self::Slice(..) | Self::SliceConfig(..) | Self::Class(_) => false,
+            Self::Worker(subnet) => subnet.allocation.generation > generation,
             Self::Claim(view) => view.generation > generation,
             Self::Allocation(block) => block.view.generation > generation,
         }

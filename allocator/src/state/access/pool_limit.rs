@@ -17,7 +17,7 @@ use crate::state::store::{RequestActor, UndoEntry};
 use crate::types::{
     ClaimFrom, ClaimSpec, Command, Conditional, Name, Operation, Outcome, Permission, PlanAction,
     PlanChange, PoolLimitCause, PoolLimitRefusal, PoolPlace, PoolRef, PoolSource, PoolSpec,
-    Rejection, Sharing,
+    Rejection, Sharing, SliceWrite,
 };
 
 /// Maximum number of a role's pools that a refusal names.
@@ -281,6 +281,11 @@ impl State {
             }
             Command::PoolDelete { pool, .. } => descendant(pool),
             Command::PoolCascade(cascade) => descendant(&cascade.pool),
+            Command::SliceWrite(write) => match &**write {
+                SliceWrite::Create(spec, _) => self.check_pool_source(limit, spec),
+                SliceWrite::Update(version, ..) => pool(&version.pool),
+                SliceWrite::Delete(version) => descendant(&version.pool),
+            },
             Command::PlanChange(change) => match &change.action {
                 PlanAction::Insert { at, .. } => place(at),
                 PlanAction::Move { to, .. } => descendant(&change.pool).and_then(|()| place(to)),

@@ -27,6 +27,16 @@ impl State {
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Outcome, Rejection> {
+        let outcomes = self.operations_apply_atomic(actor, tenant, operations)?;
+        Ok(Outcome::Batch(outcomes.into_iter().map(Ok).collect()))
+    }
+
+    pub(super) fn operations_apply_atomic(
+        &mut self,
+        actor: RequestActor<'_>,
+        tenant: &Name,
+        operations: &[Operation],
+    ) -> Result<Vec<Outcome>, Rejection> {
         self.batch_check(tenant, operations)?;
         let savepoint = self.savepoint();
         let mut results = Vec::with_capacity(operations.len());
@@ -36,7 +46,7 @@ impl State {
                 self.apply_batch_operation(actor, operation),
                 &mut room,
             ) {
-                Ok(outcome) => results.push(Ok(outcome)),
+                Ok(outcome) => results.push(outcome),
                 Err(reason) => {
                     self.savepoint_rollback(&savepoint);
                     let index = results.len();
@@ -51,7 +61,7 @@ impl State {
             }
         }
         self.savepoint_commit(&savepoint);
-        Ok(Outcome::Batch(results))
+        Ok(results)
     }
 
     pub(crate) fn batch_apply_non_atomic(

@@ -1,5 +1,5 @@
-//! Commands that affect many allocations at once: batches, release by owner, reconciliation and cascading pool
-//! deletion.
+//! Commands that affect many allocations at once: batches, release by owner, reconciliation, cascading pool
+//! deletion and the write of a slice.
 //!
 //! They end each allocation through the same code in `claims` and `pools` as the single-object commands.
 
@@ -8,3 +8,4 @@ pub(super) mod batch_refusal;
 pub(super) mod cascade;
 pub(super) mod owner_release;
 pub(super) mod reconcile;
+pub(super) mod slice;

@@ -92,7 +92,7 @@ impl State {
         self.pools_by_name_or_alias(tenant, name).is_ok()
     }
 
-    fn last_pool_change(&self, id: PoolId) -> u64 {
+    pub(crate) fn last_pool_change(&self, id: PoolId) -> u64 {
         let content = self
             .tables
             .pool_statuses
@@ -148,6 +148,11 @@ impl<'s> EventRef<'s> {
         };
         is_transfer
             && (self.is_of(tenant) || self.state.tenant_find_or_reject(tenant).is_ok_and(is_guest))
+    }
+
+    /// Whether it deletes a child pool. The history then no longer shows whether that pool had taken in claims.
+    pub fn deletes_child_pool(self) -> bool {
+        self.kind() == EventKind::PoolDeleted && self.event.ends
     }
 
     /// Whether a recovery has rewritten a released block. Its record then no longer says when it was released.

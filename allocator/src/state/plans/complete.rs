@@ -165,6 +165,7 @@ impl State {
             origins: BTreeMap::new(),
             next_hops: fields.next_hops,
             former_dhcp_ranges,
+            slice: before.and_then(|pool| pool.slice.clone()),
         })
     }
 

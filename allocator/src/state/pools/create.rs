@@ -84,6 +84,7 @@ impl ValidatedNewPool {
             origins: BTreeMap::new(),
             next_hops: Vec::new(),
             former_dhcp_ranges: Vec::new(),
+            slice: None,
         }
     }
 }

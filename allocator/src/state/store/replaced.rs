@@ -43,11 +43,12 @@ impl State {
 
     /// Keeps a pool that was just replaced or removed.
     pub(super) fn keep_replaced_pool(&mut self, id: PoolId, before: &Pool) {
-        // A restore closes and opens every pool. Their copies would displace the history.
+        // A restore closes and opens every pool, and each write of a slice changes its record. Their copies would displace the history.
         let is_same = |after: &Pool| {
             *before
                 == Pool {
                     closure: before.closure,
+                    slice: before.slice.clone(),
                     revision: before.revision,
                     updated_at_ms: before.updated_at_ms,
                     ..after.clone()

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use allocator::prefix::{Address, Family, Prefix};
 
 /// Random choices of one byte each. Once the input is exhausted, all are 0.
+#[derive(Clone)]
 pub(super) struct FuzzChoices<'a> {
     input: &'a [u8],
     /// The family of the whole history.

@@ -148,6 +148,9 @@ fn new_single_address_claims<'a>(command: &Command, answer: &'a Answer) -> Vec<&
             let is_host = claim.generation != request.generation && claim.block.is_single();
             return Vec::from_iter(is_host.then_some(&**claim));
         }
+        (_, Ok(Outcome::SliceWritten(_, outcomes))) => {
+            outcomes.iter().map(|it| (false, it)).collect()
+        }
         (Command::Batch { operations, .. }, Ok(Outcome::Batch(results))) => {
             let is_import = |it: &Operation| matches!(it, Operation::CreateClaim(spec) if spec.exported.is_some());
             let pairs = operations.iter().zip(results);

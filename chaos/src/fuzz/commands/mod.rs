@@ -15,6 +15,7 @@ mod replicas;
 mod request;
 mod requests;
 mod single;
+mod slice_writes;
 mod user_text;
 
 use std::collections::BTreeSet;

@@ -240,6 +240,7 @@ fn may_free_leases(command: &Command) -> bool {
     match command {
         Command::PoolEdit(edit) => edit.changes.iter().any(frees),
         Command::AllocationReclaim(_) | Command::PoolCascade(_) => true,
+        Command::SliceWrite(write) => write.clusters().is_none(),
         _ => false,
     }
 }

@@ -16,6 +16,7 @@ use allocator::view::{Phase, ReservedAs};
 
 use super::choices::FuzzChoices;
 use super::requests::{self, GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
+use super::slice_writes::random_slice_write;
 
 /// The token of all commands, once access control is on.
 pub(crate) const ADMIN_TOKEN: TokenHash = TokenHash([1; 32]);
@@ -36,6 +37,10 @@ pub(super) fn random_node_or_admin_command(
         choices.below(28)
     };
     match kind {
+        // With a copy of the choices, so that recorded seeds keep their other commands.
+        0 | 18 | 19 if state.version() >= 7 && !revision.is_multiple_of(3) => Command::SliceWrite(
+            Box::new(random_slice_write(&mut choices.clone(), state, pool)),
+        ),
         0 => Command::Tick,
         1 => Command::Form { cluster_id: 1 },
         2 => Command::TenantDelete {

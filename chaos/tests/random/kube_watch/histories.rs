@@ -1,4 +1,4 @@
-//! Informers of every kind follow random histories. `IPAM_HISTORIES` sets their number, and `IPAM_SEED` the first seed.
+//! Informers of Milo's kinds and of `SliceIpam` follow random histories. `IPAM_HISTORIES` sets their number, and `IPAM_SEED` the first seed.
 
 use allocator::command::Command;
 use allocator::prefix::Family;
@@ -84,7 +84,7 @@ fn ends_watches(command: &Command) -> bool {
 }
 
 /// Checks each informer, a copy that resumes after a random event, and a copy of that one which is cut off while it catches up.
-async fn check_informers(
+pub(super) async fn check_informers(
     server: &TestServer,
     informers: &mut [Informer],
     random: &mut StdRng,
@@ -99,7 +99,8 @@ async fn check_informers(
             later.check(server).await.context("resumed twice")?;
             // A server that always answered 410 would pass the other checks.
             let Collection { path, accept } = &live.collection;
-            let may_relist = path.contains("/namespaces/default/")
+            let may_relist = path.contains("workersliceconfigs")
+                || path.contains("/namespaces/default/")
                 || (path.contains("ippools") && *accept == METADATA);
             ensure!(
                 live.relist_count == 0 && (may_relist || late.relist_count == 0),
@@ -243,6 +244,6 @@ fn random_kubernetes_change(random: &mut StdRng) -> (&'static str, String, Value
     }
 }
 
-fn pick<T: Copy>(random: &mut StdRng, items: &[T]) -> T {
+pub(super) fn pick<T: Copy>(random: &mut StdRng, items: &[T]) -> T {
     items[random.random_range(0..items.len())]
 }

@@ -4,3 +4,4 @@ mod cases;
 mod histories;
 mod informer;
 mod server;
+mod slices;

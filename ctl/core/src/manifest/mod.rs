@@ -6,7 +6,7 @@
 
 mod check;
 mod envelope;
-pub mod kubeslice;
+mod kubeslice;
 pub mod milo;
 mod order;
 mod read;
@@ -18,6 +18,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use api::diff::{self, Fields};
+use api::kube::slice_manifest::SliceManifest;
 use api::problem::field_message;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
 use ipam_types::legacy::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
@@ -321,6 +322,8 @@ pub struct Loaded {
 /// The documents that one `SliceConfig` has become.
 #[derive(Debug)]
 pub struct Slice {
+    /// The `SliceConfig`.
+    pub manifest: SliceManifest,
     /// Its pool.
     pub pool: Key,
     /// The claims of its clusters.
@@ -429,11 +432,15 @@ impl ManifestValidationResult {
     ) -> Result<(), Vec<ValidationError>> {
         fields.retain(|field, _| field != "apiVersion" && field != "kind");
         let envelope = envelope::split_envelope(location, fields)?;
-        let (pool, claims) = kubeslice::unwrap_slice_config(location, envelope, tenant)?;
+        let (manifest, pool, claims) = kubeslice::unwrap_slice_config(location, envelope, tenant)?;
         let pool = self.add_document(pool, tenant)?;
         let claims = claims.into_iter().map(|it| self.add_document(it, tenant));
         let claims = claims.collect::<Result<_, _>>()?;
-        self.slices.push(Slice { pool, claims });
+        self.slices.push(Slice {
+            manifest,
+            pool,
+            claims,
+        });
         Ok(())
     }
 }

@@ -8,11 +8,11 @@
 //! `--pool` overrides the first two.
 
 use api::kube::slice_ipam;
+use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS, slice_pool_fields};
 use api::views::Pool;
 use client::{Answer, Filter};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
-use ctl_core::manifest::kubeslice::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS, slice_pool_fields};
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from kube import CHECKOUT, NAMESPACE, Object, Word, apply, attempt, get, kubectl, run
 
-from . import kubectl_classes, kubectl_identity, kubectl_milo, kubectl_verbs
+from . import kubectl_classes, kubectl_identity, kubectl_milo, kubectl_slices, kubectl_verbs
 from .cases import wait
 from .control_plane import ipam_kube, render, running
 from .installation import PATIENCE, Context, endpoint, expect, secret
@@ -89,8 +89,6 @@ class KubernetesApi:
         reader.follow("docs/guides/kubectl.md", "Connect directly", 1, known)
         output = reader.follow("docs/guides/kubectl.md", "Claim a block", 1, "export KUBECONFIG=acme.kubeconfig")
         expect("10.32.0.0/24" in output, True, "the block in the output")
-        output = reader.follow("docs/guides/kubectl.md", "KubeSlice", 1, known)
-        expect(bool(re.search(r"red +red +10.1.0.0/16 +24 +255 +256", output)), True, f"the slice in {output}")
 
         # The aggregated tenant stands for Milo. The blocks of these pools are not in the order of their names.
         self._aggregated("create -f -", pool("moved", "10.200.0.0/16"))
@@ -313,9 +311,22 @@ class KubernetesApi:
         for log in logs:
             wait(f"the last event in {log}", lambda log=log: expected[-1] in log.read_text())
             expect(log.read_text().splitlines()[1:], expected, log.name)
-        self._nodes[leader] = self._start(leader + 1, "front-proxy")
-        wait("the node is back", lambda: endpoint(hosts[0]).ask("GET", "/readyz")[0] == 200)
+        self._restart(leader)
         return f"{len(expected)} events"
+
+    def managing_slices(self) -> str:
+        """kubectl's verbs work on a SliceConfig, and sixteen clients patch it through the leader's death"""
+        tenant = "kubeslice-avesha"
+        kubectl_slices.every_verb_works(self._tenant(tenant).with_flags(f"--namespace={tenant}"))
+        leader = endpoint(HOSTS[0]).ask("GET", "/v1/cluster")[1]["leader"] - 1
+        nodes = [self._kubeconfig(tenant, host).with_flags(f"--namespace={tenant}") for host in HOSTS[leader:] + HOSTS[:leader]]
+        result = kubectl_slices.concurrent_patches_lose_no_cluster(nodes, self._nodes[leader].kill)
+        self._restart(leader)
+        return result
+
+    def _restart(self, index: int) -> None:
+        self._nodes[index] = self._start(index + 1, "front-proxy")
+        wait("the node is back", lambda: endpoint(HOSTS[index]).ask("GET", "/readyz")[0] == 200)
 
     def _hook(self, command: str) -> list[Word]:
         """The command of a hook, with the chart's permissions and its flags for the aggregated API."""

@@ -17,9 +17,10 @@ use super::message::{
     JSON_MEDIA_TYPE, kube_object_name, require_media_type, validate_object, written_object_response,
 };
 use super::propose::propose_and_log_outcome;
+use super::slice::create_slice;
 use crate::kube::commands;
 use crate::kube::request::KubeRequest;
-use crate::kube::resource::KubeObjectRecord;
+use crate::kube::resource::{KubeObjectRecord, ResourceKind};
 
 /// The letters of a generated name: as in Kubernetes, without vowels and without digits that look like them.
 const GENERATED_NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
@@ -66,6 +67,9 @@ pub(super) async fn create_object(
         let allowed = "a name of at most 253 characters of a-z 0-9 - . that begins and ends with a letter or digit, or generateName";
         let subject = request.error_subject(subject.name.get(..253).unwrap_or(subject.name));
         return Err(subject.invalid_field("metadata.name", "is missing or not valid", allowed));
+    }
+    if request.target.resource == ResourceKind::SliceConfigs {
+        return create_slice(request, subject, object).await;
     }
     let (mut command, paths) = commands::build_create_command(
         request.target.resource,

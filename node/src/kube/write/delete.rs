@@ -16,6 +16,7 @@ use super::propose::{
     WRITE_ATTEMPTS_MAX, is_revision_conflict, propose_and_log_outcome, read_latest_object,
     require_preconditions,
 };
+use super::slice::build_slice_deletion;
 use crate::kube::commands;
 use crate::kube::list::{self, ObjectListCursor};
 use crate::kube::request::{self, KubeRequest};
@@ -27,8 +28,8 @@ pub(in crate::kube) async fn handle_delete(
 ) -> Result<Response, Status> {
     let deletion = request.query.deletion(body)?;
     let subject = request.error_subject(&request.target.name);
-    for _ in 0..WRITE_ATTEMPTS_MAX {
-        let (record, object) = read_latest_object(request)
+    for attempt in 0..WRITE_ATTEMPTS_MAX {
+        let (record, object) = read_latest_object(request, attempt)
             .await?
             .ok_or_else(|| subject.not_found())?;
         if try_delete_object(request, &record, &object, &deletion).await? {
@@ -93,7 +94,10 @@ async fn try_delete_object(
         .server
         .replica()
         .applied()
-        .read(|state| commands::build_delete_command(subject, record, state))?;
+        .read(|state| match record {
+            KubeObjectRecord::SliceConfig(pool, _) => build_slice_deletion(state, subject, pool),
+            _ => commands::build_delete_command(subject, record, state),
+        })?;
     match propose_and_log_outcome(request, command, deletion.is_dry_run).await {
         Ok(Outcome::ClaimAlreadyReleased(_)) => Err(subject.not_found()),
         Ok(_) => Ok(true),

@@ -15,6 +15,7 @@ use super::propose::{
     WRITE_ATTEMPTS_MAX, is_revision_conflict, propose_and_log_outcome, read_latest_object,
     require_preconditions,
 };
+use super::slice::try_update_slice;
 use crate::kube::commands;
 use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
@@ -86,8 +87,8 @@ async fn server_side_apply(
     let warnings = validate_object(request, &mut configuration)?;
     let applied =
         |current: &Value| managed_fields::apply(subject, current, &configuration, manager, force);
-    for _ in 0..WRITE_ATTEMPTS_MAX {
-        if let Some((record, current)) = read_latest_object(request).await? {
+    for attempt in 0..WRITE_ATTEMPTS_MAX {
+        if let Some((record, current)) = read_latest_object(request, attempt).await? {
             if let Some(record) =
                 try_update_object(request, &record, &current, &applied(&current)?).await?
             {
@@ -127,8 +128,8 @@ async fn modify_object(
 ) -> Result<Response, Status> {
     let subject = request.error_subject(&request.target.name);
     let manager = request.query.manager()?.unwrap_or("unknown");
-    for _ in 0..WRITE_ATTEMPTS_MAX {
-        let (record, current) = read_latest_object(request)
+    for attempt in 0..WRITE_ATTEMPTS_MAX {
+        let (record, current) = read_latest_object(request, attempt)
             .await?
             .ok_or_else(|| subject.not_found())?;
         let mut updated = current.clone();
@@ -158,6 +159,9 @@ async fn try_update_object(
 ) -> Result<Option<KubeObjectRecord>, Status> {
     let subject = request.error_subject(&request.target.name);
     require_preconditions(request, record, current, &updated["metadata"])?;
+    if let KubeObjectRecord::SliceConfig(pool, _) = record {
+        return try_update_slice(request, subject, pool, current, updated).await;
+    }
     let (command, paths) =
         commands::build_update_command(request.target.resource, subject, record, current, updated)?;
     match propose_and_log_outcome(request, command, request.query.is_dry_run()?).await {

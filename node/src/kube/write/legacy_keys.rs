@@ -20,7 +20,9 @@ pub(super) fn keep_legacy_keys(
         KubeObjectRecord::Claim(_) => (CLAIM_KEYS, None),
         KubeObjectRecord::Class(_)
         | KubeObjectRecord::Allocation(_)
-        | KubeObjectRecord::Slice(..) => return Vec::new(),
+        | KubeObjectRecord::Slice(..)
+        | KubeObjectRecord::SliceConfig(..)
+        | KubeObjectRecord::Worker(_) => return Vec::new(),
     };
     let labels = keys.labels.iter().map(|(key, _)| ("labels", *key));
     let annotations = keys.annotations.iter().map(|(key, _)| *key).chain(mark);

@@ -1,14 +1,14 @@
 //! Checks the body of a write, and builds its response.
 
 use api::fields::LONG_ANNOTATION_BYTES_MAX;
-use api::kube::{Status, options, patch, schema};
+use api::kube::{Status, options, patch, schema, slice_config};
 use axum::response::Response;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WARNING};
 use serde_json::{Value, json};
 
 use crate::kube::request::KubeRequest;
-use crate::kube::resource::KubeObjectRecord;
+use crate::kube::resource::{KubeObjectRecord, ResourceKind};
 
 pub(super) const JSON_MEDIA_TYPE: &str = "application/json";
 
@@ -48,7 +48,16 @@ pub(super) fn validate_object(
         )));
     }
     object["metadata"]["namespace"] = target.namespace.clone().into();
-    Ok(unknown)
+    let mut warnings = unknown;
+    if let (ResourceKind::SliceConfigs, Value::Object(spec)) =
+        (target.resource, &mut object["spec"])
+    {
+        let removed = slice_config::remove_unstored_fields(spec).join(", ");
+        warnings.extend(
+            (!removed.is_empty()).then(|| format!("ipamd does not store or apply {removed}")),
+        );
+    }
+    Ok(warnings)
 }
 
 /// Which of the accepted media types the body has.

@@ -9,6 +9,7 @@ mod edit;
 mod legacy_keys;
 mod message;
 mod propose;
+mod slice;
 
 pub(super) use self::create::handle_create;
 pub(super) use self::delete::{handle_delete, handle_delete_collection};

@@ -1,5 +1,7 @@
 //! The steps that all writes share: read the latest object, check the client's preconditions, and propose a command.
 
+use std::time::Duration;
+
 use allocator::answer::Outcome;
 use allocator::command::Command;
 use api::kube::{Status, options};
@@ -15,7 +17,9 @@ use crate::kube::resource::KubeObjectRecord;
 use crate::logging::events;
 
 /// How often a write starts over. In each round, one of the competing writes succeeds.
-pub(super) const WRITE_ATTEMPTS_MAX: usize = 32;
+pub(super) const WRITE_ATTEMPTS_MAX: u32 = 32;
+/// How much the longest pause grows with each attempt. Without pauses, the writes at the leader would win every round.
+const RETRY_PAUSE_STEP: Duration = Duration::from_millis(20);
 
 pub(super) fn is_revision_conflict(problem: &Problem) -> bool {
     matches!(
@@ -54,10 +58,15 @@ pub(super) fn require_preconditions(
     }
 }
 
-/// The object in the path, with all writes that were acknowledged before.
+/// The object in the path, with all writes that were acknowledged before. Attempts count from 0.
 pub(super) async fn read_latest_object(
     request: &KubeRequest<'_>,
+    attempt: u32,
 ) -> Result<Option<(KubeObjectRecord, Value)>, Status> {
+    if attempt > 0 {
+        let [share, ..] = request.server.random_u128().to_le_bytes();
+        tokio::time::sleep(RETRY_PAUSE_STEP * attempt * u32::from(share) / 256).await;
+    }
     list::wait_until_fresh(request, Consistency::Linearizable).await?;
     Ok(list::find_object(request, &request.target.name).await)
 }
@@ -76,6 +85,10 @@ pub(super) async fn propose_and_log_outcome(
     } = request;
     let claimed_pool = match &command {
         Command::ClaimCreate(spec) if !is_dry_run => Some(requested_pool(spec)),
+        Command::SliceWrite(write) if !is_dry_run => {
+            let first = write.clusters().and_then(|it| it.joining.first());
+            first.map(requested_pool)
+        }
         _ => None,
     };
     let written = crate::http::write::propose_command(server, call, command, is_dry_run).await;
@@ -104,7 +117,11 @@ pub(super) async fn propose_and_log_outcome(
             _,
         )
         | (Err(_), None) => {}
-        (Ok(_), _) => {
+        // The write starts over.
+        (Err(problem), _) if is_revision_conflict(problem) => {}
+        (Ok((outcome, revision)), _) => {
+            // A slice's claims and releases.
+            count_and_log_claim_outcome(server, call, outcome, *revision);
             let operation = format!("kube_{}", call.parts.method.as_str().to_lowercase());
             events::log_generic_change(
                 &operation,

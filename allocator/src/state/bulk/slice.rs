@@ -1,0 +1,173 @@
+//! Applies the write of a slice: a change of its pool, an atomic batch of its clusters, and their order.
+//!
+//! The sender decides from a read which claims are clusters. That is safe because the write applies only to that version of
+//! the pool and its allocations.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolId};
+use crate::state::State;
+use crate::state::store::{NewEvent, RequestActor};
+use crate::state::validation::{
+    check_expected_revision, count_limit_check, plan_blocked_rejection,
+};
+use crate::types::{
+    ClusterChanges, EventKind, Name, ObjectKind, Operation, Outcome, PoolCascade, PoolChange,
+    PoolEdit, Rejection, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SLICE_METADATA_BYTES_MAX,
+    SliceRecord, SliceVersion, SliceWrite, len_to_u64,
+};
+
+impl State {
+    /// The record of a pool's last write as a slice.
+    pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
+        let id = self.pool_find_or_reject(tenant, pool).ok()?;
+        self.tables.pool(id).slice.as_deref()
+    }
+
+    pub(crate) fn slice_write(
+        &mut self,
+        actor: RequestActor<'_>,
+        write: &SliceWrite,
+    ) -> Result<Outcome, Rejection> {
+        self.with_rollback_on_rejection(|state| match write {
+            SliceWrite::Create(spec, clusters) => {
+                let Outcome::PoolCreated(_) = state.pool_create(actor, spec)? else {
+                    return Err(Rejection::AlreadyExists {
+                        kind: ObjectKind::Pool,
+                        name: spec.name.clone(),
+                        field: String::from("name"),
+                    });
+                };
+                let id = state.open_slice_find(&spec.tenant, &spec.name)?;
+                state.slice_clusters_change(actor, id, clusters)
+            }
+            SliceWrite::Update(version, changes, clusters) => {
+                let id = state.unchanged_slice_find(version)?;
+                let mut edit = PoolEdit {
+                    tenant: version.tenant.clone(),
+                    pool: version.pool.clone(),
+                    if_revision: None,
+                    changes: changes.clone(),
+                };
+                // A pool that was created by hand may lack one, and would give the subnet away at once.
+                if state.tables.pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty()
+                {
+                    edit.changes
+                        .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
+                }
+                state.pool_edit(actor, &edit)?;
+                state.slice_clusters_change(actor, id, clusters)
+            }
+            SliceWrite::Delete(version) => {
+                state.unchanged_slice_find(version)?;
+                let cascade = PoolCascade {
+                    tenant: version.tenant.clone(),
+                    pool: version.pool.clone(),
+                    if_revision: None,
+                    as_of_revision: state.meta.revision,
+                    limit: None,
+                };
+                state.pool_cascade_delete(actor, &cascade)
+            }
+        })
+    }
+
+    fn unchanged_slice_find(&self, version: &SliceVersion) -> Result<PoolId, Rejection> {
+        let id = self.open_slice_find(&version.tenant, &version.pool)?;
+        check_expected_revision(Some(version.revision), self.last_pool_change(id))?;
+        Ok(id)
+    }
+
+    /// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
+    fn open_slice_find(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
+        let id = self.pool_find_or_reject(tenant, pool)?;
+        if self.tables.pool(id).is_closed() {
+            return Err(Rejection::PoolClosed {
+                tenant: tenant.clone(),
+                pool: pool.clone(),
+            });
+        }
+        Ok(id)
+    }
+
+    /// The caller rolls back after a rejection.
+    fn slice_clusters_change(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: PoolId,
+        changes: &ClusterChanges,
+    ) -> Result<Outcome, Rejection> {
+        let record = &changes.record;
+        for (what, count, limit) in [
+            ("clusters", record.order.len(), SLICE_CLUSTERS_MAX),
+            (
+                "bytes of long annotations and managed fields",
+                record.client_metadata.len(),
+                SLICE_METADATA_BYTES_MAX,
+            ),
+        ] {
+            count_limit_check(what, len_to_u64(count), len_to_u64(limit))?;
+        }
+        let spec = Arc::clone(&self.tables.pool(id).spec);
+        let releases = changes.leaving.iter().cloned().map(Operation::ReleaseClaim);
+        let claims = changes.joining.iter().cloned().map(Box::new);
+        let operations: Vec<Operation> =
+            releases.chain(claims.map(Operation::CreateClaim)).collect();
+        let outcomes = self
+            .operations_apply_atomic(actor, &spec.tenant, &operations)
+            .map_err(reason_of_failed_operation)?;
+        for (operation, outcome) in operations.iter().zip(&outcomes) {
+            if !matches!(outcome, Outcome::ClaimCreated(view) | Outcome::ClaimReleased(view)
+                if (&view.pool_tenant, &view.pool) == (&spec.tenant, &spec.name))
+            {
+                let claim = match operation {
+                    Operation::CreateClaim(claim) => &claim.name,
+                    Operation::ReleaseClaim(release) => &release.name,
+                };
+                return Err(plan_blocked_rejection(format!(
+                    "The claim {claim} would neither join nor leave the pool {}. It may belong to another pool.",
+                    spec.name
+                )));
+            }
+        }
+        // A release can delete a carved pool.
+        let id = self.pool_find_or_reject(&spec.tenant, &spec.name)?;
+        self.slice_record_store(actor, id, record);
+        Ok(Outcome::SliceWritten(
+            Box::new(self.pool_view(id)),
+            outcomes,
+        ))
+    }
+
+    /// The record gets a revision and an event of its own only if the write has changed nothing else.
+    fn slice_record_store(&mut self, actor: RequestActor<'_>, id: PoolId, record: &SliceRecord) {
+        let before = self.tables.pool(id);
+        if before.slice.as_deref() == Some(record) {
+            return;
+        }
+        let mut pool = Pool {
+            slice: Some(Arc::new(record.clone())),
+            ..before.clone()
+        };
+        if !self.has_new_revision {
+            (pool.revision, pool.updated_at_ms) =
+                (self.ensure_command_revision(), self.meta.clock.wall_ms());
+            let tenant = self.tables.tenant(pool.tenant).text;
+            let event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
+            self.event_push(actor, event);
+        }
+        self.pool_replace(id, pool);
+    }
+}
+
+fn reason_of_failed_operation(rejection: Rejection) -> Rejection {
+    let Rejection::BatchRefused { reasons, .. } = rejection else {
+        return rejection;
+    };
+    let failed = reasons.into_iter().find(|it| *it != Rejection::NotApplied);
+    failed.expect("a refused batch has a failed operation")
+}

@@ -1,0 +1,173 @@
+//! Finds the clusters of slices in the state.
+//!
+//! 1. The claims decide which clusters a slice has, so every client sees the same ones. The slice's record only orders them.
+//! 2. If the name of a `WorkerSliceConfig` stands for two subnets, no object has that name: a cluster might take the wrong one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use allocator::State;
+use allocator::answer::Rejection;
+use allocator::filter::AllocationFilter;
+use allocator::name::{Name, Owner};
+use allocator::owners::RELEASE_BLOCKS_MAX;
+use allocator::slice::SliceRecord;
+use allocator::state::{ClaimBlock, ListKey};
+use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
+use api::kube::{slice_config, slice_ipam, worker_slice_config};
+
+use crate::http::read::POOLS_PER_LOCK;
+
+/// Maximum number of allocations that are read for a `SliceConfig`: as many as its deletion can free.
+pub(super) const SLICE_ALLOCATIONS_MAX: usize = RELEASE_BLOCKS_MAX as usize;
+
+/// The record of a `WorkerSliceConfig`.
+#[derive(Debug)]
+pub(super) struct ClusterSubnet {
+    pub(super) slice: PoolView,
+    pub(super) cluster: Name,
+    pub(super) allocation: AllocationView,
+}
+
+/// The `WorkerSliceConfig` that shows a claim, if its pool is a slice and the claim is a cluster's.
+pub(super) struct WorkerCandidate<'a> {
+    pub(super) name: String,
+    pub(super) cluster: &'a str,
+    pub(super) claim: &'a ClaimView,
+}
+
+impl<'a> WorkerCandidate<'a> {
+    /// `None` if the claim could not be a cluster's in any pool.
+    pub(super) fn of(claim: &'a ClaimView) -> Option<Self> {
+        let cluster = claim.spec.owner.as_ref()?.as_str();
+        claim
+            .spec
+            .name
+            .as_str()
+            .strip_suffix(cluster)?
+            .strip_suffix('.')?;
+        let name = worker_slice_config::name(claim.pool.as_str(), cluster);
+        Some(Self {
+            name,
+            cluster,
+            claim,
+        })
+    }
+
+    /// The record of the object that has its name now.
+    pub(super) fn find(&self, state: &State) -> Option<ClusterSubnet> {
+        worker_named(state, &self.claim.spec.tenant, &self.name)
+    }
+}
+
+/// The first allocations of a pool that pass a filter, by address.
+pub(super) fn pool_allocations(
+    state: &State,
+    pool: &PoolView,
+    mut filter: AllocationFilter,
+    limit: usize,
+) -> Vec<AllocationView> {
+    filter.pool = Some(pool.spec.name.clone());
+    let (tenant, mut allocations, mut after) = (&pool.spec.tenant, Vec::new(), None);
+    while let Ok(page) =
+        state.allocations(tenant, &filter, after.as_ref(), limit - allocations.len())
+    {
+        allocations.extend(page.items);
+        after = page.next;
+        if after.is_none() || allocations.len() >= limit {
+            break;
+        }
+    }
+    allocations
+}
+
+/// The cluster that has an allocation of a slice, or has released it. Its claim may be named after an alias.
+pub(super) fn cluster_of(slice: &PoolView, allocation: &AllocationView) -> Option<Name> {
+    let (tenant, claim) = allocation.claim.as_ref()?;
+    let aliases = slice.spec.aliases.iter().map(|it| &it.name);
+    aliases
+        .chain([&slice.spec.name])
+        .find_map(|name| slice_config::cluster_of(name, claim, allocation.owner.as_ref()))
+        .filter(|_| *tenant == allocation.tenant && allocation.purpose == Purpose::Claim)
+}
+
+/// The record of a slice with its current clusters: those of the stored order, and then the others by generation.
+pub(super) fn current_record(state: &State, pool: &PoolView) -> SliceRecord {
+    let stored = state.slice_record(&pool.spec.tenant, &pool.spec.name);
+    let positions: BTreeMap<&Name, usize> =
+        stored.iter().flat_map(|it| &it.order).zip(0..).collect();
+    let all = pool_allocations(
+        state,
+        pool,
+        AllocationFilter::default(),
+        SLICE_ALLOCATIONS_MAX,
+    );
+    let active = all.iter().filter(|it| it.phase != Phase::Released);
+    let ranked = active.filter_map(|allocation| {
+        let cluster = cluster_of(pool, allocation)?;
+        let position = positions.get(&cluster).copied().unwrap_or(usize::MAX);
+        Some(((position, allocation.generation), cluster))
+    });
+    let (ranked, mut seen): (BTreeMap<_, _>, _) = (ranked.collect(), BTreeSet::new());
+    SliceRecord {
+        order: ranked
+            .into_values()
+            .filter(|it| seen.insert(it.clone()))
+            .collect(),
+        client_metadata: stored
+            .map(|it| it.client_metadata.clone())
+            .unwrap_or_default(),
+    }
+}
+
+/// One step through a tenant's active claims, which include those of all clusters.
+pub(super) fn possible_cluster_claims(
+    state: &State,
+    tenant: &Name,
+    after: Option<&ListKey>,
+    limit: usize,
+) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
+    let is_wanted = |claim: &Name| claim.as_str().contains('.');
+    // Each cluster comes with a view of its pool.
+    let limit = limit.min(POOLS_PER_LOCK);
+    let mut page = state.allocations_by_claim(tenant, &is_wanted, None, after, limit)?;
+    page.items.retain(|it| it.view.phase != Phase::Released);
+    Ok(page)
+}
+
+/// The subnets that the name of a `WorkerSliceConfig` stands for.
+pub(super) fn subnets_named(state: &State, tenant: &Name, name: &str) -> Vec<ClusterSubnet> {
+    let candidates = name.match_indices('-').filter_map(|(at, _)| {
+        let slice = state.pool(tenant, &Name::new(&name[..at]).ok()?).ok()?;
+        let owner = Owner::new(&name[at + 1..]).ok()?;
+        (slice.alias_of.is_empty() && slice_ipam::is_slice(&slice)).then_some((slice, owner))
+    });
+    let mut subnets = Vec::new();
+    for (slice, owner) in candidates {
+        let filter = AllocationFilter {
+            owner: Some(owner),
+            ..AllocationFilter::default()
+        };
+        let owned = pool_allocations(state, &slice, filter, SLICE_ALLOCATIONS_MAX);
+        let active = owned.into_iter().filter(|it| it.phase != Phase::Released);
+        subnets.extend(active.filter_map(|allocation| {
+            Some(ClusterSubnet {
+                cluster: cluster_of(&slice, &allocation)?,
+                slice: slice.clone(),
+                allocation,
+            })
+        }));
+    }
+    subnets
+}
+
+/// The record of the `WorkerSliceConfig` of that name (2).
+pub(super) fn worker_named(state: &State, tenant: &Name, name: &str) -> Option<ClusterSubnet> {
+    let [only] = subnets_named(state, tenant, name).try_into().ok()?;
+    Some(only)
+}
+
+/// The record of the `WorkerSliceConfig` that shows a claim.
+pub(super) fn worker_of_claim(state: &State, claim: &ClaimView) -> Option<ClusterSubnet> {
+    let subnet = WorkerCandidate::of(claim)?.find(state);
+    subnet.filter(|it| it.allocation.generation == claim.generation)
+}

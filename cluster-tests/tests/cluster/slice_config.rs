@@ -178,6 +178,12 @@ async fn pool_with_other_users_is_neither_changed_nor_deleted() -> Result<()> {
         ("pool edit red --manager terraform", "manager Terraform"),
         ("claim edit red.a --manager terraform", "manager Terraform"),
         ("pool edit red --max-ttl 1h", "would expire"),
+        ("pool edit red --return-by-name true", "returnByName"),
+        ("pool edit red --grace 0 --max-grace 1h", "maxGraceSeconds"),
+        (
+            "pool rename red old; claim rename red.b old.a; claim handover old.a --to a; pool rename old red",
+            "two claims",
+        ),
         ("pool create lab --parent red --length 24", "child pools"),
         ("claim create vpn --pool red --owner a", "the claim vpn"),
         ("claim create red.c --pool red", "the claim red.c"),
@@ -313,7 +319,7 @@ async fn renamed_slice_shows_its_clusters_and_is_writable_once_their_claims_are_
     check_refusal(
         &hub.set_clusters(&[]).await?,
         403,
-        "claim rename old.b red.b",
+        "claim rename old.a red.a",
     )?;
     terminal.run_ok("t", "claim rename old.a red.a; claim rename old.b red.b")?;
     let written = hub.patch(&json!({})).await?.expect(200)?;

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use allocator::answer::Outcome;
 use allocator::command::{BATCH_OPERATIONS_MAX, ClaimRelease, ClaimSpec, Command};
 use allocator::filter::AllocationFilter;
-use allocator::name::Name;
-use allocator::slice::{ClusterChanges, SLICE_CLUSTERS_MAX, SliceRecord, SliceVersion, SliceWrite};
+use allocator::name::{Name, Owner};
+use allocator::slice::{
+    ClusterChanges, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SliceRecord, SliceVersion, SliceWrite,
+};
 use allocator::view::{AllocationView, Phase, PoolView};
 use allocator::{State, legacy};
 use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SliceManifest};
@@ -130,7 +132,7 @@ fn check_only_clusters(
     pool: &PoolView,
 ) -> Result<(ClusterClaims, Option<AllocationView>), Status> {
     let refuse = |reason: String| Err(read_only_status(subject, &reason));
-    if let Some(reason) = other_purpose(pool) {
+    if let Some(reason) = unsuitable_setting(pool) {
         return refuse(reason);
     }
     let all = slices::pool_allocations(
@@ -163,12 +165,6 @@ fn check_only_clusters(
                 "the claim {name} holds {cidr}, and is not a cluster's. A cluster's claim is named {slice}.CLUSTER, and has the owner CLUSTER"
             ));
         };
-        // After a merge, the manifest of one former slice would release the clusters of the other.
-        if slice_config::cluster_of(slice, &name, allocation.owner.as_ref()).is_none() {
-            return refuse(format!(
-                "its claim {name} is named after a former slice. Run `ipamctl claim rename {name} {slice}.{cluster}`, and update your manifest"
-            ));
-        }
         if let Some(manager) = state
             .claim(&tenant, &name)
             .ok()
@@ -194,11 +190,32 @@ fn check_only_clusters(
             },
         );
     }
+    check_claims_are_renamed(subject, &claims, &pool.spec.name)?;
     Ok((claims, kept))
 }
 
-/// A setting by which the pool serves something other than a slice.
-fn other_purpose(pool: &PoolView) -> Option<String> {
+/// After a merge, the manifest of one former slice would release the clusters of the other.
+fn check_claims_are_renamed(
+    subject: Subject<'_>,
+    claims: &ClusterClaims,
+    slice: &Name,
+) -> Result<(), Status> {
+    for (cluster, ClaimRelease { name, .. }) in claims {
+        let owner = Owner::new(cluster.as_str()).ok();
+        if slice_config::cluster_of(slice, name, owner.as_ref()).is_none() {
+            return Err(read_only_status(
+                subject,
+                &format!(
+                    "its claim {name} is named after a former slice. Run `ipamctl claim rename {name} {slice}.{cluster}`, and update your manifest"
+                ),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// A setting by which the pool serves something else, or would not keep the subnets of clusters.
+fn unsuitable_setting(pool: &PoolView) -> Option<String> {
     let spec = &pool.spec;
     let reasons = [
         legacy::pool_manager(spec).map(|it| format!("it has the manager {}", it.as_str())),
@@ -208,6 +225,15 @@ fn other_purpose(pool: &PoolView) -> Option<String> {
         spec.lifecycle
             .max_ttl_seconds
             .map(|_| "it has maxTtlSeconds, so its clusters would expire".to_owned()),
+        spec.lifecycle
+            .max_grace_seconds
+            .filter(|it| spec.lifecycle.grace() == 0 && *it < SLICE_GRACE_SECONDS)
+            .map(|_| {
+                "it has no grace period, and its maxGraceSeconds is below 24 hours".to_owned()
+            }),
+        spec.lifecycle.return_by_name.then(|| {
+            "it has returnByName, so an imported cluster would not get its subnet back".to_owned()
+        }),
         (pool.children > 0).then(|| "it has child pools".to_owned()),
     ];
     reasons.into_iter().flatten().next()

@@ -52,6 +52,10 @@ impl SeedCounts {
             ("/v1/tenants", json!({"name": "other"})),
             ("/v1/tenants/t/pools", p),
             ("/v1/tenants/t/pools", slice),
+            (
+                "/v1/tenants/t/claims",
+                json!({"name": "slice.worker", "pool": "slice", "owner": "worker"}),
+            ),
             ("/v1/tenants/t/pools", pool("busy", "10.65.0.0/24")),
             ("/v1/tenants/other/pools", pool("busy", "10.65.0.0/24")),
             (

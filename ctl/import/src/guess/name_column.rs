@@ -1,4 +1,4 @@
-//! Chooses the column of names in a table that has no known heading for them. `node/ui/forms/paste-names.js` has the same rules.
+//! Chooses the column of names in a table that has no known heading for them.
 
 use super::classify::{ClassificationBasis, ClassifiedColumn, ClassifiedColumns};
 use crate::grid::{ImportTable, TableSource};

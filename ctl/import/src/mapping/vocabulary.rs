@@ -8,62 +8,22 @@
 //! | Kea | address, hwaddr, client_id, valid_lifetime, expire, hostname, state (`csv_lease_file4.cc`) |
 //! | Windows DHCP | IPAddress, ScopeId, ClientId, HostName, AddressState, Description (`Get-DhcpServerv4Lease`) |
 
-use super::field::ColumnMeaning;
+use std::sync::LazyLock;
+
+use super::field::{ColumnMeaning, Field};
+use crate::text::word_list::WORD_LIST;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
 /// Headings without case, accents, spaces and marks, with what they mean.
-const KNOWN_HEADINGS: &[(&str, ColumnMeaning)] = &[
-    (
-        "cidr ip ipaddress ipaddr ipaddresses address addresses ipv4 ipv6 ipv4address ipv6address hostaddress clientipaddress ipadresse adresse",
-        ColumnMeaning::Address,
-    ),
-    (
-        "startaddress startip startipaddress firstaddress firstip firstipaddress ipfrom fromip ipvon vonip",
-        ColumnMeaning::First,
-    ),
-    (
-        "endaddress endip endipaddress lastaddress lastip lastipaddress ipto toip ipbis bisip",
-        ColumnMeaning::Last,
-    ),
-    (
-        "subnet network prefix networkaddress subnetaddress netz netzwerk subnetz netzadresse netzwerkadresse adressereseau scopeid",
-        ColumnMeaning::Network,
-    ),
-    (
-        "mask netmask subnetmask prefixlength prefixlen masklength bits maske netzmaske subnetzmaske",
-        ColumnMeaning::Mask,
-    ),
-    (
-        "name hostname host dnsname fqdn dns computername devicename machinename systemname servername nodename vmname rechnername geratename geraetename bezeichnung",
-        ColumnMeaning::Name,
-    ),
-    (
-        "description comment comments note notes remark remarks purpose usage beschreibung bemerkung bemerkungen anmerkung anmerkungen kommentar notiz notizen zweck verwendung verwendungszweck",
-        ColumnMeaning::Description,
-    ),
-    (
-        "owner contact responsible user assignedto usedby besitzer eigentumer eigentuemer verantwortlich verantwortlicher ansprechpartner benutzer nutzer",
-        ColumnMeaning::Owner,
-    ),
-    (
-        "state status ipstate addressstate bindingstate zustand",
-        ColumnMeaning::State,
-    ),
-    ("vrf networkview space routingdomain", ColumnMeaning::Space),
-    (
-        "gateway defaultgateway router eagateway",
-        ColumnMeaning::Gateway,
-    ),
-    ("expire", ColumnMeaning::Expires),
-    (
-        "leaseexpirytime leaseexpires leaseend",
-        ColumnMeaning::ExpiresText,
-    ),
-    (
-        "id pk children utilization depth subnetid fqdnfwd fqdnrev validlifetime assigned usercontext poolid leasetype preflifetime iaid hwtype hwaddrsource",
-        ColumnMeaning::Ignored,
-    ),
-];
+static KNOWN_HEADINGS: LazyLock<Vec<(&str, ColumnMeaning)>> = LazyLock::new(|| {
+    let lists = WORD_LIST.headings.iter();
+    lists
+        .map(|(field, headings)| {
+            let field: Field = field.parse().expect("words.json names only known fields");
+            (headings.as_str(), field.meaning)
+        })
+        .collect()
+});
 
 /// Words that say what a column is for, if its heading is not known and its cells are addresses. The first match counts.
 const HEADING_HINT_WORDS: &[(&str, ColumnMeaning)] = &[
@@ -97,30 +57,8 @@ pub(crate) const EXTRA_INTERFACE_KEYWORDS: &str =
 /// Headings of a column of last octets, besides those of addresses.
 pub(crate) const LAST_OCTET_HEADINGS: &str = "host hostno hostnr hostnum hostnumber hostid hostpart hostip octet lastoctet 4thoctet oktett letztesoktett";
 
-/// Headings that become labels of the same name.
-const LABEL_HEADINGS: &str = "vlan mac duid site role location device port interface tenant rack building room floor department environment type";
-
 /// The labels that describe a network's location rather than the holder of an address.
 pub(crate) const NETWORK_LOCATION_LABELS: &str = "vlan site location building floor";
-
-/// Synonyms of label headings.
-const LABEL_SYNONYMS: &[(&str, &str)] = &[
-    (
-        "hwaddr macaddress clientid hardwareaddress macadresse hardwareadresse",
-        "mac",
-    ),
-    ("gerat geraet", "device"),
-    ("standort", "location"),
-    ("gebaude gebaeude", "building"),
-    ("etage stockwerk", "floor"),
-    ("raum", "room"),
-    ("schrank", "rack"),
-    ("abteilung", "department"),
-    ("rolle", "role"),
-    ("umgebung", "environment"),
-    ("schnittstelle", "interface"),
-    ("typ", "type"),
-];
 
 /// What a heading means; `None` for one that is not known.
 pub(crate) fn known_heading_meaning(heading: &str) -> Option<ColumnMeaning> {
@@ -143,18 +81,12 @@ fn single_heading_meaning(heading: &str) -> Option<ColumnMeaning> {
     if let Some((_, meaning)) = usual {
         return Some(meaning.clone());
     }
-    if let Some((_, label)) = LABEL_SYNONYMS
-        .iter()
-        .find(|(headings, _)| word_list_contains(headings, &plain))
-    {
-        return Some(ColumnMeaning::Label((*label).to_owned()));
-    }
     let mut endings = ["id", "number", "nummer", "nr", "no"].iter();
     let vlan = endings.find_map(|ending| plain.strip_suffix(ending));
     [Some(plain.as_str()), vlan]
         .into_iter()
         .flatten()
-        .find(|label| word_list_contains(LABEL_HEADINGS, label))
+        .find(|label| word_list_contains(&WORD_LIST.labels, label))
         .map(|label| ColumnMeaning::Label(label.to_owned()))
 }
 

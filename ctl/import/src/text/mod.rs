@@ -6,4 +6,5 @@ pub(crate) mod columns;
 pub(crate) mod formula_escape;
 pub(crate) mod sanitize_names;
 pub(crate) mod status_words;
+pub(crate) mod word_list;
 pub(crate) mod words;

@@ -1,11 +1,10 @@
 //! Recognizes status words in cells, such as "free" or "reserved", which show whether an address is in use.
 
+use super::word_list::WORD_LIST;
 use super::words::{normalize_heading, word_list_contains};
 use crate::text::address;
 
-/// Words that say that nobody has an address, without case and spaces.
-const FREE_STATUS_WORDS: &str = "free available unused unassigned unallocated vacant notused notinuse notassigned notallocated frei unbenutzt ungenutzt unbelegt nichtbelegt nichtbenutzt nichtvergeben expired released decommissioned";
-/// Words that make an unknown column one of states. In a known one, any word but those above means in use.
+/// Words that make an unknown column one of states. In a known one, any word but the free ones means in use.
 const USED_STATUS_WORDS: &str = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
 
 /// Words in a comment that say that its address is a former one, or a server that the host only uses.
@@ -36,8 +35,7 @@ pub(crate) fn is_empty_or_placeholder(cell: &str) -> bool {
 }
 
 pub(crate) fn is_free_status(cell: &str) -> bool {
-    (4..=24).contains(&cell.len())
-        && word_list_contains(FREE_STATUS_WORDS, &normalize_heading(cell))
+    (4..=24).contains(&cell.len()) && word_list_contains(&WORD_LIST.free, &normalize_heading(cell))
 }
 
 /// A DHCP server found that an unknown device answers at the address. The end of such a lease only says when it tries again.
@@ -95,19 +93,14 @@ pub(crate) fn is_unanswered_arp_status(cell: &str) -> bool {
             .eq_ignore_ascii_case("incomplete")
 }
 
-const DYNAMIC_WORDS: &str = "dhcp dynamic";
-
-/// Any other word may reverse the meaning, as in "DHCP disabled".
-const NEUTRAL_WORDS: &str = "range ranges pool pools scope bereich clients leases ip address addresses start end first last from to begin stop v ipv von bis anfang ende";
-
 /// Whether a text says that a DHCP server leases its addresses, and nothing else.
 pub(crate) fn says_only_dynamic(text: &str) -> bool {
     let text = text.to_lowercase().replace("dhcp", " dhcp ");
     let words = text.split(|it: char| !it.is_alphabetic());
     let mut words = words
-        .filter(|word| !word.is_empty() && !word_list_contains(NEUTRAL_WORDS, word))
+        .filter(|word| !word.is_empty() && !word_list_contains(&WORD_LIST.neutral, word))
         .peekable();
-    words.peek().is_some() && words.all(|word| word_list_contains(DYNAMIC_WORDS, word))
+    words.peek().is_some() && words.all(|word| word_list_contains(&WORD_LIST.dynamic, word))
 }
 
 /// Words that say that no DHCP server leases the addresses.

@@ -12,7 +12,7 @@ import { overviewPage } from "./pages/overview.js";
 import { poolPage } from "./pages/pool.js";
 import { searchPage } from "./pages/search.js";
 import { signIn, signInAgain } from "./pages/sign-in.js";
-import { subnetsPage } from "./pages/subnets.js";
+import { hostsPage, subnetsPage } from "./pages/subnets.js";
 import { isTemporary, onSignedOut, problemOf, token } from "./state/api.js";
 import { health, monitorHealth } from "./state/health.js";
 import { follow, onChange } from "./state/live.js";
@@ -39,6 +39,7 @@ const PAGES = new Map(
     "": overviewPage,
     pools: poolPage,
     subnets: subnetsPage,
+    hosts: hostsPage,
     "claim-log": changesPage,
     "pool-log": changesPage,
     search: searchPage,
@@ -86,6 +87,10 @@ async function navigate() {
   const [firstTenant] = session.tenants;
   const create = PAGES.get(route.page);
   if (!route.tenant && firstTenant) return replace(href({ ...route, tenant: firstTenant }));
+  // The URL of the hosts in 0.5.0.
+  if (route.page === "subnets" && route.params.tab === "hosts") {
+    return replace(href({ page: "hosts", params: { ...route.params, tab: undefined } }));
+  }
   const isIncomplete = create === poolPage || create === changesPage ? !route.name : route.page === "search" && !route.params.q;
   if (!create || isIncomplete || (!route.tenant && route.page && !CLUSTER_PAGES.includes(route.page))) return replace(href({}));
   if (current?.tenant !== route.tenant) {
@@ -109,7 +114,7 @@ async function navigate() {
     scrollTo(0, 0);
     if (hadFocus) byId("main").focus({ preventScroll: true });
   }
-  document.querySelector("dialog")?.close();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   showQuery(route);
   renderHeader(route);
   await update(pools.tenant !== route.tenant || (route.name !== "" && !pools.byName.has(route.name)));
@@ -143,7 +148,7 @@ async function update(reloadPools) {
     const back = h(
       "a",
       { class: "button", href: href(problem.code === "pool_not_found" ? {} : { tenant: "" }) },
-      "Back to the pools",
+      "Back to the overview",
     );
     if (!needsRetry)
       patch(

@@ -112,11 +112,12 @@ def test_five_thousand_subnets(cluster, visit):
             page.wait_for_function(FIRST_NAME_IS, arg=first_name)
 
     step("first view", "sort=name", "net-0")
-    step("sort", "sort=-name", "net-4999")
+    step("sort", "sort=-name&show=subnets", "net-4999")
     step("filter", "text=net-4321", "net-4321")
     step("last page", "sort=name&page=4950", "net-4950")
     with timed("download"), page.expect_download():
-        press(page, "Download CSV")
+        press(page, "Export")
+        page.get_by_role("menuitem", name="Subnets (CSV)").click()
     step("800 hosts of a site", "tab=hosts&site=site-1", "host-800")
     step("20,000 hosts", "tab=hosts", "host-0")
     step("sort hosts", "tab=hosts&sort=-name", "host-19999")

@@ -110,7 +110,7 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
         for route in tour(page, tenant, block):
             assert not re.search("secret-|acme-corp|demo", page.content()), route
             buttons = page.locator("#main button, #side button").all_text_contents()
-            assert set(buttons) <= {"Download CSV", "Look up", "×"}, route
+            assert set(buttons) <= {"Export", "Options", "Look up", "×"}, route
     page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/lan")
     expect_cell(page, "10.0.1.0/24", "allocated to another tenant")
     cluster.request("POST", "tenants/secret-tenant/claims", {"name": "secret-later", "pool": shared})
@@ -143,7 +143,7 @@ def test_markup_stays_text_in_every_view_and_formulas_stay_text_in_csv(visit, cl
     expect(selection(page)).to_contain_text(f"{OWNER}Note{MARKUP}Labels<i>={MARKUP}")
     follow(page, "Claims")
     with page.expect_download() as download:
-        press(page, "Download CSV")
+        press(page, "Export")
     with open(download.value.path(), encoding="utf-8-sig", newline="") as file:
         row = next(csv.DictReader(file))
     assert (row["cidr"], row["description"], row["owner"]) == ("10.0.0.0/24", f"'{MARKUP}", f"'{OWNER}")

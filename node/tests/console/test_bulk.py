@@ -5,7 +5,6 @@ import re
 import pytest
 from playwright.sync_api import expect
 from steps import fill, follow, press
-from test_paste import paste, paste_hosts
 
 
 @pytest.fixture
@@ -154,9 +153,9 @@ def test_all_that_match_spans_pages_skips_other_rows_and_has_a_limit(visit, clus
     assert [name for name in claims() if "web" in name] == ["web-60"]
 
 
-def test_of_500_pasted_hosts_30_are_edited_and_10_released_while_a_second_window_changes_one(visit, tenant, claims):
+def test_of_500_hosts_30_are_edited_and_10_released_while_a_second_window_changes_one(visit, tenant, seed, claims):
+    seed(f"host-{n:03}" for n in range(500))
     page = visit(f"{tenant}/pools/lan?tab=claims", "user")
-    paste_hosts(page, [["IP", "Name"], *([f"10.0.{n // 250}.{n % 250 + 1}", f"host-{n:03}"] for n in range(500))])
     box(page, "host-000").click()
     box(page, "host-029").click(modifiers=["Shift"])
     press(page, "Edit…")
@@ -189,11 +188,3 @@ def test_selecting_all_applies_the_filter_that_was_just_typed(visit, tenant, see
     press(page, "Select all that match")
     expect(box(page, "db-1")).to_have_count(0)
     expect(page.get_by_text("2 selected")).to_be_visible()
-
-
-def test_enter_in_a_field_does_not_add_pasted_rows(visit, tenant):
-    dialog = paste(visit(f"{tenant}/pools/lan", "user"), [["IP", "Name", "Shelf"], ["10.0.0.1", "a", "top"]])
-    dialog.get_by_label("Import Shelf as").select_option("label")
-    expect_status(dialog.page, "1 to add")
-    dialog.get_by_label("Label key for Shelf").press("Enter")
-    expect_status(dialog.page, "This is a dry run.")

@@ -126,7 +126,7 @@ def test_a_host_is_renamed_and_moved_and_activity_says_so(visit: Visit, cluster:
     assert cluster.request("GET", f"tenants/{tenant}/lookup/10.0.0.5")["allocation"]["phase"] == "Released"
 
     press(page, "Move…")
-    dialog.get_by_label("New pool").select_option("lan")
+    dialog.get_by_label("New subnet").select_option("lan")
     expect(dialog).to_contain_text(re.compile("in pool lan.*grace period of 1 hour"))
     cluster.request("DELETE", f"{claims}/copier")
     newer = cluster.request("POST", claims, {"name": "copier", "pool": "rack", "cidr": "10.1.0.30"})

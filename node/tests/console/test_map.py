@@ -12,9 +12,9 @@ from steps import cell, expect_cell, expect_view, follow, navigate, search, sele
 def test_search_shows_the_holder_of_an_address_and_its_earlier_holders(visit):
     page = visit("acme-corp", "viewer")
     search(page, "10.20.3.42")
-    card = page.get_by_role("region", name="In space default")
+    card = page.get_by_role("region", name="In VRF default")
     expect(card).to_contain_text(re.compile("printer-2f.*facilities/berlin.*Earlier holders.*kiosk-1.*loaner-7"))
-    expect(page.get_by_role("region", name="In space lab")).to_contain_text("bench")
+    expect(page.get_by_role("region", name="In VRF lab")).to_contain_text("bench")
     follow(card, "Show on map")
     expect(cell(page, "10.20.3.42/32")).to_have_attribute("aria-selected", "true")
     search(page, "KITCHEN")

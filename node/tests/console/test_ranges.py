@@ -165,7 +165,7 @@ def test_each_range_is_one_row_on_any_page(visit: Callable[..., Page], cluster: 
             follow(page, "Next")
         expect(page.locator("tbody td:first-child")).to_have_text(wanted[start : start + 50])
     with page.expect_download() as download:
-        press(page, "Download CSV")
+        press(page, "Export")
     rows = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
     assert [row["cidr"].split("/")[0] for row in rows] == wanted
 

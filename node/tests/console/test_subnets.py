@@ -15,14 +15,10 @@ def column(page, heading):
     return page.locator(f'tbody td[data-label="{heading}"]')
 
 
-def filter_by(page, text):
-    fill(page, Filter=text)
-    page.keyboard.press("Enter")
-
-
-def download(page, directory):
+def download(page, directory, kind="For ipamctl import"):
     with page.expect_download() as started:
-        press(page, "Download CSV")
+        press(page, "Export")
+        page.get_by_role("menuitem", name=kind, exact=True).click()
     path = directory / started.value.suggested_filename
     started.value.save_as(path)
     with path.open(encoding="utf-8-sig", newline="") as file:
@@ -31,12 +27,13 @@ def download(page, directory):
 
 def plan_of(cluster, tenant):
     """What must be equal in a copy, by pool."""
-    fields = ["parent", "description", "dhcpRanges", "exclude", "labels", "parameters"]
+    fields = ["parent", "description", "dhcpRanges", "exclude", "labels", "parameters", "vlan", "vlanDomain", "vlanRanges"]
     return {
         pool["name"]: (
             [pool.get(field) for field in fields],
             [(one["cidr"], one.get("gateway")) for one in pool["status"]["cidrs"]],
             pool["status"]["capacity"],
+            pool["status"].get("vlan"),
         )
         for pool in cluster.request("GET", f"tenants/{tenant}/pools")["items"]
     }
@@ -81,15 +78,17 @@ def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
     page = visit(tenant, "viewer")
     follow(page, "Subnets")
     names = column(page, "Name")
-    expect(names).to_have_text(["lan", "office", "voice", "lab"])
-    cells = ["office", "10.1.9.0/24", "100", "10.1.9.1", "10.1.9.100-10.1.9.199", "1", "152", "<1%", '=1+1, "Büro"']
-    expect(page.locator("tbody tr").nth(1).locator("td")).to_have_text(cells)
+    expect(names).to_have_text(["lan", "berlin", "office", "voice", "annex", "lab"])
+    page.get_by_role("combobox", name="Show").select_option("subnets")
+    expect(names).to_have_text(["office", "voice", "lab"])
+    cells = ["office", "10.1.9.0/24", "berlin", "100", "10.1.9.1", "10.1.9.100-10.1.9.199", "1+ 100 for DHCP", "152", "<1%"]
+    expect(page.locator("tbody tr").first.locator("td")).to_have_text([*cells, '=1+1, "Büro"'])
     page.get_by_role("combobox", name="Site").select_option("berlin")
     for heading, order in [("VLAN", "voice office lab"), ("VLAN", "office voice lab"), ("Free", "lab office voice")]:
         follow(page, heading)
         expect(names).to_have_text(order.split())
     for text, found in [("BURO", "office"), ("vlan 20", "voice"), ("10.1.200.7", "lab"), ("10.1.8.0/22 voi", "voice")]:
-        filter_by(page, text)
+        fill(page, Filter=text)
         expect(names).to_have_text([found])
     create(cluster, tenant, "claims", name="second", pool="voice")
     expect(column(page, "Full")).to_have_text(["33%"])
@@ -102,18 +101,20 @@ def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path)
     exclusions = ["10.1.200.240-10.1.200.250", {"addresses": "10.1.200.7", "reason": "a; b"}]
     cluster.request("PATCH", f"tenants/{tenant}/pools/lab", {"exclude": exclusions, "gateway": "10.1.200.254"})
     cluster.request("PATCH", f"tenants/{tenant}/pools/lab", {"gateway": "10.1.200.253"})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/berlin", {"vlanDomain": "berlin", "vlanRanges": ["100-199", "300"]})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/annex", {"vlan": {"sameAs": "voice"}})
     page = visit(f"{tenant}/pools/berlin?tab=subnets", "viewer")
-    expect(column(page, "Name")).to_have_text(["office", "voice", "lab"])
+    expect(column(page, "VLAN")).to_have_text(["", "100", "20", "20", "20inherited"])
     subnets_file, subnets = download(page, tmp_path)
     office = next(row for row in subnets if row["name"] == "office")
-    assert (office["description"], office["free"]) == ('\'=1+1, "Büro"', "152")
-    follow(page, "All hosts")
+    assert office["description"] == '\'=1+1, "Büro"'
+    navigate(page, f"{tenant}/pools/berlin?tab=hosts")
     expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
     follow(page, "Name")
     expect(column(page, "Name")).to_have_text(["bench", "pc", "phone"])
     hosts_file, hosts = download(page, tmp_path)
     assert [host["description"] for host in hosts] == ["", "'@desk", ""]
-    filter_by(page, "0200.5E10.0001")
+    fill(page, Filter="0200.5E10.0001")
     expect(column(page, "Name")).to_have_text(["pc"])
     cluster.request("PATCH", f"tenants/{tenant}/claims/pc", {"description": "moved"})
     expect(column(page, "Note")).to_have_text(["moved"])
@@ -132,16 +133,17 @@ def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path)
 @pytest.mark.usefixtures("site")
 def test_a_subnet_is_exported_without_its_site(visit, cluster, tenant, tmp_path):
     routes = [{"dst": "192.0.2.0/24", "gw": "10.1.9.5"}]
-    cluster.request("PATCH", f"tenants/{tenant}/pools/berlin", {"routes": routes})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/berlin", {"routes": routes, "vlanDomain": "berlin"})
     page = visit(f"{tenant}/subnets?text=office", "viewer")
     expect(column(page, "Name")).to_have_text(["office"])
     file, _ = download(page, tmp_path)
-    assert file.name == f"{tenant}-subnets-filtered.csv"
+    assert file.name == f"{tenant}-subnets-ipamctl-filtered.csv"
     copy = f"{tenant}-copy"
     cluster.request("POST", "tenants", {"name": copy})
     cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")
     old, new = (cluster.request("GET", f"tenants/{one}/pools/office") for one in [tenant, copy])
     assert (new["routes"], new["status"]["capacity"]["reserved"]) == (routes, old["status"]["capacity"]["reserved"])
+    assert (new["status"]["vlan"], new["vlanDomain"]) == (100, "berlin")
 
 
 def test_a_long_list_of_hosts_is_read_again_on_demand(visit, cluster, tenant):
@@ -153,3 +155,41 @@ def test_a_long_list_of_hosts_is_read_again_on_demand(visit, cluster, tenant):
     create(cluster, tenant, "claims", name="second", pool="wide")
     press(page, "Show latest changes")
     expect(column(page, "Name")).to_have_text(["first", "second"])
+
+
+@pytest.mark.usefixtures("site")
+def test_a_colleague_can_read_the_export_of_a_site(visit, cluster, tenant, tmp_path):
+    cluster.request("PATCH", f"tenants/{tenant}/pools/office", {"labels": {"site": "=HQ"}})
+    page = visit(f"{tenant}/subnets?site=berlin", "viewer")
+    expect(column(page, "Name")).to_have_count(5)
+    file, rows = download(page, tmp_path, "Subnets with their hosts (CSV)")
+    assert "{" not in file.read_text()
+    assert [row["Name"] for row in rows] == ["berlin", "office", "pc", "voice", "phone", "annex", "lab", "bench"]
+    office = {"Subnet": "10.1.9.0/24", "Site": "berlin", "VLAN": "100", "Free": "152", "Full": "<1%", "label:site": "'=HQ"}
+    pc = {"Address": "10.1.9.2", "Subnet": "10.1.9.0/24", "VLAN": "100", "Note": "'@desk", "rack": "r1"}
+    assert office.items() <= rows[1].items() and pc.items() <= rows[2].items()
+    assert office.items() <= download(page, tmp_path, "Subnets (CSV)")[1][1].items()
+    follow(page, "Hosts")
+    expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
+    assert pc.items() <= download(page, tmp_path, "Hosts (CSV)")[1][0].items()
+
+
+def test_each_percentage_of_the_example_agrees_with_its_row_and_with_the_api(visit, cluster):
+    page = visit("acme-corp/subnets", "viewer")
+    expect(column(page, "Name")).to_contain_text(["eu-west"])
+    pools = {pool["name"]: pool["status"] for pool in cluster.request("GET", "tenants/acme-corp/pools")["items"]}
+    for name, *cells in zip(*(column(page, it).all_inner_texts() for it in ["Name", "Used", "Free", "Full"]), strict=True):
+        if pools[name]["family"] == "IPv4":
+            used, free, full = (int(cell.split()[0].replace(",", "").strip("<%")) for cell in cells)
+            share = used / (used + free)
+            assert full == pytest.approx(100 * share, abs=1), name
+            assert float(pools[name].get("fullness", share)) == pytest.approx(share, abs=0.001), name
+
+
+def test_a_dhcp_range_is_not_shown_as_empty(visit, cluster, tenant):
+    for name, third, last in [("partly", 1, 200), ("wholly", 2, 254)]:
+        ranges = [f"10.0.{third}.2-10.0.{third}.{last}"]
+        create(cluster, tenant, "pools", name=name, parent="lan", cidr=f"10.0.{third}.0/24", gateway="first", dhcpRanges=ranges)
+    page = visit(f"{tenant}/subnets?show=subnets", "viewer")
+    expect(column(page, "Full")).to_have_text(["DHCP", "DHCP"])
+    expect(column(page, "Used")).to_have_text(["0+ 199 for DHCP", "0+ 253 for DHCP"])

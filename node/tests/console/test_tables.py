@@ -19,7 +19,7 @@ def test_tables_page_filter_and_download_all_rows(visit, cluster, tenant):
     follow(page, "Previous")
     expect(rows.first).to_contain_text("c0")
     with page.expect_download() as download:
-        press(page, "Download CSV")
+        press(page, "Export")
     assert len(download.value.path().read_text().splitlines()) == 1 + 1200
     fill(page, Owner="o7")
     page.keyboard.press("Enter")
@@ -42,12 +42,12 @@ def test_chosen_columns_are_in_the_url_remembered_and_downloaded(visit, cluster,
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "web", "pool": "lan", "labels": labels})
     page = visit(f"{tenant}/pools/lan?tab=claims", "viewer")
     page.get_by_text("Columns").click()
-    for label in ["DNS name", "MAC address", "Label rack", "State", "Owner", "Note", "Since"]:
+    for label in ["DNS name", "MAC address", "rack", "State", "Owner", "Note", "Since"]:
         page.get_by_role("checkbox", name=label).click()
     page.get_by_label("Another label's key").fill("constructor")
     page.keyboard.press("Enter")
     page.keyboard.press("Escape")
-    headings = ["Block", "Name", "DNS name", "MAC address", "Labels", "Label rack", "Label constructor"]
+    headings = ["Block", "Name", "DNS name", "MAC address", "Labels", "rack", "constructor"]
     cells = ["10.0.0.0/24", "web", "web.example.org", "02:00:5e:10:00:01", "env=prod", "r1", ""]
     expect(page.locator("th")).to_have_text(headings)
     expect(page.locator("td")).to_have_text(cells)
@@ -61,6 +61,6 @@ def test_chosen_columns_are_in_the_url_remembered_and_downloaded(visit, cluster,
     page.reload()
     expect(page.locator("td")).to_have_text(cells)
     with page.expect_download() as download:
-        press(page, "Download CSV")
+        press(page, "Export")
     (row,) = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
     assert (row["dns-name"], row["mac"], row["label:rack"]) == ("web.example.org", "02:00:5e:10:00:01", "r1")

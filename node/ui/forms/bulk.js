@@ -1,4 +1,4 @@
-// Makes one change to many claims. It previews each row with a dry run, writes only the rows that passed,
+// Makes one change to many claims or pools. It previews each row with a dry run, writes only the rows that passed,
 // and keeps a result for each. Rows are independent: a refusal does not stop the others, but a failure of the node does.
 
 /** @import {Content} from "../lib/dom.js" */
@@ -12,14 +12,27 @@ import * as ip from "../lib/ip.js";
 import { PARALLEL_REQUESTS } from "../pages/claim-rows.js";
 import { decode, isTemporary, open, problemOf } from "../state/api.js";
 import { badge, button, table } from "../widgets/parts.js";
+import { inWords } from "../widgets/values.js";
 import { openPreview } from "./rows.js";
 
-/** @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target A released claim has no revision. */
+/**
+ * @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target A released claim has no revision. A pool
+ *   has the generation 0, and its `poolName` is its parent.
+ */
+
+/**
+ * @typedef {object} Selected What a table passes to a dialog.
+ * @property {Target[]} rows
+ * @property {string} noun
+ * @property {(settled: Job[]) => void} onSettled
+ * @property {(key: string) => void} [showLabel] Gives a label a column.
+ */
+
 /** @typedef {"unknown" | "refused" | "unsent" | "ready" | "done" | "same" | "unchecked"} State */
 
 /**
- * @typedef {object} Job The change of one claim.
- * @property {Target} claim
+ * @typedef {object} Job The change of one row.
+ * @property {Target} target
  * @property {State} state
  * @property {string} [detail] The reason for the state.
  * @property {boolean} [isInDoubt] An earlier write may have been applied.
@@ -28,15 +41,19 @@ import { openPreview } from "./rows.js";
 
 /**
  * @typedef {object} Plan
- * @property {(claim: Target) => HTMLElement[]} changes Empty if the claim is already as requested.
- * @property {(job: Job, send: (request: Request) => Promise<unknown>) => Promise<void>} run Throws to refuse the row.
- * @property {(claim: Target) => string[]} commands
+ * @property {(target: Target) => HTMLElement[]} changes Empty if the row is already as requested.
+ * @property {(job: Job, send: (request: Request) => Promise<unknown>) => Promise<string | void>} run Throws to refuse the row. A
+ *   dry run may return a remark.
+ * @property {boolean} [isSequential] Rows affect each other, so only one is in flight.
+ * @property {() => void} [onWritten]
+ * @property {(target: Target) => string[]} commands
  * @property {number} [unchangedStatus] The HTTP status of a dry run that has nothing to do.
  */
 
 /**
  * @typedef {object} BulkSpec
  * @property {string} title
+ * @property {string} [noun] What a row is; by default, a claim.
  * @property {string} introduction
  * @property {Content} [fields]
  * @property {string} submit A verb, such as "Save".
@@ -47,11 +64,11 @@ import { openPreview } from "./rows.js";
  */
 
 /**
- * @param {Target[]} claims
+ * @param {Target[]} targets
  * @param {BulkSpec} spec
  * @param {(settled: Job[]) => void} onSettled Gets the jobs that have a final result, after each round of writes.
  */
-export function openBulkDialog(claims, spec, onSettled) {
+export function openBulkDialog(targets, spec, onSettled) {
   /** @type {Record<State, Parameters<typeof badge>>} In the order of the rows, so that problems are seen first. */
   const states = {
     unknown: ["Outcome unknown", "warning"],
@@ -62,6 +79,7 @@ export function openBulkDialog(claims, spec, onSettled) {
     same: ["No change", "neutral"],
     unchecked: ["Not checked", "neutral"],
   };
+  const { noun = "claim" } = spec;
   const commands = h("div");
   /** @type {Job[]} */
   let jobs = [];
@@ -83,19 +101,19 @@ export function openBulkDialog(claims, spec, onSettled) {
   /** @type {PreviewSpec["view"]} */
   function view(phase, { check, send, stop, leave }) {
     const isBusy = phase === "checking" || phase === "sending";
-    const cells = (isBusy ? jobs : order.flatMap((state) => having(state))).map(({ claim, state, detail }) => [
-      [h("strong", {}, claim.name), h("small", { class: "address" }, ip.short(claim.cidr))],
-      plan?.changes(claim),
+    const cells = (isBusy ? jobs : order.flatMap((state) => having(state))).map(({ target, state, detail }) => [
+      [h("strong", {}, target.name), h("small", { class: "address" }, ip.short(target.cidr))],
+      plan?.changes(target),
       plan && [badge(...states[state]), detail && h("small", {}, detail)],
     ]);
-    const rows = table("Claims to change", ["Claim", "Change", "Result"], cells);
+    const rows = table(`${inWords(noun)}s to change`, [inWords(noun), "Change", "Result"], cells);
     const tone = failure ? "bad" : having("refused", "unknown", "unsent").length > 0 ? "warning" : isBusy ? "neutral" : "good";
     const lead = { checking: "Checking:", checked: "Preview:", sending: "Working:", sent: "Result:" }[phase];
     const advice = phase === "sent" && having("unknown", "unsent").length > 0 && " It is safe to try again.";
     const status = (failure || plan) && h("p", { class: `callout ${tone}` }, failure || [`${lead} ${summary()}`, advice]);
     const due = having("ready", "unknown", "unsent").length;
     const isRetry = phase === "sent" || (plan && failure);
-    const label = isRetry ? "Try again" : `${spec.submit} ${plural(phase === "checked" && plan ? due : jobs.length, "claim")}`;
+    const label = isRetry ? "Try again" : `${spec.submit} ${plural(phase === "checked" && plan ? due : jobs.length, noun)}`;
     const style = spec.danger ? "primary danger" : "primary";
     const onclick = () => plan && (failure ? check() : send());
     const submit = h("button", { type: "submit", class: style, disabled: isBusy || !(isRetry || due), onclick }, label);
@@ -121,12 +139,12 @@ export function openBulkDialog(claims, spec, onSettled) {
         onProgress();
       }
     };
-    await Promise.all(Array.from({ length: PARALLEL_REQUESTS }, worker));
+    await Promise.all(Array.from({ length: plan?.isSequential ? 1 : PARALLEL_REQUESTS }, worker));
     return isLatest();
   }
 
   function reset() {
-    jobs = claims.map((claim) => ({ claim, state: "unchecked" }));
+    jobs = targets.map((target) => ({ target, state: "unchecked" }));
     [plan, failure] = [undefined, ""];
     try {
       plan = spec.plan();
@@ -142,13 +160,14 @@ export function openBulkDialog(claims, spec, onSettled) {
     let outage = "";
     const isLatest = await each([...jobs], round, async (job) => {
       try {
-        let isSame = plan.changes(job.claim).length === 0;
-        await plan.run({ ...job }, async (request) => {
+        let isSame = false;
+        const remark = await plan.run({ ...job }, async (request) => {
           const response = await open({ ...request, query: { ...request.query, dryRun: true } });
           isSame ||= response.status === plan.unchangedStatus;
           return decode(response);
         });
-        job.state = isSame ? "same" : "ready";
+        job.detail = remark || undefined;
+        job.state = isSame || plan.changes(job.target).length === 0 ? "same" : "ready";
       } catch (error) {
         const problem = problemOf(error);
         if (isTemporary(problem)) outage = `${problem.detail} Nothing was changed.`;
@@ -158,12 +177,12 @@ export function openBulkDialog(claims, spec, onSettled) {
     });
     if (!isLatest) return;
     failure = outage;
-    const lines = having("ready").flatMap((job) => plan.commands(job.claim));
+    const lines = having("ready").flatMap((job) => plan.commands(job.target));
     const script = h("div", { class: "command" }, h("code", {}, lines.join("\n")));
-    const caveat = h("small", {}, "These commands do not check whether somebody has edited a claim since you selected it.");
+    const caveat = h("small", {}, `These commands do not check whether somebody has edited a ${noun} since you selected it.`);
     patch(
       commands,
-      lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, claims[0]?.revision && caveat),
+      lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, targets[0]?.revision && caveat),
     );
   }
 
@@ -205,8 +224,9 @@ export function openBulkDialog(claims, spec, onSettled) {
       patch(commands);
       await each(having("ready", "unknown", "unsent"), round, (job) => write(/** @type {Plan} */ (plan), job));
       for (const job of having("ready")) job.state = "unsent";
-      const written = having("done", "unknown").map(({ claim }) => claim);
+      const written = having("done", "unknown").map(({ target }) => target);
       if (written.length > 0) undo = spec.offerUndo?.(written);
+      if (written.length > 0) plan?.onWritten?.();
       dialog.querySelector(".table")?.scrollTo(0, 0);
       onSettled(having("done", "same", "refused"));
       return `Stopped: ${summary()}`;

@@ -2,87 +2,55 @@
 // Revisions never repeat, so a newer claim of the same name is refused like any other change.
 
 /** @import {Snapshot} from "../pages/claim-rows.js" */
-/** @import {Job, Plan, Target} from "./bulk.js" */
+/** @import {Plan, Selected, Target} from "./bulk.js" */
+/** @import {Edit} from "./bulk-fields.js" */
 
 import { h } from "../lib/dom.js";
-import { duration, pairs, plural } from "../lib/format.js";
+import { duration, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { snapshotOf } from "../pages/claim-rows.js";
 import { ApiError, get, problemOf, tenantPath } from "../state/api.js";
+import { HOST_LABELS } from "../state/hosts.js";
 import { pools } from "../state/pools.js";
-import { checkbox } from "../widgets/parts.js";
 import { change } from "../widgets/values.js";
 import { openBulkDialog } from "./bulk.js";
+import { editChanges, editFields, field, TEXT } from "./bulk-fields.js";
 import { ipamctl } from "./command.js";
-import { parseLabels } from "./fields.js";
 import { refusal } from "./form.js";
 import { offerUndo } from "./restore.js";
 
-/** @typedef {{description?: string, owner?: string, labels: Record<string, string | null>}} Edit Null removes a label. */
-
 /**
  * @param {string} tenant
- * @param {Snapshot[]} claims
- * @param {(settled: Job[]) => void} onSettled
+ * @param {Selected} selected
  */
-export function editClaims(tenant, claims, onSettled) {
-  const text = { placeholder: "unchanged", autocomplete: "off", spellcheck: "false" };
-  const note = h("input", { ...text, id: "bulk-note" });
-  const owner = h("input", { ...text, id: "bulk-owner" });
-  const labels = h("textarea", { ...text, id: "bulk-labels", placeholder: "key=value, one per line" });
-  const clear = checkbox("Clear the note", {});
-  const keys = [...new Set(claims.flatMap((claim) => Object.keys(claim.labels ?? {})))].sort();
-  const removals = keys.map((key) => checkbox(key, {}));
-  /** @type {(label: string, control: HTMLElement, help?: HTMLElement) => HTMLElement} */
-  const field = (label, control, help) =>
-    h("div", { class: "field" }, h("label", { for: control.id || undefined }, label), control, h("div", {}, help));
+export function editClaims(tenant, { rows, noun, onSettled, showLabel }) {
+  const { elements, read } = editFields(rows);
+  const ownerInput = h("input", { ...TEXT, id: "bulk-owner" });
 
   function plan() {
-    const set = parseLabels(labels.value);
-    const removed = keys.filter((_, index) => removals[index]?.querySelector(":checked"));
-    const isCleared = clear.querySelector(":checked");
-    if (isCleared && note.value.trim()) throw refusal("description", "Either enter a note or clear the note.");
-    for (const key of Object.keys(set)) {
-      if (removed.includes(key)) throw refusal("labels", `Either set or remove the label ${key}.`);
-      if (key === "dns-name" || key === "mac")
-        throw refusal("labels", `Each host needs its own ${key}. Edit the claims one by one.`);
-    }
-    const edit = {
-      description: isCleared ? "" : note.value.trim() || undefined,
-      owner: owner.value.trim() || undefined,
-      labels: { ...set, ...Object.fromEntries(removed.map((key) => [key, null])) },
-    };
-    const flags = { description: edit.description, label: pairs(set), "remove-label": removed };
-    const isEmpty = edit.description === undefined && !edit.owner && Object.keys(edit.labels).length === 0;
-    return isEmpty ? undefined : editPlan(tenant, edit, flags);
+    const { edit, isEmpty, keys, flags } = read();
+    const unique = keys.find((key) => HOST_LABELS.includes(key));
+    if (unique) throw refusal("labels", `Each host needs its own ${unique}. Edit the ${noun}s one by one.`);
+    const owner = ownerInput.value.trim() || undefined;
+    if (isEmpty && !owner) return undefined;
+    return { ...editPlan(tenant, { ...edit, owner }, flags), onWritten: () => showLabel && keys.forEach(showLabel) };
   }
 
-  const fields = [
-    field("Note", note, clear),
-    field("Owner", owner, h("small", {}, "A new owner takes over the claim with a full lease. An owner cannot be removed.")),
-    field("Set labels", labels),
-    keys.length > 0 && field("Remove labels", h("div", { role: "group", "aria-label": "Remove labels" }, removals)),
-  ];
-  const introduction = "A field that you leave empty stays as it is. Each claim keeps its block and its other labels.";
-  const title = `Edit ${plural(claims.length, "claim")}`;
-  openBulkDialog(claims, { title, introduction, fields, submit: "Save", done: "Saved", plan }, onSettled);
+  const fields = [...elements, field("Owner", ownerInput, "A new owner gets a full lease. An owner cannot be removed.")];
+  const introduction = "A field that you leave empty stays as it is, and so do addresses and other labels.";
+  const title = `Edit ${plural(rows.length, noun)}`;
+  openBulkDialog(rows, { title, noun, introduction, fields, submit: "Save", done: "Saved", plan }, onSettled);
 }
 
 /**
  * @param {string} tenant
- * @param {Edit} edit
+ * @param {Edit & {owner?: string}} edit
  * @param {Parameters<typeof ipamctl>[2]} flags The same edit, without the owner, for `ipamctl claim edit`.
  * @returns {Plan}
  */
 function editPlan(tenant, { owner, ...body }, flags) {
   /** @param {Target} claim */
-  function patched(claim) {
-    const before = new Map(Object.entries(claim.labels ?? {}));
-    return [
-      ...change("Note", claim.description || undefined, (body.description ?? claim.description) || undefined),
-      ...Object.entries(body.labels).flatMap(([key, value]) => change(key, before.get(key), value ?? undefined)),
-    ];
-  }
+  const patched = (claim) => editChanges(body, claim);
   /** @param {Target} claim */
   const isHandedOver = (claim) => owner && owner !== claim.owner;
   return {
@@ -94,7 +62,7 @@ function editPlan(tenant, { owner, ...body }, flags) {
         : []),
     ],
     async run(job, send) {
-      const { claim } = job;
+      const claim = job.target;
       const path = tenantPath(tenant, "claims", claim.name);
       try {
         // A handover cannot name a revision, so the patch is sent even if it is empty.
@@ -121,24 +89,22 @@ function editPlan(tenant, { owner, ...body }, flags) {
 
 /**
  * @param {string} tenant
- * @param {string} pool
- * @param {Snapshot[]} claims
- * @param {(settled: Job[]) => void} onSettled
+ * @param {Selected} selected
  */
-export function releaseClaims(tenant, pool, claims, onSettled) {
-  const grace = pools.byName.get(pool)?.graceSeconds;
-  const space = pools.byName.get(pool)?.status.space;
+export function releaseClaims(tenant, { rows: claims, noun, onSettled }) {
+  const [grace, ...otherGraces] = new Set(claims.map(({ poolName = "" }) => pools.byName.get(poolName)?.graceSeconds));
   /** @type {Plan} */
   const plan = {
     changes: ({ cidr, owner, description }) => [
       h("div", {}, `Gives up ${ip.short(cidr)}`, h("small", {}, [owner, description].filter(Boolean).join(" · "))),
     ],
     commands: ({ name, generation }) => [ipamctl(tenant, ["claim", "release", name], { generation, yes: true })],
-    async run({ claim, isInDoubt }, send) {
+    async run({ target: claim, isInDoubt }, send) {
       const { name, generation, revision } = claim;
       // Releasing an ended generation also succeeds, although a renamed claim still has its block.
       const now = await read(tenant, name);
       if (isInDoubt && now?.generation !== generation) {
+        const space = pools.byName.get(claim.poolName ?? "")?.status.space;
         const { allocation } = await get(tenantPath(tenant, "lookup", claim.cidr), { space, consistency: "linearizable" });
         if (!allocation || allocation.phase === "Released") return;
       }
@@ -151,10 +117,11 @@ export function releaseClaims(tenant, pool, claims, onSettled) {
       );
     },
   };
-  const introduction = `Make sure that nothing uses these blocks any more.${grace ? ` The pool has a grace period of ${duration(grace)}.` : ""}`;
-  const title = `Release ${plural(claims.length, "claim")}?`;
-  const spec = { title, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan };
-  openBulkDialog(claims, { ...spec, offerUndo: (released) => offerUndo(tenant, released) }, onSettled);
+  const period = grace && otherGraces.length === 0 ? ` They have a grace period of ${duration(grace)}.` : "";
+  const introduction = `Make sure that nothing uses these addresses any more.${period}`;
+  const title = `Release ${plural(claims.length, noun)}?`;
+  const spec = { title, noun, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan };
+  openBulkDialog(claims, { ...spec, offerUndo: (released) => offerUndo(tenant, released, noun) }, onSettled);
 }
 
 /**

@@ -12,7 +12,7 @@ import { furtherName, hostName } from "../state/dual-stack.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { toast } from "../widgets/parts.js";
+import { poolChoice, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { inSequence, openDialog, refusal } from "./form.js";
 import { othersField, repeatedLabelsWarning } from "./host.js";
@@ -62,17 +62,21 @@ export function moveClaim(tenant, claim) {
   const { name } = claim;
   const { generation, allocatedCIDR } = claim.status;
   const { bits, length } = ip.prefix(allocatedCIDR);
-  /** @type {[string, string][]} */
   const options = [...pools.byName.values()]
     .filter(({ status }) => ip.prefix(status.allocatedCIDRs[0] ?? "").bits === bits)
     .filter(({ name }) => hasRole("user", tenant, name))
-    .map(({ name, status }) => [name, `${name} · ${status.allocatedCIDRs[0]}`]);
+    .map(poolChoice);
   const label = length === bits ? "New address" : "New block";
   let hasTarget = false;
-  openDialog(`Move ${name}`, `Enter a ${label.toLowerCase()}, or choose a pool to get its next free one. ${MANIFESTS}`, {
+  openDialog(`Move ${name}`, `Enter a ${label.toLowerCase()}, or choose where to get the next free one. ${MANIFESTS}`, {
     fields: [
       { name: "cidr", label, placeholder: `now ${ip.short(allocatedCIDR)}`, codes: ["address_taken"] },
-      { name: "pool", label: "New pool", options: [["", "Choose by address"], ...options], codes: ["pool_exhausted"] },
+      {
+        name: "pool",
+        label: length === bits ? "New subnet" : "New pool",
+        options: [["", "Choose by address"], ...options],
+        codes: ["pool_exhausted"],
+      },
     ],
     submit: "Move",
     request: (values) => {

@@ -46,9 +46,10 @@ export function restoreButton(tenant, claim, releasedAt) {
  * Shows Undo above every page, until it is dismissed or used, or the next release replaces it.
  * @param {string} tenant
  * @param {Target[]} claims
+ * @param {string} [noun]
  * @returns {() => void} Opens the preview.
  */
-export function offerUndo(tenant, claims) {
+export function offerUndo(tenant, claims, noun = "claim") {
   const dismiss = () => {
     if (byId("undo").contains(document.activeElement)) byId("main").focus();
     patch(byId("undo"));
@@ -57,7 +58,7 @@ export function offerUndo(tenant, claims) {
     restoreClaims(tenant, claims, (settled) => {
       if (settled.filter(({ state }) => state !== "refused").length === claims.length) dismiss();
     });
-  const what = claims.length === 1 ? claims[0]?.name : plural(claims.length, "claim");
+  const what = claims.length === 1 ? claims[0]?.name : plural(claims.length, noun);
   const buttons = [button("Undo…", undo), button("Dismiss", dismiss, "quiet")];
   patch(byId("undo"), h("span", {}, `You released ${what} in ${tenant}.`), buttons);
   return undo;
@@ -107,7 +108,7 @@ export function restoreClaims(tenant, claims, onSettled) {
     commands: ({ name, generation }) => [
       ipamctl(tenant, ["claim", "restore", name], { generation, "in-dhcp-range": inDhcpRange() }),
     ],
-    async run({ claim }, send) {
+    async run({ target: claim }, send) {
       const { name, cidr, space, generation } = claim;
       // Both would pass their dry runs, and then race.
       const isRival = (/** @type {Target} */ other) => other.name === name || (other.cidr === cidr && other.space === space);

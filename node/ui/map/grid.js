@@ -169,7 +169,7 @@ export function describeCell(cell) {
     Released: `in grace period for ${holder}`,
     Reserved: ["reserved", reservedFor(cell) ?? holder].filter(Boolean).join(": "),
     Child: "a pool of another tenant",
-    Mixed: cell.used === "0" ? "contains empty child pools" : used,
+    Mixed: cell.used === "0" ? "contains empty subnets" : used,
   }[cell.state];
   return `${ip.short(cell.cidr)} · ${state} · pool ${cell.pool}`;
 }

@@ -5,11 +5,13 @@
 /** @import {Pool} from "../types.js" */
 /** @import {ClaimRow} from "./claim-rows.js" */
 
-import { h, patch } from "../lib/dom.js";
+import { h } from "../lib/dom.js";
+import { labelOf } from "../lib/labels.js";
 import { rangeText } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
 import { blockHref, hrefWith, replace } from "../state/route.js";
-import { badge, blockLink, checkbox, chips, freeSubnets, poolLink, stateOf, syncCheckboxes, time } from "../widgets/parts.js";
+import { columnMenu } from "../widgets/column-menu.js";
+import { badge, blockLink, chips, freeSubnets, poolLink, stateOf, time } from "../widgets/parts.js";
 import { rangeButtons, reservedHostButton } from "../widgets/reserved.js";
 
 /** @typedef {{heading: string, cell: (row: ClaimRow) => Content, label?: string}} Column `label` is the key that it shows. */
@@ -36,16 +38,15 @@ export function claimColumns(tenant, pool) {
     ["since", { heading: "Since", cell: (row) => time(row.allocatedAt) }],
     ["expires", { heading: "Lease ends", cell: (row) => time(row.expiresAt) }],
   ]);
-  const options = h("div");
   const other = h("input", { placeholder: "Another label's key", "aria-label": "Another label's key", onchange: addLabel });
-  const menu = h("details", { class: "columns" }, h("summary", { class: "button" }, "Columns"), h("div", {}, options, other));
+  const menu = columnMenu(other);
   /** @type {string[]} */
   let chosen = [];
 
   /** @param {string} id */
   function column(id) {
     const key = id.slice(LABEL.length);
-    return fixed.get(id) ?? labelColumn(`Label ${key}`, key);
+    return fixed.get(id) ?? labelColumn(key, key);
   }
 
   /** @param {string} key */
@@ -87,11 +88,8 @@ export function claimColumns(tenant, pool) {
     other.value = "";
   }
 
-  // The menu is inside the form of the filters, which would return to the first page.
-  menu.addEventListener("change", (event) => event.stopPropagation());
-  menu.addEventListener("keydown", (event) => event.key === "Escape" && menu.removeAttribute("open"));
   return {
-    menu,
+    menu: menu.element,
     /** @param {string | undefined} columns The parameter of the URL. */
     update(columns) {
       const ids = (columns ?? localStorage.getItem(storageKey) ?? usual).split(",");
@@ -104,24 +102,19 @@ export function claimColumns(tenant, pool) {
      */
     show(rows) {
       const labels = rows.flatMap((row) => Object.keys(row.snapshot?.labels ?? {}).map(labelId));
-      const boxes = [...new Set([...fixed.keys(), ...[...chosen, ...labels].sort()])].map((id) => {
-        const toggle = () => choose(chosen.includes(id) ? chosen.filter((one) => one !== id) : [...chosen, id]);
-        const { heading } = column(id);
-        return checkbox(heading, {
-          "aria-label": `${heading} column`,
-          "data-key": id,
-          checked: chosen.includes(id),
-          onchange: toggle,
-        });
-      });
-      patch(options, boxes);
-      syncCheckboxes(options);
+      const ids = [...new Set([...fixed.keys(), ...[...chosen, ...labels].sort()])];
+      menu.update(
+        ids.map((id) => ({ id, heading: column(id).heading, checked: chosen.includes(id) })),
+        (id, isShown) => choose(isShown ? [...chosen, id] : chosen.filter((one) => one !== id)),
+      );
       return [{ heading: "Block", cell: block }, ...chosen.map(column)];
     },
     /** The CSV columns for the labels that have a column of their own. */
     csv() {
       const labels = chosen.map((id) => ({ id, key: column(id).label })).filter(({ key }) => key);
-      return Object.fromEntries(labels.map(({ id, key = "" }) => [id, (/** @type {ClaimRow} */ row) => labelOf(row, key)]));
+      return Object.fromEntries(
+        labels.map(({ id, key = "" }) => [id, (/** @type {ClaimRow} */ row) => labelOf(row.snapshot?.labels, key)]),
+      );
     },
   };
 }
@@ -133,15 +126,11 @@ export function claimColumns(tenant, pool) {
  * @returns {Column}
  */
 function labelColumn(heading, key, style = "word") {
-  return { heading, label: key, cell: (row) => labelOf(row, key) && h("span", { class: style }, labelOf(row, key)) };
-}
-
-/**
- * @param {ClaimRow} row
- * @param {string} key It may be the name of a property that every object has, such as `constructor`.
- */
-function labelOf({ snapshot }, key) {
-  return snapshot?.labels && Object.hasOwn(snapshot.labels, key) ? snapshot.labels[key] : undefined;
+  return {
+    heading,
+    label: key,
+    cell: (row) => labelOf(row.snapshot?.labels, key) && h("span", { class: style }, labelOf(row.snapshot?.labels, key)),
+  };
 }
 
 /** @param {ClaimRow} row */

@@ -15,6 +15,9 @@ import { get, list, problemOf, tenantPath } from "../state/api.js";
  * @typedef {object} Snapshot A claim at one revision. It is never modified, so it can fence a write.
  * @property {string} name
  * @property {string} cidr
+ * @property {string} [poolName] Absent if the pool is another tenant's.
+ * @property {string} [subnet]
+ * @property {string} [gateway]
  * @property {string} [owner]
  * @property {string} [description]
  * @property {Labels} [labels]
@@ -151,6 +154,8 @@ export function claimRows(tenant, pool, ranges) {
  * @param {Claim} claim
  * @returns {Snapshot}
  */
-export function snapshotOf({ name, owner, description, labels, status: { allocatedCIDR, generation, revision } }) {
-  return { name, cidr: allocatedCIDR, owner, description, labels, generation, revision };
+export function snapshotOf({ name, owner, description, labels, status }) {
+  const { allocatedCIDR: cidr, pool, subnet, gateway, generation, revision } = status;
+  const poolName = typeof pool === "string" ? pool : undefined;
+  return { name, cidr, poolName, subnet, gateway, owner, description, labels, generation, revision };
 }

@@ -17,7 +17,7 @@ export function historySelection(tenant, redraw) {
   /** @type {Map<number, Target>} By generation, since a name can be released many times. */
   const selected = new Map();
   const clear = () => deselect([...selected.values()]);
-  const restore = () => restoreClaims(tenant, [...selected.values()], (settled) => deselect(settled.map(({ claim }) => claim)));
+  const restore = () => restoreClaims(tenant, [...selected.values()], (settled) => deselect(settled.map(({ target }) => target)));
 
   /** @param {Target[]} claims */
   function deselect(claims) {

@@ -1,25 +1,28 @@
 // The table of the hosts in a tenant or a site: the claims in all of its pools.
 
-/** @import {Prefix} from "../lib/ip.js" */
-/** @import {Claim, Page, Pool} from "../types.js" */
-/** @import {Column} from "../widgets/sorted-table.js" */
+/** @import {Host, Reading} from "../state/hosts.js" */
+/** @import {Params} from "../state/route.js" */
+/** @import {Pool} from "../types.js" */
+/** @import {Column} from "../widgets/chosen-columns.js" */
+/** @import {Snapshot} from "./claim-rows.js" */
 
 import { h, patch } from "../lib/dom.js";
-import { count, pairs } from "../lib/format.js";
-import { splitLabels } from "../lib/host.js";
+import { pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { matcher } from "../lib/match.js";
-import { get, tenantPath } from "../state/api.js";
-import { pools, vlanOf } from "../state/pools.js";
+import { isSite } from "../lib/pool-defaults.js";
+import { HOST_LABELS, readHosts } from "../state/hosts.js";
+import { descendants, pools } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
-import { blockLink, button, poolLink } from "../widgets/parts.js";
+import { hasRole } from "../state/session.js";
+import { textColumn } from "../widgets/chosen-columns.js";
+import { records } from "../widgets/export-menu.js";
+import { blockLink, button, poolChoice, poolLink } from "../widgets/parts.js";
 import { sortedTable } from "../widgets/sorted-table.js";
+import { claimActions } from "./claim-actions.js";
+import { snapshotOf } from "./claim-rows.js";
+import { hostsSheet } from "./readable-csv.js";
 import { siteScope } from "./site-scope.js";
 
-/** @typedef {Claim & ReturnType<typeof splitLabels> & {block: Prefix, poolName: string}} Host */
-/** @typedef {{hosts: Host[], requests: number, isComplete: boolean}} Reading */
-
-const HOSTS_MAX = 50_000;
 /** A list that took more requests is read again only on demand. */
 const LIVE_REQUESTS_MAX = 5;
 
@@ -40,19 +43,35 @@ const COLUMNS = [
     cell: (host) => h("span", { class: "word" }, poolLink(host.status.pool)),
     key: (host) => host.poolName,
   },
-  textColumn("vlan", "VLAN", vlanOfHost),
+  { ...textColumn("vrf", "VRF", spaceOf), isNeededBy: (host) => (spaceOf(host) ?? "default") !== "default" },
+  textColumn("vlan", "VLAN", (host) => host.status.vlan),
   textColumn("owner", "Owner", (host) => host.owner, "word"),
-  textColumn("note", "Note", (host) => host.description),
+  { id: "note", heading: "Note", cell: (host) => host.description, key: (host) => host.description || undefined },
 ];
+
+/** @type {Record<string, (host: Host) => string | undefined>} ipamd's own format, which `ipamctl import` reads. */
+const NATIVE_COLUMNS = {
+  cidr: (host) => host.status.allocatedCIDR,
+  name: (host) => host.name,
+  pool: (host) => host.poolName,
+  owner: (host) => host.owner,
+  description: (host) => host.description,
+  labels: ({ labels = {} }) => (Object.keys(labels).length > 0 ? JSON.stringify(labels) : undefined),
+  purpose: (host) => host.purpose,
+  isRouter: (host) => (host.router ? "true" : undefined),
+  inDhcpRange: (host) => (host.inDhcpRange ? "true" : undefined),
+};
+
+/** @type {WeakMap<Host, Snapshot>} The selection compares snapshots by identity. */
+const snapshots = new WeakMap();
 
 /**
  * @param {string} tenant
  * @param {Pool} [site]
- * @param {string[]} [sites] The choices, if no site is given.
  */
-export function hostsTable(tenant, site, sites) {
-  const scope = siteScope(tenant, site, sites);
-  const staleness = h("div", { class: "contents" });
+export function hostsTable(tenant, site) {
+  const scope = siteScope(tenant, site);
+  const staleness = h("div", { class: "stale" });
   /** @type {{key: string, revision: number, reading: Promise<Reading>} | undefined} */
   let cached;
 
@@ -62,7 +81,7 @@ export function hostsTable(tenant, site, sites) {
    * @returns {Promise<Reading>}
    */
   async function read(tops) {
-    const key = tops?.map(({ name }) => name).join() ?? "";
+    const key = tops?.map(({ name }) => name).join() ?? "*";
     if (cached?.key !== key) cached = { key, revision: pools.revision, reading: readHosts(tenant, tops) };
     const entry = cached;
     const wanted = pools.revision;
@@ -81,107 +100,65 @@ export function hostsTable(tenant, site, sites) {
 
   function reload() {
     cached = undefined;
-    return update(currentRoute().params);
+    return table.update(currentRoute().params);
   }
 
-  const { element, update } = sortedTable({
+  /** @param {Params} params */
+  function subnets({ site: name = site?.name, vrf }) {
+    const offered = descendants(name).filter((pool) => !isSite(pool) && (!vrf || pool.status.space === vrf));
+    return [["", "All subnets"], ...offered.map(poolChoice)];
+  }
+
+  const table = sortedTable({
+    tenant,
     label: "Hosts",
-    file: (params) => scope.file(params, "hosts"),
-    empty: "There are no hosts yet",
-    filters: [{ name: "text", label: "Filter", placeholder: "name, IP or MAC" }, ...scope.filters],
-    menu: staleness,
+    placeholder: "name, IP, MAC or label=value",
+    filters: [...scope.filters, { name: "subnet", label: "Subnet", options: subnets }],
+    toolbar: staleness,
     columns: COLUMNS,
+    coveredLabels: HOST_LABELS,
     order: "address",
     async select(params) {
-      const { hosts, isComplete } = await read(scope.resolve(params).tops);
-      const matches = matcher(params.text ?? "");
-      return {
-        rows: params.text ? hosts.filter((host) => matches(searchable(host))) : hosts,
-        missing: isComplete
-          ? undefined
-          : `Only ${count(HOSTS_MAX)} hosts are read. Choose a smaller site, or use ipamctl export.`,
-      };
+      const { hosts, missing } = await read(scope.resolve(params).tops);
+      return { rows: hosts, missing };
     },
-    // `ipamctl import` reads this as ipamd's own format, and takes the DNS name and the MAC address from `labels`.
-    csv: () => ({
-      cidr: (host) => host.status.allocatedCIDR,
-      name: (host) => host.name,
-      "dns-name": (host) => host.dnsName,
-      mac: (host) => host.mac,
-      pool: (host) => host.poolName,
-      vlan: vlanOfHost,
-      owner: (host) => host.owner,
-      description: (host) => host.description,
-      labels: ({ labels = {} }) => (Object.keys(labels).length > 0 ? JSON.stringify(labels) : undefined),
-      purpose: (host) => host.purpose,
-      isRouter: (host) => (host.router ? "true" : undefined),
-      inDhcpRange: (host) => (host.inDhcpRange ? "true" : undefined),
-    }),
+    searchable,
+    selection: {
+      noun: "host",
+      verbs: "edit, move or release",
+      entry: (host) => (hasRole("user", tenant, host.status.pool) ? entry(host) : undefined),
+      rule: "your role does not cover them.",
+      actions: (selected) =>
+        claimActions(tenant, {
+          ...selected,
+          onSettled(jobs) {
+            // Even a long list shows the user's own changes.
+            cached = undefined;
+            selected.onSettled(jobs);
+          },
+        }),
+    },
+    exports: {
+      "Hosts (CSV)": async (rows, params) => [scope.file(params, "hosts"), hostsSheet(rows)],
+      "For ipamctl import": async (rows, params) => [scope.file(params, "hosts-ipamctl"), records(NATIVE_COLUMNS, rows)],
+    },
   });
-  return { element, update };
-}
-
-/**
- * Reads the claims inside some pools, or all of the tenant.
- * @param {string} tenant
- * @param {Pool[] | undefined} tops
- * @returns {Promise<Reading>}
- */
-async function readHosts(tenant, tops) {
-  const queries = tops?.flatMap(({ status }) => status.allocatedCIDRs.map((within) => ({ within, space: status.space }))) ?? [{}];
-  /** @type {Host[]} */
-  const hosts = [];
-  let requests = 0;
-  for (const query of queries) {
-    let pageToken;
-    do {
-      if (hosts.length >= HOSTS_MAX) return { hosts, requests, isComplete: false };
-      /** @type {Page<Claim>} */
-      const page = await get(tenantPath(tenant, "claims"), { ...query, pageToken, limit: 1000 });
-      // A pool that another tenant shares may have the same addresses as a site.
-      hosts.push(...page.items.filter(({ status }) => !tops || typeof status.pool === "string").map(toHost));
-      pageToken = page.nextPageToken;
-      requests++;
-    } while (pageToken);
-  }
-  return { hosts, requests, isComplete: true };
-}
-
-/**
- * @param {Claim} claim
- * @returns {Host}
- */
-function toHost(claim) {
-  const { pool, allocatedCIDR } = claim.status;
-  const poolName = typeof pool === "string" ? pool : `${pool.tenant}/${pool.name}`;
-  return { ...claim, ...splitLabels(claim.labels), block: ip.prefix(allocatedCIDR), poolName };
+  return table;
 }
 
 /** @param {Host} host */
-function searchable(host) {
-  const { name, dnsName, mac, owner, description, poolName, others, block, status } = host;
+function entry(host) {
+  if (!snapshots.has(host)) snapshots.set(host, snapshotOf(host));
+  return { name: host.name, generation: host.status.generation, snapshot: snapshots.get(host) };
+}
+
+/** @param {Host} host */
+function searchable({ name, dnsName, mac, owner, description, poolName, others, block, status }) {
   const texts = [name, dnsName, owner, description, poolName, status.allocatedCIDR, ...pairs(others)];
-  return { blocks: [block], texts, mac, vlan: vlanOfHost(host) };
+  return { blocks: [block], texts, mac, vlan: status.vlan };
 }
 
 /** @param {Host} host */
-function vlanOfHost({ poolName }) {
-  const pool = pools.byName.get(poolName);
-  return pool && vlanOf(pool);
-}
-
-/**
- * @param {string} id
- * @param {string} heading
- * @param {(host: Host) => string | undefined} text
- * @param {string} [style]
- * @returns {Column<Host>}
- */
-function textColumn(id, heading, text, style) {
-  return {
-    id,
-    heading,
-    cell: (host) => text(host) && h("span", { class: style }, text(host)),
-    key: (host) => text(host) || undefined,
-  };
+function spaceOf({ poolName }) {
+  return pools.byName.get(poolName)?.status.space;
 }

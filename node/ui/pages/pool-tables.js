@@ -19,10 +19,11 @@ import { endingOf, holderName } from "../widgets/block.js";
 import { fixedColumns, pagedTable } from "../widgets/paged-table.js";
 import { badge, blockLink, stateOf, table, time } from "../widgets/parts.js";
 import { addButtons } from "../widgets/reserved.js";
+import { rowSelection } from "../widgets/selection.js";
 import { historyReach, inWords, valuesDuring } from "../widgets/values.js";
+import { claimActions } from "./claim-actions.js";
 import { claimColumns } from "./claim-columns.js";
 import { claimRows } from "./claim-rows.js";
-import { claimSelection } from "./claim-selection.js";
 import { historySelection } from "./history-selection.js";
 
 /** The API lists at most this many free blocks. */
@@ -37,9 +38,15 @@ export function claimsTable(tenant, pool) {
   const columns = claimColumns(tenant, () => pool);
   const tools = h("div", { class: "actions table-tools" });
   const selection = hasRole("user", tenant, pool.name)
-    ? claimSelection(
-        tenant,
-        pool.name,
+    ? rowSelection(
+        {
+          noun: "claim",
+          verbs: "edit, move or release",
+          entry: (/** @type {ClaimRow} */ row) =>
+            row.claim && row.phase !== "Released" ? { ...row, name: row.claim } : undefined,
+          rule: "only this tenant's current claims can be selected.",
+          actions: (selected) => claimActions(tenant, selected),
+        },
         (limit) => rows.matching(paged.filters(), limit),
         () => paged.redraw(),
       )
@@ -49,7 +56,7 @@ export function claimsTable(tenant, pool) {
     file: `${tenant}-${pool.name}-claims`,
     empty: "This pool has no claims yet",
     filters: [
-      { name: "name", label: "Name", placeholder: "any part of it" },
+      { name: "name", label: "Name", placeholder: "any part of it", isLive: true },
       {
         name: "state",
         label: "State",
@@ -59,7 +66,7 @@ export function claimsTable(tenant, pool) {
           ["InUse", "In use"],
           ["Released", "In grace period"],
           ["Reservation", "Reserved"],
-          ["Child", "Child pools"],
+          ["Child", "Subnets"],
         ],
       },
       { name: "within", label: "Within", placeholder: pool.status.allocatedCIDRs[0] },
@@ -71,7 +78,7 @@ export function claimsTable(tenant, pool) {
     prepareDownload: rows.readAll,
     onFilter: selection?.clear,
     menu: columns.menu,
-    toolbar: selection?.bar,
+    toolbar: h("div", { class: "contents" }, tools, selection?.bar),
     draw: (items) => {
       const shown = columns.show(items);
       const cells = items.map((row) => shown.map(({ cell }) => cell(row)));
@@ -85,7 +92,8 @@ export function claimsTable(tenant, pool) {
     csv: () => ({
       cidr: (row) => (row.entry ? rangeText(row.entry.range) : row.cidr),
       name: (row) => row.claim ?? row.child,
-      state: (row) => stateOf(row)[0],
+      // `ipamctl import` reads these words.
+      state: (row) => (row.purpose === "Child" ? "Child pool" : stateOf(row)[0]),
       owner: (row) => row.owner,
       description: (row) =>
         row.snapshot?.description ?? (row.reservedAs === "Exclusion" && row.reason ? row.reason : reservedFor(row)),
@@ -99,7 +107,7 @@ export function claimsTable(tenant, pool) {
   };
   const paged = pagedTable(spec);
   return {
-    element: h("div", {}, tools, paged.element),
+    element: paged.element,
     /** @type {(params: Params, current: Pool) => unknown} */
     update(params, current) {
       pool = current;

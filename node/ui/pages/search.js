@@ -103,9 +103,8 @@ async function holderCards(tenant, block) {
     const canAdd = source && block.length === block.bits && canAddHost(tenant, source);
     return h(
       "section",
-      { class: "card block", "aria-label": `In space ${lookup.space}` },
-      (known.length > 1 || lookup.space !== "default") &&
-        h("p", { class: "space" }, h("strong", {}, `In routing space ${lookup.space}`)),
+      { class: "card block", "aria-label": `In VRF ${lookup.space}` },
+      (known.length > 1 || lookup.space !== "default") && h("p", { class: "space" }, h("strong", {}, `In VRF ${lookup.space}`)),
       blockHeading(lookup),
       blockFacts(lookup, details),
       h(

@@ -3,36 +3,47 @@
 
 /** @import {Params} from "../state/route.js" */
 /** @import {Pool} from "../types.js" */
-/** @import {Filter} from "../widgets/paged-table.js" */
+/** @import {Filter} from "../widgets/filter-form.js" */
 
 import { count } from "../lib/format.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { ApiError } from "../state/api.js";
-import { descendants, POOLS_MAX, pools } from "../state/pools.js";
+import { descendants, POOLS_MAX, pools, spaces } from "../state/pools.js";
 
 /**
  * @param {string} tenant
  * @param {Pool | undefined} fixed The pool whose page shows the table.
- * @param {string[]} [sites] The choices otherwise.
  */
-export function siteScope(tenant, fixed, sites = []) {
-  /** @type {[string, string][]} */
-  const options = sites.toSorted().map((name) => [name, name]);
+export function siteScope(tenant, fixed) {
+  const sites = () =>
+    descendants()
+      .filter(isSite)
+      .map(({ name }) => [name, name]);
+  const vrfs = () => (spaces().length > 1 ? spaces().map(([name]) => [name, name]) : []);
   return {
     /** @type {Filter[]} */
-    filters: options.length > 0 ? [{ name: "site", label: "Site", options: [["", "All sites"], ...options] }] : [],
+    filters: fixed
+      ? []
+      : [
+          { name: "site", label: "Site", options: () => [["", "All sites"], ...sites().sort()], resets: "subnet" },
+          { name: "vrf", label: "VRF", options: () => [["", "All VRFs"], ...vrfs()], resets: "subnet" },
+        ],
     /**
      * @param {Params} params
      * @param {string} what
      */
     file: (params, what) =>
-      [tenant, fixed?.name ?? params.site, what, isFiltered(params) && "filtered"].filter(Boolean).join("-"),
+      [tenant, params.vrf, params.subnet ?? fixed?.name ?? params.site, what, isFiltered(params) && "filtered"]
+        .filter(Boolean)
+        .join("-"),
     /**
      * The outermost pools, which an alias may have several of, and those with all pools inside them.
      * @param {Params} params
      */
-    resolve({ site }) {
-      const names = fixed ? (fixed.status.aliasOf ?? [fixed.name]) : site ? [site] : undefined;
-      const tops = names?.map(findPool);
+    resolve({ site, subnet, vrf }) {
+      const names = subnet ? [subnet] : fixed ? (fixed.status.aliasOf ?? [fixed.name]) : site ? [site] : undefined;
+      const named = names?.map(findPool);
+      const tops = vrf ? (named ?? pools.children.get("") ?? []).filter(({ status }) => status.space === vrf) : named;
       const members = tops?.flatMap((pool) => [pool, ...descendants(pool.name)]) ?? descendants();
       const missing = pools.truncated ? `Only ${count(POOLS_MAX)} pools are read. ipamctl export lists all.` : undefined;
       return { tops, members, missing };
@@ -45,7 +56,7 @@ export function siteScope(tenant, fixed, sites = []) {
  * @param {Params} params
  */
 function isFiltered({ text, show }) {
-  return Boolean(text) || show === "full";
+  return Boolean(text) || show === "full" || show === "subnets";
 }
 
 /** @param {string} name */

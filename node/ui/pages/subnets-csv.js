@@ -1,18 +1,17 @@
-// The CSV of the table of subnets. Its columns come first, and then every setting, in the format that `ipamctl import` reads.
+// The export of subnets with every setting, in the format that `ipamctl import` reads.
 
 /** @import {Pool} from "../types.js" */
 
-import { parentOf, vlanOf } from "../state/pools.js";
+import { parentOf } from "../state/pools.js";
 
 /** Fields of a pool that other columns replace, or that only identify the object. */
 const REPLACED = ["apiVersion", "kind", "tenant", "status", "cidr", "prefixLength", "family", "exported"];
 
 /**
  * @param {Pool[]} rows
- * @param {Record<"used" | "free", (pool: Pool) => bigint>} amounts
  * @returns {Record<string, (pool: Pool) => string | undefined>}
  */
-export function subnetColumns(rows, { used, free }) {
+export function subnetColumns(rows) {
   const names = new Set(rows.map(({ name }) => name));
   const documents = new Map(rows.map((pool) => [pool.name, standalone(pool, names.has(parentOf(pool)?.name ?? ""))]));
   /** @type {(field: string) => (pool: Pool) => string | undefined} */
@@ -20,12 +19,9 @@ export function subnetColumns(rows, { used, free }) {
   const first = {
     name: setting("name"),
     cidrs: setting("cidrs"),
-    vlan: vlanOf,
+    vlan: setting("vlan"),
     gateway: setting("gateway"),
     dhcpRanges: setting("dhcpRanges"),
-    used: (/** @type {Pool} */ pool) => String(used(pool)),
-    free: (/** @type {Pool} */ pool) => String(free(pool)),
-    fullness: (/** @type {Pool} */ pool) => pool.status.fullness,
     description: setting("description"),
     parent: setting("parent"),
     space: setting("space"),
@@ -45,9 +41,13 @@ export function subnetColumns(rows, { used, free }) {
 function standalone(pool, hasParent) {
   const { allocatedCIDRs, cidrs, space, routes, dns, mtu, parameters, formerAddresses } = pool.status;
   const { minPrefixLength, maxPrefixLength, defaultPrefixLength } = pool.status;
+  const { vlan, vlanDomain, vlanRanges } = pool.status;
   return {
     ...pool,
-    ...(!hasParent && { parent: undefined, keepEmptySeconds: undefined, routes, dns, mtu, parameters }),
+    ...(!hasParent && { parent: undefined, keepEmptySeconds: undefined, routes, dns, mtu, parameters, vlanDomain, vlanRanges }),
+    // An inherited parameter must not override or contradict the VLAN.
+    ...(!hasParent && vlan && parameters?.vlan && !pool.parameters && { parameters: { ...parameters, vlan: String(vlan) } }),
+    ...(!hasParent && pool.status.vlanInherited && !pool.status.invalidVlan && !parameters?.vlan && { vlan }),
     ...{ space, minPrefixLength, maxPrefixLength, defaultPrefixLength, formerAddresses },
     cidrs: pool.cidrs?.length ? pool.cidrs : allocatedCIDRs,
     gateway: (cidrs.length === 1 && cidrs[0]?.gateway) || pool.gateway,

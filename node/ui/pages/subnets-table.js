@@ -1,16 +1,23 @@
 // The table of the subnets in a tenant or a site, with a row for each pool.
 
-/** @import {Params} from "../state/route.js" */
+/** @import {Target} from "../forms/bulk.js" */
 /** @import {Pool} from "../types.js" */
-/** @import {Column} from "../widgets/sorted-table.js" */
+/** @import {Column} from "../widgets/chosen-columns.js" */
 
+import { editPools, movePools } from "../forms/bulk-pools.js";
 import { h } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { count, pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { matcher } from "../lib/match.js";
-import { fullness, isNearlyFull, isOnlyDivided, vlanOf } from "../state/pools.js";
-import { freeSubnets, meter, poolLink } from "../widgets/parts.js";
-import { sortedTable } from "../widgets/sorted-table.js";
+import { isSite } from "../lib/pool-defaults.js";
+import { readHosts } from "../state/hosts.js";
+import { isNearlyFull, parentOf } from "../state/pools.js";
+import { href } from "../state/route.js";
+import { hasRole } from "../state/session.js";
+import { textColumn } from "../widgets/chosen-columns.js";
+import { records } from "../widgets/export-menu.js";
+import { badge, button, meter, poolLink } from "../widgets/parts.js";
+import { refusal, sortedTable } from "../widgets/sorted-table.js";
+import { gateways, siteSheet, subnetsSheet, usage } from "./readable-csv.js";
 import { siteScope } from "./site-scope.js";
 import { subnetColumns } from "./subnets-csv.js";
 
@@ -18,75 +25,128 @@ import { subnetColumns } from "./subnets-csv.js";
 const COLUMNS = [
   { id: "name", heading: "Name", cell: nameCell, key: (pool) => pool.name },
   { id: "cidr", heading: "CIDR", ...addresses((pool) => pool.status.allocatedCIDRs) },
-  { id: "vlan", heading: "VLAN", cell: vlanOf, key: vlanOf },
+  textColumn("site", "Site", (pool) => parentOf(pool)?.name, "word"),
+  { ...textColumn("vrf", "VRF", ({ status }) => status.space), isNeededBy: ({ status }) => status.space !== "default" },
+  { id: "vlan", heading: "VLAN", cell: vlanCell, key: ({ status }) => status.vlan },
+  { ...textColumn("domain", "VLAN domain", ({ status }) => status.vlanDomain), isNeededBy: () => false },
   { id: "gateway", heading: "Gateway", ...addresses(gateways) },
   { id: "dhcp", heading: "DHCP range", ...addresses((pool) => pool.dhcpRanges ?? []) },
-  { id: "used", heading: "Used", cell: (pool) => count(used(pool)), key: used, isAmount: true },
-  { id: "free", heading: "Free", cell: (pool) => count(free(pool)), key: free, isAmount: true },
-  { id: "full", heading: "Full", cell: meter, key: fullness, isAmount: true },
+  { id: "used", heading: "Used", cell: usedCell, key: (pool) => usage(pool).used, isAmount: true },
+  { id: "free", heading: "Free", cell: (pool) => count(usage(pool).free), key: (pool) => usage(pool).free, isAmount: true },
+  { id: "full", heading: "Full", cell: (pool) => meter(pool, usage(pool)), key: shortage, isAmount: true },
   { id: "note", heading: "Note", cell: (pool) => pool.description, key: (pool) => pool.description || undefined },
 ];
+
+const SHOWN = [
+  ["", "Sites and subnets"],
+  ["subnets", "Subnets only"],
+  ["full", "Nearly full"],
+];
+
+/** @type {WeakMap<Pool, Target>} The selection compares snapshots by identity. */
+const snapshots = new WeakMap();
 
 /**
  * @param {string} tenant
  * @param {Pool} [site]
- * @param {string[]} [sites] The choices, if no site is given.
  */
-export function subnetsTable(tenant, site, sites) {
-  const scope = siteScope(tenant, site, sites);
-  const { element, update } = sortedTable({
+export function subnetsTable(tenant, site) {
+  const scope = siteScope(tenant, site);
+  return sortedTable({
+    tenant,
     label: "Subnets",
-    file: (params) => scope.file(params, "subnets"),
-    empty: "There are no subnets yet",
-    filters: [
-      { name: "text", label: "Filter", placeholder: "name, IP or VLAN" },
-      ...scope.filters,
-      {
-        name: "show",
-        label: "Show",
-        options: [
-          ["", "All subnets"],
-          ["full", "Nearly full"],
-          ["sites", "Subnets and sites"],
-        ],
-      },
-    ],
+    placeholder: "name, IP, VLAN or label=value",
+    filters: [...scope.filters, { name: "show", label: "Show", options: SHOWN }],
     columns: COLUMNS,
+    coveredLabels: ["vlan"],
     order: "cidr",
-    async select(params) {
+    async select({ show, ...params }) {
       const { members, missing } = scope.resolve(params);
-      return { rows: members.filter(selector(params)), missing };
+      return {
+        rows: members.filter((pool) => (show === "full" ? isNearlyFull(pool) : show !== "subnets" || !isSite(pool))),
+        missing,
+      };
     },
-    // An unfiltered file has the sites too, so that an import rebuilds the plan.
-    downloaded: (params) => (params.text || params.show ? params : { ...params, show: "sites" }),
-    csv: (params) => subnetColumns(scope.resolve(params).members.filter(selector(params)), { used, free }),
+    searchable,
+    selection: {
+      noun: "subnet",
+      verbs: "edit or move",
+      entry: (pool) => (hasRole("operator", tenant, pool.name) ? entry(pool) : undefined),
+      rule: "your role does not cover them.",
+      actions: (selected) => [
+        button("Edit…", () => editPools(tenant, selected), "primary"),
+        button("Move…", () => movePools(tenant, selected)),
+      ],
+    },
+    exports: {
+      "Subnets (CSV)": async (rows, params) => [scope.file(params, "subnets"), subnetsSheet(rows)],
+      async "Subnets with their hosts (CSV)"(rows, params) {
+        const { hosts, missing } = await readHosts(tenant, scope.resolve(params).tops);
+        if (missing) throw refusal(missing);
+        return [scope.file(params, "subnets-and-hosts"), siteSheet(rows, hosts)];
+      },
+      "For ipamctl import": async (rows, params) => [scope.file(params, "subnets-ipamctl"), records(subnetColumns(rows), rows)],
+    },
   });
-  return { element, update };
-}
-
-/**
- * @param {Params} params
- * @returns {(pool: Pool) => boolean}
- */
-function selector({ text, show }) {
-  const matches = matcher(text ?? "");
-  return (pool) => {
-    if (show === "full" ? !isNearlyFull(pool) : show !== "sites" && isOnlyDivided(pool)) return false;
-    const { allocatedCIDRs, space } = pool.status;
-    const texts = [pool.name, pool.description, space === "default" ? "" : space, ...allocatedCIDRs, ...gateways(pool)];
-    return !text || matches({ blocks: allocatedCIDRs.map(ip.prefix), texts, vlan: vlanOf(pool) });
-  };
 }
 
 /** @param {Pool} pool */
-function nameCell({ name, status: { space } }) {
-  return [h("strong", { class: "word" }, poolLink(name)), space !== "default" && h("small", {}, `Space ${space}`)];
+function entry(pool) {
+  const { name, description, labels } = pool;
+  const { allocatedCIDRs, space, revision } = pool.status;
+  const place = { cidr: allocatedCIDRs[0] ?? "", poolName: parentOf(pool)?.name, space };
+  if (!snapshots.has(pool)) snapshots.set(pool, { name, description, labels, ...place, generation: 0, revision });
+  return { name, generation: 0, snapshot: snapshots.get(pool) };
+}
+
+/** @param {Pool} pool */
+function searchable(pool) {
+  const { allocatedCIDRs, space, vlan, vlanDomain } = pool.status;
+  const labels = pairs(pool.labels).filter((pair) => !pair.startsWith("vlan="));
+  const names = [pool.name, parentOf(pool)?.name, space === "default" ? "" : space, vlanDomain];
+  const texts = [...names, pool.description, ...allocatedCIDRs, ...gateways(pool), ...labels];
+  return { blocks: allocatedCIDRs.map(ip.prefix), texts, vlan };
+}
+
+/** @param {Pool} pool */
+function nameCell(pool) {
+  return h("strong", { class: isSite(pool) ? "word site" : "word" }, poolLink(pool.name));
+}
+
+/** @param {Pool} pool */
+function vlanCell({ status: { vlan, vlanInherited, invalidVlan } }) {
+  return [
+    vlan,
+    vlanInherited && h("small", {}, "inherited"),
+    invalidVlan && h("span", { title: `"${invalidVlan}" is not a VLAN ID` }, badge("Not valid", "warning")),
+  ];
+}
+
+/** @param {Pool} pool */
+function usedCell(pool) {
+  const { used, inSubnets, inDhcp, isDivided } = usage(pool);
+  const hosts = href({ page: "hosts", params: { subnet: pool.name } });
+  return [
+    used > 0n && !isSite(pool) ? h("a", { href: hosts, title: `Hosts in ${pool.name}` }, count(used)) : count(used),
+    isDivided && h("small", {}, "in subnets"),
+    inSubnets > 0n && h("small", {}, `+ ${count(inSubnets)} in subnets`),
+    inDhcp > 0n && h("small", {}, `+ ${count(inDhcp)} for DHCP`),
+  ];
+}
+
+/**
+ * A divided site is not short of addresses, so it is sorted after the subnets.
+ * @param {Pool} pool
+ */
+function shortage(pool) {
+  const { share, isDivided } = usage(pool);
+  return isDivided ? undefined : share;
 }
 
 /**
  * A column with addresses, CIDRs or ranges, one per line. A range may wrap at its hyphen.
  * @param {(pool: Pool) => string[]} texts
- * @returns {Pick<Column<Pool>, "cell" | "key">}
+ * @returns {Pick<Column<Pool>, "cell" | "key" | "isNeededBy">}
  */
 function addresses(texts) {
   return {
@@ -98,31 +158,10 @@ function addresses(texts) {
           text.split(/(?<=-)/).map((part) => h("span", {}, part)),
         ),
       ),
+    isNeededBy: (pool) => texts(pool).length > 0,
     key(pool) {
       const first = ip.parse(texts(pool)[0]?.split("-")[0] ?? "");
       return first && ip.rank(first);
     },
   };
-}
-
-/** @param {Pool} pool */
-function gateways({ status }) {
-  return [...new Set(status.cidrs.flatMap(({ gateway }) => gateway ?? []))];
-}
-
-/**
- * The addresses in claims, grace periods and child pools.
- * @param {Pool} pool
- */
-function used({ status: { capacity } }) {
-  return BigInt(capacity.allocated) + BigInt(capacity.released);
-}
-
-/**
- * The free addresses, without those that no host is given, such as the broadcast address.
- * @param {Pool} pool
- */
-function free(pool) {
-  const { blocks, capacity } = pool.status;
-  return BigInt(blocks && !freeSubnets(pool) ? blocks.available : capacity.available);
 }

@@ -1,47 +1,78 @@
-// The subnets and the hosts of a whole tenant. A site's page has the same tables as tabs.
+// The pages Subnets and Hosts, for a whole tenant. A site's page has the same tables as tabs.
 
-/** @import {Route} from "../state/route.js" */
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Params, Route} from "../state/route.js" */
 
+import { addHost, addHostIn, hostSubnets } from "../forms/add-host.js";
+import { addSite, addSubnet, canAddPool } from "../forms/add-pool.js";
+import { openImportForm } from "../forms/import.js";
 import { h, patch } from "../lib/dom.js";
-import { descendants } from "../state/pools.js";
-import { href } from "../state/route.js";
+import { pools } from "../state/pools.js";
+import { hasRole } from "../state/session.js";
+import { button, notice } from "../widgets/parts.js";
 import { hostsTable } from "./hosts-table.js";
 import { subnetsTable } from "./subnets-table.js";
 
+const FIRST_STEP =
+  "A site holds subnets, such as 10.1.0.0/16 for one office. A subnet holds hosts. Add either, or import your spreadsheet.";
+
 /** @param {Route} route */
 export function subnetsPage({ tenant }) {
-  const head = h("div");
-  const body = h("div");
-  /** @type {{key: string, table: ReturnType<typeof subnetsTable>} | undefined} */
-  let open;
+  return tablePage(tenant, "Subnets", subnetsTable(tenant), (params) => poolButtons(tenant, params));
+}
+
+/** @param {Route} route */
+export function hostsPage({ tenant }) {
+  return tablePage(tenant, "Hosts", hostsTable(tenant), (params) => {
+    const site = pools.byName.get(params.site ?? "");
+    const subnets = hostSubnets(tenant, site);
+    if (subnets.length === 0) return poolButtons(tenant, params);
+    const subnet = subnets.find(({ name }) => name === params.subnet);
+    return [
+      button("Add a host", () => (subnet ? addHost(tenant, subnet) : addHostIn(tenant, site)), "primary"),
+      button("Import a sheet", () => openImportForm(subnet ?? site)),
+    ];
+  });
+}
+
+/**
+ * @param {string} tenant
+ * @param {Params} params
+ */
+function poolButtons(tenant, params) {
+  const site = pools.byName.get(params.site ?? "");
+  if (site ? !hasRole("operator", tenant, site.name) : !canAddPool(tenant)) return undefined;
+  const isFirst = pools.byName.size === 0;
+  return [
+    button("Add a site", () => addSite(tenant), isFirst ? "primary" : undefined),
+    button("Add a subnet", () => addSubnet(tenant, site), isFirst ? undefined : "primary"),
+    button("Import a sheet", () => openImportForm(site)),
+  ];
+}
+
+/**
+ * @param {string} tenant
+ * @param {string} title
+ * @param {{element: HTMLElement, update: (params: Params) => Promise<void>, isEmpty: () => boolean}} table
+ * @param {(params: Params) => Content} buttons
+ */
+function tablePage(tenant, title, table, buttons) {
+  const actions = h("div", { class: "actions" });
+  const start = h("div");
 
   /** @param {Route} route */
   async function update({ params }) {
-    const tab = params.tab === "hosts" ? "hosts" : undefined;
-    // A table's filters are fixed, and one of them lists the sites.
-    const sites = descendants()
-      .filter((pool) => pool.status.children > 0)
-      .map((pool) => pool.name);
-    if (params.site && !sites.includes(params.site)) sites.push(params.site);
-    const key = [tab, ...sites].join();
-    if (open?.key !== key) {
-      open = { key, table: (tab ? hostsTable : subnetsTable)(tenant, undefined, sites) };
-      body.replaceChildren(open.table.element);
-    }
-    /** @type {(id: string | undefined, label: string) => HTMLElement} */
-    const link = (id, label) =>
-      h(
-        "a",
-        { href: href({ page: "subnets", params: { tab: id, site: params.site } }), "aria-current": id === tab && "page" },
-        label,
-      );
-    patch(
-      head,
-      h("h1", {}, "Subnets"),
-      h("nav", { class: "tabs", "aria-label": "Tables" }, link(undefined, "Subnets"), link("hosts", "Hosts")),
-    );
-    await open.table.update(params);
+    if (pools.tenant !== tenant) return;
+    const offered = buttons(params);
+    patch(actions, pools.byName.size > 0 && offered);
+    await table.update(params);
+    // A tenant without pools may have hosts in another tenant's.
+    const isNew = pools.byName.size === 0 && table.isEmpty();
+    const advice = h("p", {}, offered ? FIRST_STEP : "Ask an operator of this tenant to add a subnet.");
+    table.element.hidden = isNew;
+    patch(start, isNew && notice(`There are no ${title.toLowerCase()} yet`, advice, h("div", { class: "actions" }, buttons({}))));
   }
 
-  return { title: "Subnets", element: h("div", { class: "subnets" }, head, body), update };
+  const head = h("div", { class: "page-head" }, h("h1", {}, title), actions);
+  return { title, element: h("div", {}, head, start, table.element), update };
 }

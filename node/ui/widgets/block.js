@@ -1,7 +1,7 @@
 // What is known about one address or block: its state, its holder and its earlier holders.
 
 /** @import {Content} from "../lib/dom.js" */
-/** @import {Allocation, Claim, Holding, Lookup, Page} from "../types.js" */
+/** @import {Allocation, Claim, Holding, Lookup, Page, PoolRef} from "../types.js" */
 
 import { addSecondAddress, canAddHost, otherName, otherSubnets } from "../forms/add-host.js";
 import { editClaim, reclaimBlock, releaseClaim } from "../forms/claim.js";
@@ -11,6 +11,7 @@ import { h } from "../lib/dom.js";
 import { age, dateTime, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { poolRanges, rangeOfBlock, rangeSize, rangeText } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
 import { list, tenantPath } from "../state/api.js";
@@ -77,7 +78,7 @@ export function blockHeading(lookup) {
  */
 export function blockFacts({ allocation, claim, by, pools }, { history, others: otherFamily }) {
   const pool = allocation?.pool ?? pools.at(-1);
-  if (!allocation) return pool && facts([["Pool", poolLink(pool)]]);
+  if (!allocation) return pool && facts([poolFact(pool)]);
   const isReleased = allocation.phase === "Released";
   const isExcluded = allocation.purpose === "Reservation" && reservedFor(allocation) !== undefined;
   const { dnsName, mac, others } = splitLabels(claim?.labels);
@@ -92,7 +93,8 @@ export function blockFacts({ allocation, claim, by, pools }, { history, others: 
     ["Note", claim?.description],
     ["Labels", chips(others)],
     ["Annotations", chips(claim?.annotations)],
-    ["Pool", pool && poolLink(pool)],
+    poolFact(allocation.pool),
+    ["VLAN", claim?.status.vlan],
     ["Gateway", claim?.status.gateway],
     ["Since", !isExcluded && [time(allocation.allocatedAt), by && `, by ${actorName(by)}`]],
     ["Lease ends", time(allocation.expiresAt)],
@@ -101,6 +103,15 @@ export function blockFacts({ allocation, claim, by, pools }, { history, others: 
     ["Generation", claim && allocation.generation],
     ["Changes", allocation.claim && logLink("claim", allocation.claim, "Change log")],
   ]);
+}
+
+/**
+ * @param {PoolRef} reference
+ * @returns {[string, Content]}
+ */
+export function poolFact(reference) {
+  const pool = poolOf(reference);
+  return [pool ? (isSite(pool) ? "Site" : "Subnet") : "Pool", reference && poolLink(reference)];
 }
 
 /**
@@ -122,8 +133,8 @@ function addressFacts(claims) {
  * @returns {[string, Content]}
  */
 function holderFact({ claim, child, phase, ...block }) {
-  if (claim) return [phase === "Released" ? "Last claim" : "Claim", h("strong", {}, claim)];
-  if (child) return ["Child pool", poolLink(child)];
+  if (claim) return [phase === "Released" ? "Last holder" : "Name", h("strong", {}, claim)];
+  if (child) return ["Subnet", poolLink(child)];
   const reason = reservedFor(block);
   return reason === undefined ? ["Holder", "Another tenant"] : ["Reason", reason || "Excluded in the pool's settings"];
 }

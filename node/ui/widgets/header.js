@@ -47,9 +47,10 @@ export function showQuery(route) {
 /** @param {Route} route */
 export function renderHeader(route) {
   const { tenant } = route;
-  const section = route.page === "pools" ? "" : route.page;
-  /** @type {(page: string, label: string) => HTMLElement} */
-  const link = (page, label) => h("a", { href: href({ page }), "aria-current": page === section && "page" }, label);
+  const section = route.page === "pools" ? "subnets" : route.page;
+  /** @type {(page: string, label: string, site?: string) => HTMLElement} */
+  const link = (page, label, site) =>
+    h("a", { href: href({ page, params: { site } }), "aria-current": page === section && "page" }, label);
   const options = session.tenants.map((name) => h("option", { selected: name === tenant }, name));
   /** @param {{target: HTMLSelectElement}} event */
   const onchange = (event) => go(href({ tenant: event.target.value }));
@@ -63,11 +64,18 @@ export function renderHeader(route) {
       h("span", {}, "ipamd"),
     ),
     options.length > 0 && h("select", { "aria-label": "Tenant", "data-key": tenant, onchange }, unknown, options),
-    link("", "Pools"),
-    tenant && link("subnets", "Subnets"),
-    tenant && link("activity", "Activity"),
-    link("cluster", "Cluster"),
-    hasRole("admin") && link("access", "Access"),
+    h(
+      "div",
+      { class: "links" },
+      link("", "Overview"),
+      tenant && [
+        link("subnets", "Subnets", route.params.site),
+        link("hosts", "Hosts", route.params.site),
+        link("activity", "Activity"),
+      ],
+      link("cluster", "Cluster"),
+      hasRole("admin") && link("access", "Access"),
+    ),
   );
   search.hidden = !tenant;
   const [tone, summary] = statusSummary();

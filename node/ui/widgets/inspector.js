@@ -4,8 +4,8 @@
 /** @import {Lookup, Pool} from "../types.js" */
 
 import { addHost, canAddHost, otherSubnets } from "../forms/add-host.js";
+import { addSubnet } from "../forms/add-pool.js";
 import { claimBlockForm } from "../forms/claim.js";
-import { createPool } from "../forms/pool.js";
 import { byId, h, patch } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
@@ -15,8 +15,8 @@ import { get, tenantPath } from "../state/api.js";
 import { pools } from "../state/pools.js";
 import { href, hrefWith, replace } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { blockActions, blockDetails, blockFacts, blockHeading, earlierHolders, isFree } from "./block.js";
-import { button, facts, poolLink } from "./parts.js";
+import { blockActions, blockDetails, blockFacts, blockHeading, earlierHolders, isFree, poolFact } from "./block.js";
+import { button, facts } from "./parts.js";
 import { newRangeButtons } from "./reserved.js";
 
 const summary = h("div", { "aria-live": "polite" });
@@ -102,7 +102,7 @@ export async function inspect(tenant, pool, selected, range) {
     ];
     const whole = h("a", { class: "button", href: hrefWith({ select: lookup.cidr }) }, `Select ${lookup.cidr}`);
     showForm();
-    patch(summary, close, heading, innermost && facts([["Pool", poolLink(innermost)]]));
+    patch(summary, close, heading, innermost && facts([poolFact(innermost)]));
     patch(footer, h("div", { class: "actions" }, source && newRangeButtons(tenant, source, range), whole));
     return;
   }
@@ -114,7 +114,7 @@ export async function inspect(tenant, pool, selected, range) {
     isDivisible &&
       claimable &&
       hasRole("operator", tenant, innermost) &&
-      button("Make it a pool…", () => createPool(tenant, claimable, lookup.cidr)),
+      button("Make it a pool…", () => addSubnet(tenant, claimable, lookup.cidr)),
   ];
   const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;
   // These come before the claim form, which fills a small screen.

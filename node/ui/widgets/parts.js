@@ -38,13 +38,16 @@ export function syncCheckboxes(parent) {
 }
 
 /**
- * A pool's fullness as a bar and a percentage, if it can run out. The bar changes color at 80% and 90%.
+ * A pool's fullness as a bar and a percentage, if it can run out. The bar changes color at 80% and 90%, unless it shows how
+ * much of a site is divided.
  * @param {Pool} pool
+ * @param {{share?: number, isDivided?: boolean}} [usage]
  */
-export function meter(pool) {
-  const share = fullness(pool);
+export function meter(pool, { share, isDivided } = { share: fullness(pool) }) {
+  // Only the DHCP server knows how many addresses are leased.
+  if (!share && pool.dhcpRanges?.length) return h("span", {}, badge("DHCP", "neutral"));
   if (share === undefined) return undefined;
-  const level = share >= 0.9 ? "critical" : share >= NEARLY_FULL ? "high" : "normal";
+  const level = isDivided ? "divided" : share >= 0.9 ? "critical" : share >= NEARLY_FULL ? "high" : "normal";
   const bar = h("span", { class: "bar" }, share > 0 && h("span", { style: `width: ${share * 100}%;` }));
   return h("span", { class: `meter ${level}` }, bar, h("span", {}, percent(share)));
 }
@@ -73,6 +76,17 @@ export function freeSubnets({ status: { blocks, allocatedCIDRs } }) {
 export function cidrSummary({ status }) {
   const [first, ...more] = status.allocatedCIDRs;
   return more.length > 0 ? `${first} +${more.length}` : first;
+}
+
+/**
+ * A pool as the value and the label of an option.
+ * @param {Pool} pool
+ * @returns {[string, string]}
+ */
+export function poolChoice(pool) {
+  const { vlan, space } = pool.status;
+  const parts = [pool.name, cidrSummary(pool), vlan && `VLAN ${vlan}`, space !== "default" && `VRF ${space}`];
+  return [pool.name, parts.filter(Boolean).join(" · ")];
 }
 
 /** @param {[value: Content, label: string][]} items */
@@ -129,7 +143,7 @@ export function badge(text, tone) {
  * @returns {Parameters<typeof badge>}
  */
 export function stateOf({ purpose, phase }) {
-  if (purpose === "Child") return ["Child pool", "neutral"];
+  if (purpose === "Child") return ["Subnet", "neutral"];
   if (purpose === "Reservation") return ["Reserved", "neutral"];
   if (phase === "Released") return ["In grace period", "warning"];
   return [phase === "InUse" ? "In use" : "Allocated", "info"];

@@ -146,7 +146,7 @@ function holderRow(holding, startMs, endMs) {
   const detail = (text) => text && h("small", {}, text);
   return [
     [holderName(holding), valuesDuring(holding, startMs, endMs)],
-    [blockLink(pool, cidr), space !== "default" && detail(`in space ${space}`)],
+    [blockLink(pool, cidr), space !== "default" && detail(`in VRF ${space}`)],
     owner,
     h("time", { datetime: from, title: from }, exactTime(from)),
     to ? [h("time", { datetime: to, title: to }, exactTime(to)), detail(describeEnd(holding))] : "Still holds it",

@@ -1,83 +1,97 @@
 // A table whose rows are all in the browser, which filters, sorts and pages them. The order is the URL's `sort`: the id
 // of a column, after a minus sign if it descends.
 
-/** @import {Content} from "../lib/dom.js" */
 /** @import {Params} from "../state/route.js" */
-/** @import {Filter, TableSpec} from "./paged-table.js" */
+/** @import {Labels} from "../types.js" */
+/** @import {Column, SortKey} from "./chosen-columns.js" */
+/** @import {Filter} from "./filter-form.js" */
+/** @import {SelectionSpec} from "./selection.js" */
 
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
+import { labelFilter, labelKeys } from "../lib/labels.js";
+import { matcher } from "../lib/match.js";
 import { ApiError } from "../state/api.js";
 import { hrefWith } from "../state/route.js";
+import { chosenColumns } from "./chosen-columns.js";
+import { exportMenu } from "./export-menu.js";
 import { pagedTable } from "./paged-table.js";
 import { table } from "./parts.js";
-
-/** @typedef {string | number | bigint | undefined} SortKey */
-
-/**
- * @template Row
- * @typedef {object} Column
- * @property {string} id
- * @property {string} heading
- * @property {(row: Row) => Content} cell
- * @property {(row: Row) => SortKey} key Rows without one come last in both directions.
- * @property {boolean} [isAmount] It is aligned to the right, and sorted in descending order at first.
- */
+import { rowSelection } from "./selection.js";
 
 /**
  * @template Row
  * @typedef {object} SortedTableSpec
+ * @property {string} tenant
  * @property {string} label
- * @property {TableSpec<Row>["file"]} file
- * @property {HTMLElement} [menu]
- * @property {string} empty
- * @property {Filter[]} filters
+ * @property {HTMLElement} [toolbar]
+ * @property {string} placeholder Of the text filter.
+ * @property {Filter[]} filters The others.
  * @property {Column<Row>[]} columns
+ * @property {string[]} coveredLabels Those that `columns` show.
  * @property {string} order The id of the column that orders the rows by default.
- * @property {(filters: Params) => Promise<{rows: Row[], missing?: string}>} select The rows that match. `missing` says
- *   which others could not be read.
- * @property {TableSpec<Row>["downloaded"]} [downloaded]
- * @property {TableSpec<Row>["csv"]} csv
+ * @property {(filters: Params) => Promise<{rows: Row[], missing?: string}>} select The rows that match `filters`. `missing`
+ *   says which others could not be read.
+ * @property {(row: Row) => import("../lib/match.js").Searchable} searchable
+ * @property {SelectionSpec<Row>} selection
+ * @property {Record<string, (rows: Row[], filters: Params) => Promise<[name: string, records: string[]]>>} exports By label.
  */
 
 const collator = new Intl.Collator("en", { numeric: true });
 
 /**
- * @template Row
+ * @template {{labels?: Labels}} Row
  * @param {SortedTableSpec<Row>} spec
  */
-export function sortedTable({ label, columns, order, select, filters, ...spec }) {
-  /** @type {[string, string][]} */
-  const orders = columns.flatMap(({ id, heading }) => [
-    [id === order ? "" : id, `${heading} ↑`],
-    [`-${id}`, `${heading} ↓`],
-  ]);
-  // A select shows its first option until the URL names another.
-  orders.sort(([one], [other]) => Number(other === "") - Number(one === ""));
+export function sortedTable({ label, order, ...spec }) {
   const warning = h("p", { class: "callout warning" });
+  const redraw = () => paged.redraw();
+  const chosen = chosenColumns(`ipamd.columns.${spec.tenant}/${label}`, spec.columns, redraw);
+  const selection = rowSelection(
+    { ...spec.selection, actions: (selected) => spec.selection.actions({ ...selected, showLabel: chosen.showLabel }) },
+    (limit) => allMatching(paged.filters()).then((rows) => (rows.length > limit ? undefined : rows)),
+    redraw,
+  );
+  /** @type {{rows: Row[], keys: string[], isEditable: boolean}} What the text filter searches. */
+  let scope = { rows: [], keys: [], isEditable: false };
 
   /** @param {Params} params */
   async function sorted(params) {
-    const { rows, missing } = await select(params);
+    const { rows, missing } = await spec.select(params);
+    scope = { rows, keys: labelKeys(rows, spec.coveredLabels), isEditable: rows.some(spec.selection.entry) };
     warning.textContent = missing ?? "";
     const sort = params.sort ?? order;
-    const column = columns.find(({ id }) => sort === id || sort === `-${id}`);
+    const column = chosen.find(sort.replace(/^-/, ""));
     if (!column) throw refusal(`This table has no column ${sort}.`);
     const sign = sort === column.id ? 1 : -1;
-    const keyed = rows.map((row) => ({ row, key: column.key(row) }));
+    const { rest, hasLabels } = labelFilter(params.text ?? "", scope.keys);
+    const matches = matcher(rest);
+    const found = rows.filter((row) => hasLabels(row.labels) && (!rest || matches(spec.searchable(row))));
+    const keyed = found.map((row) => ({ row, key: column.key(row) }));
     return { rows: keyed.sort((one, other) => compare(one.key, other.key, sign)).map(({ row }) => row), missing };
+  }
+
+  /** @param {Params} params */
+  async function allMatching(params) {
+    const { rows, missing } = await sorted(params);
+    if (missing) throw refusal(missing);
+    return rows;
   }
 
   /** @param {Row[]} rows */
   function draw(rows) {
+    const columns = chosen.show(scope.rows, scope.keys);
+    selection.bar.hidden = true;
+    const boxes = scope.isEditable ? selection.show(rows) : undefined;
     const element = table(
       label,
       columns.map(({ heading }) => heading),
       rows.map((row) => columns.map(({ cell }) => cell(row))),
+      boxes,
     );
     const sort = paged.filters().sort ?? order;
     columns.forEach(({ id, heading, isAmount }, index) => {
-      const cells = element.querySelectorAll(`tr > :nth-child(${index + 1})`);
+      const cells = element.querySelectorAll(`tr > :nth-child(${index + (boxes ? 2 : 1)})`);
       for (const cell of cells) cell.classList.toggle("amount", Boolean(isAmount));
       const next = sort === id || (isAmount && sort !== `-${id}`) ? `-${id}` : id;
       cells[0]?.replaceChildren(
@@ -88,17 +102,26 @@ export function sortedTable({ label, columns, order, select, filters, ...spec })
     return element;
   }
 
+  const files = Object.entries(spec.exports).map(([text, build]) => [
+    text,
+    async (params = paged.filters()) => build(await allMatching(params), params),
+  ]);
+  const orders = spec.columns.flatMap(({ id, heading }) => [
+    [id === order ? "" : id, `${heading} ↑`],
+    [`-${id}`, `${heading} ↓`],
+  ]);
+  /** @type {ReturnType<typeof pagedTable>} */
   const paged = pagedTable({
-    ...spec,
-    filters: [...filters, { name: "sort", label: "Sort by", options: orders }],
-    toolbar: h("div", {}, warning),
+    empty: `There are no ${label.toLowerCase()} yet`,
+    filters: [
+      { name: "text", label: "Filter", placeholder: spec.placeholder, isLive: true },
+      ...spec.filters,
+      { name: "sort", label: "Sort by", options: orders },
+    ],
+    onFilter: selection.clear,
+    menu: h("div", { class: "contents" }, chosen.menu, exportMenu(Object.fromEntries(files))),
+    toolbar: h("div", { class: "contents" }, warning, spec.toolbar, selection.bar),
     draw,
-    // One page has all rows, so that a live update cannot shift them during the download.
-    async loadDownload(params) {
-      const { rows, missing } = await sorted(params);
-      if (missing) throw refusal(missing);
-      return { items: rows };
-    },
     async load(params, page, limit) {
       const { rows } = await sorted(params);
       const end = (Number(page) || 0) + limit;
@@ -107,7 +130,7 @@ export function sortedTable({ label, columns, order, select, filters, ...spec })
     },
   });
   paged.element.classList.add("sorted");
-  return paged;
+  return { element: paged.element, update: paged.update, isEmpty: () => scope.rows.length === 0 };
 }
 
 /**
@@ -122,6 +145,6 @@ function compare(one, other, sign) {
 }
 
 /** @param {string} detail */
-function refusal(detail) {
+export function refusal(detail) {
   return new ApiError({ status: 400, code: "invalid_parameter", detail });
 }

@@ -30,7 +30,7 @@ export function renderTree() {
   const full = fullest(4).map((pool) => h("li", {}, h("div", { class: "node" }, poolRow(pool, `${remaining(pool)} left`))));
   patch(
     byId("tree"),
-    spaces().map(([space, roots]) => [h("h2", {}, "Space: ", h("span", {}, space)), branch(`/${space}`, roots, 0)]),
+    spaces().map(([space, roots]) => [h("h2", {}, "VRF: ", h("span", {}, space)), branch(`/${space}`, roots, 0)]),
     pools.truncated && h("p", { class: "muted" }, `The first ${count(POOLS_MAX)} pools are listed. Search finds the others.`),
     full.length > 0 && [h("h2", {}, "Fullest pools"), h("ul", { class: "fullest" }, full)],
   );
@@ -67,7 +67,7 @@ function node(pool, depth) {
     expanded.set(pool.name, !isOpen);
     renderTree();
   };
-  const label = `Child pools of ${pool.name}`;
+  const label = `Subnets of ${pool.name}`;
   const toggle = children && h("button", { type: "button", "aria-expanded": String(isOpen), "aria-label": label, onclick });
   const row = poolRow(pool, cidrSummary(pool));
   if (currentRoute().name === pool.name && currentRoute().page !== "claim-log") row.ariaCurrent = "page";

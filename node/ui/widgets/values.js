@@ -16,6 +16,10 @@ const FIELDS = {
   cidrs: "CIDRs",
   dns: "DNS",
   mtu: "MTU",
+  space: "VRF",
+  vlan: "VLAN",
+  vlanDomain: "VLAN domain",
+  vlanRanges: "VLAN ranges",
   dhcpRanges: "DHCP ranges",
   exclude: "Excluded addresses",
 };

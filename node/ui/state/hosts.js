@@ -1,0 +1,53 @@
+// Reads the hosts of a tenant or a site: the claims in all of its pools.
+
+/** @import {Prefix} from "../lib/ip.js" */
+/** @import {Claim, Page, Pool} from "../types.js" */
+
+import { count } from "../lib/format.js";
+import { splitLabels } from "../lib/host.js";
+import * as ip from "../lib/ip.js";
+import { get, tenantPath } from "./api.js";
+
+/** @typedef {Claim & ReturnType<typeof splitLabels> & {block: Prefix, poolName: string}} Host */
+/** @typedef {{hosts: Host[], requests: number, missing?: string}} Reading `missing` says why it is incomplete. */
+
+/** These labels have columns of their own. */
+export const HOST_LABELS = ["dns-name", "mac"];
+const HOSTS_MAX = 50_000;
+const TOO_MANY = `Only ${count(HOSTS_MAX)} hosts are read. Choose a smaller site, or use ipamctl export.`;
+
+/**
+ * Reads the claims inside some pools, or all of the tenant.
+ * @param {string} tenant
+ * @param {Pool[] | undefined} tops
+ * @returns {Promise<Reading>}
+ */
+export async function readHosts(tenant, tops) {
+  const queries = tops?.flatMap(({ status }) => status.allocatedCIDRs.map((within) => ({ within, space: status.space }))) ?? [{}];
+  /** @type {Host[]} */
+  const hosts = [];
+  let requests = 0;
+  for (const query of queries) {
+    let pageToken;
+    do {
+      if (hosts.length >= HOSTS_MAX) return { hosts, requests, missing: TOO_MANY };
+      /** @type {Page<Claim>} */
+      const page = await get(tenantPath(tenant, "claims"), { ...query, pageToken, limit: 1000 });
+      // A pool that another tenant shares may have the same addresses as a site.
+      hosts.push(...page.items.filter(({ status }) => !tops || typeof status.pool === "string").map(toHost));
+      pageToken = page.nextPageToken;
+      requests++;
+    } while (pageToken);
+  }
+  return { hosts, requests };
+}
+
+/**
+ * @param {Claim} claim
+ * @returns {Host}
+ */
+function toHost(claim) {
+  const { pool, allocatedCIDR } = claim.status;
+  const poolName = typeof pool === "string" ? pool : `${pool.tenant}/${pool.name}`;
+  return { ...claim, ...splitLabels(claim.labels), block: ip.prefix(allocatedCIDR), poolName };
+}

@@ -81,7 +81,7 @@ def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
     expect(names).to_have_text(["lan", "berlin", "office", "voice", "annex", "lab"])
     page.get_by_role("combobox", name="Show").select_option("subnets")
     expect(names).to_have_text(["office", "voice", "lab"])
-    cells = ["office", "10.1.9.0/24", "berlin", "100", "10.1.9.1", "10.1.9.100-10.1.9.199", "1+ 100 for DHCP", "152", "<1%"]
+    cells = ["office", "10.1.9.0/24", "berlin", "100", "10.1.9.1", "10.1.9.100-10.1.9.199", "1+ 100 DHCP", "152", "<1%"]
     expect(page.locator("tbody tr").first.locator("td")).to_have_text([*cells, '=1+1, "Büro"'])
     page.get_by_role("combobox", name="Site").select_option("berlin")
     for heading, order in [("VLAN", "voice office lab"), ("VLAN", "office voice lab"), ("Free", "lab office voice")]:
@@ -192,4 +192,4 @@ def test_a_dhcp_range_is_not_shown_as_empty(visit, cluster, tenant):
         create(cluster, tenant, "pools", name=name, parent="lan", cidr=f"10.0.{third}.0/24", gateway="first", dhcpRanges=ranges)
     page = visit(f"{tenant}/subnets?show=subnets", "viewer")
     expect(column(page, "Full")).to_have_text(["DHCP", "DHCP"])
-    expect(column(page, "Used")).to_have_text(["0+ 199 for DHCP", "0+ 253 for DHCP"])
+    expect(column(page, "Used")).to_have_text(["0+ 199 DHCP", "0+ 253 DHCP"])

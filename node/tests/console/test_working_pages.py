@@ -75,10 +75,10 @@ def test_renumbering_keeps_host_parts_or_counts_from_an_address(visit, cluster, 
         ("new", "keep", "1 refused, 9 ready."),
     ]:
         dialog.get_by_label("New subnet").select_option(subnet)
-        dialog.get_by_label("New addresses").select_option(mode)
+        dialog.get_by_label("Addresses").select_option(mode)
         expect_status(page, f"Preview: {outcome}")
     expect(result(page, "pc9")).to_contain_text("10.0.1.20 → 10.0.2.20")
-    dialog.get_by_label("New addresses").select_option("from")
+    dialog.get_by_label("Addresses").select_option("from")
     for start, outcome in [("10.0.9.1", "address in 10.0.2.0/24"), ("10.0.2.250", "5 refused"), ("10.0.2.50", "10 ready.")]:
         fill(dialog, First_address=start)
         expect_status(page, outcome)
@@ -107,11 +107,11 @@ def test_subnets_move_to_another_site_after_a_lost_response(visit, cluster, tena
         route.fetch()
         route.abort()
 
-    create(cluster, tenant, "pools", name="paris", cidrs=["10.7.0.0/16"], defaultPrefixLength=24)
+    create(cluster, tenant, "pools", name="paris", cidrs=["10.7.0.0/16"], defaultPrefixLength=24, vlanDomain="fr")
     before = addresses(read)
     page = visit(f"{tenant}/subnets?show=subnets", "operator")
     open_for_all(page, "Move…").get_by_label("New site", exact=True).select_option("paris")
-    for text in ["Site: lan → paris", "lan loses", "paris gains"]:
+    for text in ["Site: lan → paris", "lan loses", "paris gains", "VLAN domain: none → fr"]:
         expect(result(page, "new")).to_contain_text(text)
     page.route("**/move", lose_response, times=1)
     press(page, "Move 2 subnets")

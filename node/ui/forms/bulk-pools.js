@@ -10,11 +10,12 @@ import { isSite } from "../lib/pool-defaults.js";
 import { decode, get, open, problemOf, tenantPath } from "../state/api.js";
 import { ancestors, descendants, pools, spaces } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
-import { checkbox, poolChoice } from "../widgets/parts.js";
+import { checkbox } from "../widgets/parts.js";
 import { change } from "../widgets/values.js";
 import { openBulkDialog } from "./bulk.js";
 import { choice, editChanges, editFields, field, TEXT } from "./bulk-fields.js";
 import { ipamctl } from "./command.js";
+import { poolOption } from "./fields.js";
 import { refusal } from "./form.js";
 
 /** No pool can have this name. */
@@ -67,7 +68,7 @@ export function movePools(tenant, { rows, noun, onSettled }) {
   const names = new Set(rows.map(({ name }) => name));
   const isMoving = (/** @type {Pool} */ pool) => [pool, ...ancestors(pool)].some(({ name }) => names.has(name));
   const targets = descendants().filter((pool) => isSite(pool) && !isMoving(pool) && hasRole("operator", tenant, pool.name));
-  const site = choice("bulk-site", [["", "Choose a site"], [NO_SITE, "No site: the top of a VRF"], ...targets.map(poolChoice)]);
+  const site = choice("bulk-site", [["", "Choose a site"], [NO_SITE, "No site: the top of a VRF"], ...targets.map(poolOption)]);
   const space = h("input", { ...TEXT, id: "bulk-space", list: "bulk-spaces" });
   const known = h(
     "datalist",
@@ -119,6 +120,7 @@ function movePlan(tenant, rows, body) {
       if (isInDoubt && pool.parent === parent && pool.status.space === (newSpace ?? row.space)) return;
       if (pool.status.revision !== row.revision) throw refusal("", "It was changed after you selected it.");
       const request = { method: "POST", path: tenantPath(tenant, "pools", row.name, "move"), body };
+      const inherited = inheritedChanges(pool, parent ? await readPool(tenant, parent) : undefined);
       if (state === "unchecked") {
         const carrier = ancestors(pool).find(({ name }) => rows.some((other) => other.name === name));
         if (carrier) return `It stays in ${carrier.name}, and moves with it.`;
@@ -126,12 +128,12 @@ function movePlan(tenant, rows, body) {
         const rival = newSpace && [...previews.keys()].find((other) => overlap(other, row));
         if (rival) throw refusal("", `It overlaps ${rival.name}, which is also selected.`);
         const preview = /** @type {PlanChange} */ (await send(request));
-        if (preview.after.length > 0) previews.set(row, effectsOf(row, preview));
+        if (preview.after.length > 0) previews.set(row, [...effectsOf(row, preview), ...inherited]);
         return;
       }
       /** @type {PlanChange} */
       const now = await decode(await open({ ...request, query: { dryRun: true } }));
-      if (effectsOf(row, now).join() !== previews.get(row)?.join()) {
+      if ([...effectsOf(row, now), ...inherited].join() !== previews.get(row)?.join()) {
         throw refusal("", "The move would no longer do what the preview showed. Select it again.");
       }
       await send({ ...request, body: { ...body, atRevision: now.atRevision } });
@@ -157,6 +159,24 @@ function effectsOf(row, { before, after, holdersTotal, differences = [], access 
     ...differences.map((it) => `${it.pool}: ${it.field} ${it.before} → ${it.after}`),
     ...access,
   ];
+}
+
+/**
+ * The inherited settings that differ below another site. The API's preview lacks them.
+ * @param {Pool} pool
+ * @param {Pool} [site]
+ */
+function inheritedChanges(pool, site) {
+  /** @type {[label: string, isOwn: unknown, value: (status: Pool["status"]) => string | number | undefined][]} */
+  const settings = [
+    ["VLAN", pool.status.vlan && !pool.status.vlanInherited, ({ vlan }) => vlan],
+    ["VLAN domain", pool.vlanDomain, ({ vlanDomain }) => vlanDomain],
+    ["Name servers", pool.dns, ({ dns }) => dns?.nameservers?.join(", ")],
+  ];
+  return settings.flatMap(([label, isOwn, value]) => {
+    const [before, after] = [pool, site].map((it) => (it && value(it.status)) || "none");
+    return isOwn || before === after ? [] : `${label}: ${before} → ${after}`;
+  });
 }
 
 /** @type {(one: Target, other: Target) => boolean} */

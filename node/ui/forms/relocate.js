@@ -12,8 +12,9 @@ import { furtherName, hostName } from "../state/dual-stack.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { poolChoice, toast } from "../widgets/parts.js";
+import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
+import { poolOption } from "./fields.js";
 import { inSequence, openDialog, refusal } from "./form.js";
 import { othersField, repeatedLabelsWarning } from "./host.js";
 
@@ -65,7 +66,7 @@ export function moveClaim(tenant, claim) {
   const options = [...pools.byName.values()]
     .filter(({ status }) => ip.prefix(status.allocatedCIDRs[0] ?? "").bits === bits)
     .filter(({ name }) => hasRole("user", tenant, name))
-    .map(poolChoice);
+    .map(poolOption);
   const label = length === bits ? "New address" : "New block";
   let hasTarget = false;
   openDialog(`Move ${name}`, `Enter a ${label.toLowerCase()}, or choose where to get the next free one. ${MANIFESTS}`, {

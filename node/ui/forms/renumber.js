@@ -9,11 +9,11 @@ import * as ip from "../lib/ip.js";
 import { ApiError, decode, open, tenantPath } from "../state/api.js";
 import { descendants, isOnlyDivided, pools } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
-import { poolChoice } from "../widgets/parts.js";
 import { change } from "../widgets/values.js";
 import { openBulkDialog } from "./bulk.js";
 import { choice, field, TEXT } from "./bulk-fields.js";
 import { ipamctl } from "./command.js";
+import { poolOption } from "./fields.js";
 import { refusal } from "./form.js";
 import { repeatedLabelsWarning } from "./host.js";
 
@@ -33,7 +33,7 @@ export function moveClaims(tenant, { rows, noun, onSettled }) {
   const targets = descendants().filter(
     (pool) => families.has(firstBlock(pool).bits) && !isOnlyDivided(pool) && hasRole("user", tenant, pool.name),
   );
-  const subnet = choice("bulk-subnet", [["", "Choose a subnet"], ...targets.map(poolChoice)]);
+  const subnet = choice("bulk-subnet", [["", "Choose a subnet"], ...targets.map(poolOption)]);
   const mode = choice("bulk-mode", [
     ["next", "The next free ones"],
     ["keep", "Keep the host part: .23 stays .23"],
@@ -52,7 +52,7 @@ export function moveClaims(tenant, { rows, noun, onSettled }) {
     return movePlan(tenant, pool, async () => blocks);
   }
 
-  const fields = [field("New subnet", subnet), field("New addresses", mode), startField];
+  const fields = [field("New subnet", subnet), field("Addresses", mode), startField];
   const title = `Move ${plural(claims.length, noun)}`;
   openBulkDialog(claims, { title, noun, introduction: INTRODUCTION, fields, submit: "Move", done: "Moved", plan }, onSettled);
 }

@@ -6,6 +6,7 @@
 /** @import {Column} from "../widgets/chosen-columns.js" */
 /** @import {Snapshot} from "./claim-rows.js" */
 
+import { poolOption } from "../forms/fields.js";
 import { h, patch } from "../lib/dom.js";
 import { pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
@@ -14,9 +15,9 @@ import { HOST_LABELS, readHosts } from "../state/hosts.js";
 import { descendants, pools } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { textColumn } from "../widgets/chosen-columns.js";
+import { NOTE, textColumn } from "../widgets/chosen-columns.js";
 import { records } from "../widgets/export-menu.js";
-import { blockLink, button, poolChoice, poolLink } from "../widgets/parts.js";
+import { blockLink, button, poolLink } from "../widgets/parts.js";
 import { sortedTable } from "../widgets/sorted-table.js";
 import { claimActions } from "./claim-actions.js";
 import { snapshotOf } from "./claim-rows.js";
@@ -46,7 +47,7 @@ const COLUMNS = [
   { ...textColumn("vrf", "VRF", spaceOf), isNeededBy: (host) => (spaceOf(host) ?? "default") !== "default" },
   textColumn("vlan", "VLAN", (host) => host.status.vlan),
   textColumn("owner", "Owner", (host) => host.owner, "word"),
-  { id: "note", heading: "Note", cell: (host) => host.description, key: (host) => host.description || undefined },
+  NOTE,
 ];
 
 /** @type {Record<string, (host: Host) => string | undefined>} ipamd's own format, which `ipamctl import` reads. */
@@ -106,7 +107,7 @@ export function hostsTable(tenant, site) {
   /** @param {Params} params */
   function subnets({ site: name = site?.name, vrf }) {
     const offered = descendants(name).filter((pool) => !isSite(pool) && (!vrf || pool.status.space === vrf));
-    return [["", "All subnets"], ...offered.map(poolChoice)];
+    return [["", "All subnets"], ...offered.map(poolOption)];
   }
 
   const table = sortedTable({
@@ -131,6 +132,7 @@ export function hostsTable(tenant, site) {
       actions: (selected) =>
         claimActions(tenant, {
           ...selected,
+          noun: selected.rows.some(({ cidr }) => ip.short(cidr) === cidr) ? "claim" : "host",
           onSettled(jobs) {
             // Even a long list shows the user's own changes.
             cached = undefined;

@@ -6,14 +6,14 @@
 
 import { editPools, movePools } from "../forms/bulk-pools.js";
 import { h } from "../lib/dom.js";
-import { count, pairs } from "../lib/format.js";
+import { count, pairs, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { readHosts } from "../state/hosts.js";
 import { isNearlyFull, parentOf } from "../state/pools.js";
 import { href } from "../state/route.js";
 import { hasRole } from "../state/session.js";
-import { textColumn } from "../widgets/chosen-columns.js";
+import { NOTE, textColumn } from "../widgets/chosen-columns.js";
 import { records } from "../widgets/export-menu.js";
 import { badge, button, meter, poolLink } from "../widgets/parts.js";
 import { refusal, sortedTable } from "../widgets/sorted-table.js";
@@ -34,7 +34,7 @@ const COLUMNS = [
   { id: "used", heading: "Used", cell: usedCell, key: (pool) => usage(pool).used, isAmount: true },
   { id: "free", heading: "Free", cell: (pool) => count(usage(pool).free), key: (pool) => usage(pool).free, isAmount: true },
   { id: "full", heading: "Full", cell: (pool) => meter(pool, usage(pool)), key: shortage, isAmount: true },
-  { id: "note", heading: "Note", cell: (pool) => pool.description, key: (pool) => pool.description || undefined },
+  NOTE,
 ];
 
 const SHOWN = [
@@ -129,8 +129,8 @@ function usedCell(pool) {
   return [
     used > 0n && !isSite(pool) ? h("a", { href: hosts, title: `Hosts in ${pool.name}` }, count(used)) : count(used),
     isDivided && h("small", {}, "in subnets"),
-    inSubnets > 0n && h("small", {}, `+ ${count(inSubnets)} in subnets`),
-    inDhcp > 0n && h("small", {}, `+ ${count(inDhcp)} for DHCP`),
+    inSubnets > 0n && h("small", {}, `+ ${plural(pool.status.children, "subnet")}`),
+    inDhcp > 0n && h("small", {}, `+ ${count(inDhcp)} DHCP`),
   ];
 }
 

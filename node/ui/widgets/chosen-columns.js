@@ -24,6 +24,14 @@ import { columnMenu } from "./column-menu.js";
  * @property {(row: Row) => unknown} [isNeededBy] By default the column is hidden, unless a row needs it.
  */
 
+/** @type {Column<{description?: string}>} */
+export const NOTE = {
+  id: "note",
+  heading: "Note",
+  cell: ({ description }) => description && h("span", { class: "note", title: description }, description),
+  key: ({ description }) => description || undefined,
+};
+
 const LABEL = "label:";
 const LABELS_SHOWN = 4;
 const LABELS_OFFERED = 200;

@@ -78,17 +78,6 @@ export function cidrSummary({ status }) {
   return more.length > 0 ? `${first} +${more.length}` : first;
 }
 
-/**
- * A pool as the value and the label of an option.
- * @param {Pool} pool
- * @returns {[string, string]}
- */
-export function poolChoice(pool) {
-  const { vlan, space } = pool.status;
-  const parts = [pool.name, cidrSummary(pool), vlan && `VLAN ${vlan}`, space !== "default" && `VRF ${space}`];
-  return [pool.name, parts.filter(Boolean).join(" · ")];
-}
-
 /** @param {[value: Content, label: string][]} items */
 export function stats(items) {
   return h(

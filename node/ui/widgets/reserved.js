@@ -3,7 +3,7 @@
 /** @import {PoolRange, Range} from "../lib/range.js" */
 /** @import {Allocation, Pool} from "../types.js" */
 
-import { addHost, canAddHost, KINDS } from "../forms/add-host.js";
+import { addHost, canAddHost, hostSubnets, KINDS } from "../forms/add-host.js";
 import { addRange, canEditPool, changeRange, freeFormer, removeRange } from "../forms/range.js";
 import * as ip from "../lib/ip.js";
 import { button } from "./parts.js";
@@ -14,7 +14,9 @@ import { button } from "./parts.js";
  * @param {Pool} pool
  */
 export function addButtons(tenant, pool) {
-  return [canAddHost(tenant, pool) && button("Add a host", () => addHost(tenant, pool)), ...newRangeButtons(tenant, pool)];
+  // The head of the page has this button if the pool is a subnet, or has some.
+  const needsButton = canAddHost(tenant, pool) && hostSubnets(tenant, pool).length === 0;
+  return [needsButton && button("Add a host", () => addHost(tenant, pool)), ...newRangeButtons(tenant, pool)];
 }
 
 /**

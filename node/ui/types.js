@@ -2,6 +2,7 @@
 
 /** @typedef {Record<string, string>} Labels */
 /** @typedef {string | {name: string, tenant?: string}} PoolRef An object if the pool is another tenant's. */
+/** @typedef {number | "next" | {sameAs: string} | {shared: number}} VlanRequest */
 /** @typedef {{from: string, to: string}} HistoryGap */
 
 /**
@@ -35,6 +36,9 @@
  * @property {PoolStatus["dns"]} [dns]
  * @property {PoolStatus["routes"]} [routes]
  * @property {Labels} [parameters]
+ * @property {number} [vlan]
+ * @property {string} [vlanDomain]
+ * @property {string[]} [vlanRanges]
  * @property {PoolStatus} status
  */
 
@@ -46,7 +50,7 @@
  * @property {string[]} allocatedCIDRs
  * @property {{name: string}[]} [aliases]
  * @property {string[]} [aliasOf] The pools that the name stands for, if it is an alias.
- * @property {{cidr: string, subnet: string, gateway?: string}[]} cidrs
+ * @property {{cidr: string, subnet: string, gateway?: string, gatewayRule?: string, flat?: boolean}[]} cidrs
  * @property {Record<"total" | "allocated" | "released" | "reserved" | "available", string>} capacity
  * @property {{prefixLength: number, available: string}} [blocks]
  * @property {string} utilization
@@ -62,6 +66,11 @@
  * @property {{nameservers?: string[], domain?: string}} [dns]
  * @property {{dst: string, gw?: string}[]} [routes]
  * @property {number} [mtu]
+ * @property {number} [vlan]
+ * @property {string} [vlanDomain]
+ * @property {string[]} [vlanRanges]
+ * @property {boolean} [vlanInherited]
+ * @property {string} [invalidVlan]
  * @property {Labels} [parameters]
  * @property {{type: string, status: string, message: string}[]} conditions
  * @property {string} [manager]
@@ -92,6 +101,7 @@
  * @property {PoolRef} pool
  * @property {string} [gateway]
  * @property {string} [manager]
+ * @property {number} [vlan]
  * @property {string} firstAllocatedAt
  * @property {number} generation
  * @property {number} revision
@@ -245,6 +255,7 @@
  * @property {string} [parameter]
  * @property {{field: string, problem: string, allowed: string}[]} [fields]
  * @property {Allocation} [held]
+ * @property {PoolRef} [pool]
  * @property {number} [oldestRevision]
  */
 

@@ -68,7 +68,7 @@ def test_a_host_gets_both_addresses_or_neither(visit: Visit, cluster: Cluster, t
     page = visit(f"{tenant}/pools/office", "user")
     dialog = page.get_by_role("dialog")
     press(page, "Add a host")
-    for text, words in ("10.1.0.9", "IPv6 address"), ("fd00:2::1", "No pool"), ("fd00:1::1", "gateway"):
+    for text, words in ("10.1.0.9", "IPv6 address"), ("fd00:2::1", "No subnet"), ("fd00:1::1", "gateway"):
         fill(dialog, Name="web", IPv6_address=text)
         expect(dialog.get_by_label("IPv6 address")).to_have_accessible_description(re.compile(words))
     fill(dialog, IPv6_address="")
@@ -110,7 +110,7 @@ def test_imported_hosts_show_both_addresses(visit: Visit, cluster: Cluster, tena
     for last in 5, 7, 8, 9:
         for address in f"10.1.0.{last}", f"fd00:1::{last}":
             search(page, address)
-            card = page.get_by_role("region", name="In space default")
+            card = page.get_by_role("region", name="In VRF default")
             expect(card.get_by_role("heading", level=2)).to_have_text(address)
             expect(card.locator("dd a.address")).to_have_text([f"10.1.0.{last}", f"fd00:1::{last}"])
     search(page, "10.1.0.6")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from cluster import Cluster
 from playwright.sync_api import Locator, Page, expect
-from steps import fill, navigate, press
+from steps import navigate, press
 from test_forms import choose
 
 SCHEMAS = json.loads((Path(__file__).resolve().parents[3] / "api/openapi.json").read_text())["components"]["schemas"]
@@ -116,7 +116,7 @@ def test_the_edit_forms_have_the_editable_fields_of_the_api(visit: Visit, cluste
     assert set(controls.evaluate_all(names)) == editable("ClaimPatch") | {"dns-name", "mac", "owner"}
     page.keyboard.press("Escape")
     choose(page, "Edit pool")
-    assert set(controls.evaluate_all(names)) == editable("PoolPatch") | {"vlan"}
+    assert set(controls.evaluate_all(names)) == editable("PoolPatch")
 
 
 @pytest.mark.parametrize("way", ["form", "command"])
@@ -163,43 +163,32 @@ def test_fields_are_saved_and_reset(visit: Visit, cluster: Cluster, tenant: str,
 
     navigate(page, f"{tenant}/pools/lan")
     expect(page.get_by_role("heading", level=1)).to_contain_text("lan")
-    choose(page, "New child pool")
+    press(page, "Add a subnet")
+    expect(dialog).to_be_visible()
     typed, wanted = (json.loads(json.dumps(it).replace("10.3.", "10.0.")) for it in (typed, wanted))
-    assert stored(save({"name": "new", "cidr": "10.0.0.0/24"} | typed, "pools/new", "Create pool"), POOL) == wanted
+    assert stored(save({"name": "new", "cidr": "10.0.0.0/24"} | typed, "pools/new", "Add subnet"), POOL) == wanted
 
 
-def test_a_vlan_is_changed_where_it_is_and_inherited_values_stay(visit: Visit, cluster: Cluster, tenant: str) -> None:
+def test_a_vlan_replaces_a_label_or_parameter_and_inherited_values_stay(visit: Visit, cluster: Cluster, tenant: str) -> None:
     pools = f"tenants/{tenant}/pools"
     cluster.request("PATCH", f"{pools}/lan", {"parameters": {"vlan": "5", "a": "b"}, "dns": {"nameservers": ["10.0.0.2"]}})
-    for name in "heir", "untagged":
-        cluster.request("POST", pools, {"name": name, "parent": "lan", "prefixLength": 24})
+    cluster.request("POST", pools, {"name": "heir", "parent": "lan", "prefixLength": 24})
+    cluster.request("POST", pools, {"name": "untagged", "cidrs": ["10.8.0.0/24"], "parameters": {"vlan": "5", "a": "b"}})
     cluster.request("POST", pools, {"name": "labelled", "cidrs": ["10.9.0.0/24"], "labels": {"vlan": "5"}})
     page = visit(tenant, "operator")
     dialog = page.get_by_role("dialog")
     for name, vlan, parameters, labels in [
-        ("heir", "6", {"vlan": "6", "a": "b"}, None),
+        ("heir", "6", {"vlan": "6", "a": "b"}, {"vlan": "6"}),
         ("untagged", "", {"a": "b"}, None),
         ("labelled", "7", None, {"vlan": "7"}),
     ]:
         navigate(page, f"{tenant}/pools/{name}")
         expect(page.get_by_role("heading", level=1)).to_contain_text(name)
         choose(page, "Edit pool")
-        expect(dialog.get_by_label("VLAN")).to_have_value("5")
+        expect(dialog.get_by_label("VLAN", exact=True)).to_have_value("" if name == "heir" else "5")
         enter(dialog, {"vlan": vlan, "dns.domain": "example.org"})
         press(dialog, "Save")
         expect(dialog).to_be_hidden()
         pool = cluster.request("GET", f"{pools}/{name}")
         assert (pool["status"].get("parameters"), pool.get("labels") or None) == (parameters, labels)
     assert cluster.request("GET", f"{pools}/heir")["status"]["dns"] == {"nameservers": ["10.0.0.2"], "domain": "example.org"}
-
-
-def test_a_new_subnet_keeps_released_addresses_for_a_day(visit: Visit, cluster: Cluster, tenant: str) -> None:
-    page = visit(f"{tenant}/pools/lan", "operator")
-    dialog = page.get_by_role("dialog")
-    choose(page, "New child pool")
-    expect(dialog.get_by_label("Grace period", exact=True)).to_have_value("1 day")
-    fill(dialog, Name="office")
-    press(dialog, "Create pool")
-    expect(dialog).to_be_hidden()
-    pool = cluster.request("GET", f"tenants/{tenant}/pools/office")
-    assert (pool["graceSeconds"], pool["returnByName"]) == (86400, True)

@@ -68,11 +68,11 @@ def test_an_empty_tenant_leads_to_a_pool_which_can_be_edited_drained_and_deleted
     cluster.request("POST", "tenants", {"name": "empty"})
     page = visit("empty", "operator")
     dialog, main = page.get_by_role("dialog"), page.get_by_role("main")
-    press(page, "Create the first pool")
-    fill(dialog, Name="site", CIDRs="10.1.0.1/16")
-    expect(dialog.get_by_label("CIDRs")).to_have_attribute("aria-invalid", "true")
-    fill(dialog, CIDRs="10.1.0.0/16", Gateway="first")
-    press(dialog, "Create pool")
+    press(page, "Add a subnet")
+    fill(dialog, Name="site", CIDR="10.1.0.1/16")
+    expect(dialog.get_by_label("CIDR", exact=True)).to_have_attribute("aria-invalid", "true")
+    fill(dialog, CIDR="10.1.0.0/16")
+    press(dialog, "Add subnet")
     choose(page, "Edit pool")
     fill(dialog, Note="Main site", CIDRs="10.1.0.0/16\n10.9.0.0/24")
     press(dialog, "Save")
@@ -85,7 +85,7 @@ def test_an_empty_tenant_leads_to_a_pool_which_can_be_edited_drained_and_deleted
     expect(page.get_by_role("heading", level=1)).to_contain_text("Draining")
     press(page, "Delete…")
     press(dialog, "Delete pool")
-    expect(main).to_contain_text("Start with a pool")
+    expect(main).to_contain_text("Start your address plan")
 
 
 def test_the_commands_that_forms_show_work_in_a_shell(visit, cluster, tenant):
@@ -93,7 +93,7 @@ def test_the_commands_that_forms_show_work_in_a_shell(visit, cluster, tenant):
     dialog = page.get_by_role("dialog")
 
     def run(button, shows, **fields):
-        (choose if button in ("Edit pool", "New child pool") else press)(page, button)
+        (choose if button == "Edit pool" else press)(page, button)
         if fields.keys() & {"Labels", "Excluded"} and button != "Edit":
             dialog.get_by_text("More options").click()
         fill(dialog, **fields)
@@ -118,7 +118,7 @@ def test_the_commands_that_forms_show_work_in_a_shell(visit, cluster, tenant):
     run("Release…", "--generation")
     run("Free now…", "reclaim")
     expect_cell(page, "10.0.0.0/24", "free")
-    run("New child pool", "--gateway first", Name="child", Gateway="first")
+    run("Add a subnet", "--gateway last", Name="child", Gateway="last")
     page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/child?tab=settings")
     run("Drain…", "pool drain")
     run("Stop draining…", "--end")

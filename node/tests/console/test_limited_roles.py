@@ -47,13 +47,13 @@ def test_a_colleague_gets_one_subnet(visit, cluster, context, site):
 
     dana = sign_in(context, cluster, site, secret)
     follow(dana.get_by_text("You are user in"), "lab")
-    assert "Paste hosts" in offered(dana, f"{site}/pools/lab?select=10.0.1.9/32", "lab")
+    assert "Import a sheet" in offered(dana, f"{site}/pools/lab?select=10.0.1.9/32", "lab")
     expect(selection(dana).get_by_role("button", name="Release")).to_be_visible()
     press(selection(dana), "Move…")
-    expect(dana.get_by_label("New pool").locator("option")).to_contain_text(["Choose", "lab", "rack"])
-    expect(dana.get_by_label("New pool").locator("option")).to_have_count(3)
-    assert "Paste hosts" in offered(dana, f"{site}/pools/rack", "rack")
-    assert not {"Claim", "Paste hosts", "Edit pool"} & offered(dana, f"{site}/pools/web?select=10.0.2.9/32", "web")
+    expect(dana.get_by_label("New subnet").locator("option")).to_contain_text(["Choose", "lab", "rack"])
+    expect(dana.get_by_label("New subnet").locator("option")).to_have_count(3)
+    assert "Import a sheet" in offered(dana, f"{site}/pools/rack", "rack")
+    assert not {"Claim", "Import a sheet", "Edit pool"} & offered(dana, f"{site}/pools/web?select=10.0.2.9/32", "web")
     expect(selection(dana)).to_contain_text("web-host")
     expect(selection(dana).get_by_role("button", name="Release")).to_have_count(0)
 
@@ -63,8 +63,8 @@ def test_a_limited_operator_reshapes_only_the_pools_below_its_own(cluster, conte
     secret = cluster.request("POST", "tokens", {"name": f"operator-{site}", "roles": roles})["token"]
     page = sign_in(context, cluster, site, secret)
     expect(page.get_by_text("You are operator in")).to_be_visible()
-    expect(page.get_by_role("button", name="New pool")).to_have_count(0)
+    expect(page.get_by_role("button", name="Add a site")).to_have_count(0)
     own = offered(page, f"{site}/pools/lab", "lab")
-    assert {"Edit pool", "Add subnets"} <= own and not {"Resize", "Split", "Give access"} & own
+    assert {"Edit pool", "Add a subnet"} <= own and not {"Resize", "Split", "Give access"} & own
     assert {"Resize", "Split"} <= offered(page, f"{site}/pools/rack", "rack")
     assert "Edit pool" not in offered(page, f"{site}/pools/web", "web")

@@ -1,19 +1,20 @@
 // The form that records a host: one address, or one of each family in an atomic batch.
 
-/** @import {Allocation, Claim, Lookup, Pool} from "../types.js" */
-/** @import {Field, Values} from "./form.js" */
+/** @import {Allocation, Claim, Lookup, Pool, SearchHit} from "../types.js" */
+/** @import {Field, Form, Values} from "./form.js" */
 
 import { h } from "../lib/dom.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
-import { furtherName, hostName, matchingSubnet, otherFamily } from "../state/dual-stack.js";
-import { pools } from "../state/pools.js";
+import { furtherName, hostName, isHost, matchingSubnet, otherFamily } from "../state/dual-stack.js";
+import { descendants, pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { toast } from "../widgets/parts.js";
 import { claimRequest, holderFields } from "./claim.js";
-import { NAME } from "./fields.js";
+import { NAME, poolOption } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
 import { repeatedLabelsWarning } from "./host.js";
 import { canEditPool } from "./range.js";
@@ -23,7 +24,7 @@ import { canEditPool } from "./range.js";
 /** @typedef {"router" | "inDhcpRange"} Kind */
 
 const NEXT_FREE = "the next free one";
-const RELEASED_MAX = 1000;
+const ROWS_MAX = 1000;
 /** @type {Record<string, Kind>} The field with which a claim may take a reserved address, by `reservedAs`. */
 export const KINDS = { Gateway: "router", DhcpRange: "inDhcpRange", FormerDhcpRange: "inDhcpRange" };
 const KIND_FIELDS = {
@@ -48,47 +49,119 @@ export function canAddHost(tenant, pool) {
  * @param {Pool} pool
  */
 export function otherSubnets(tenant, pool) {
-  return otherFamily(pool).filter((other) => other.status.children === 0 && canAddHost(tenant, other));
+  return otherFamily(pool).filter((other) => !isSite(other) && canAddHost(tenant, other));
+}
+
+/**
+ * The subnets of a site, or of the tenant, to which the user may add a host.
+ * @param {string} tenant
+ * @param {Pool} [site]
+ */
+export function hostSubnets(tenant, site) {
+  /** @type {(pool: Pool) => boolean} A subnet stays one for its hosts if a part of it becomes a pool. */
+  const holdsHosts = (pool) =>
+    !isSite(pool) || (pool.status.claims.allocated > 0 && pool.status.defaultPrefixLength === pool.status.maxPrefixLength);
+  return [...(site ? [site] : []), ...descendants(site?.name)].filter((pool) => holdsHosts(pool) && canAddHost(tenant, pool));
 }
 
 /**
  * Opens the dialog that records a host at the next free address, or at one that the user enters.
  * @param {string} tenant
- * @param {Pool} pool
+ * @param {Pool} [pool] Without it, the form asks for the subnet.
  * @param {string} [address]
  * @param {Kind} [kind] What a host at that address has to be.
  */
 export function addHost(tenant, pool, address, kind) {
-  const second = secondFields(tenant, pool, [["", `None: ${pool.status.family} only`]], kind);
-  const label = second.length > 0 ? `${pool.status.family} address` : "Address";
+  openHostForm(tenant, pool ? [pool] : hostSubnets(tenant), address, kind);
+}
+
+/**
+ * Opens that dialog with a choice of a site's subnets.
+ * @param {string} tenant
+ * @param {Pool} [site]
+ */
+export function addHostIn(tenant, site) {
+  openHostForm(tenant, hostSubnets(tenant, site));
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool[]} subnets
+ * @param {string} [address]
+ * @param {Kind} [kind]
+ */
+function openHostForm(tenant, subnets, address, kind) {
+  const only = subnets.length === 1 ? subnets[0] : undefined;
+  /** @param {Values} values */
+  const chosen = (values) => only ?? subnets.find(({ name }) => name === values.pool);
+  /** @type {Field} */
+  const choice = { name: "pool", label: "Subnet", options: [["", "Choose, or enter an address"], ...subnets.map(poolOption)] };
+  const editable = subnets.find((pool) => canEditPool(tenant, pool));
   const [title, what] = kind === "router" ? ["Record the router", "the router"] : ["Add a host", "a server or another device"];
-  openDialog(title, `Records ${what} in ${pool.name}.`, {
+  let typedName = "";
+  openDialog(title, `Records ${what}${only ? ` in ${only.name}` : ""}.`, {
     fields: [
       NAME,
-      { name: "cidr", label, value: address, placeholder: NEXT_FREE, codes: ["address_taken", "pool_exhausted"] },
-      ...second,
+      ...(only ? [] : [choice]),
+      { name: "cidr", label: "Address", value: address, placeholder: NEXT_FREE, codes: ["address_taken", "pool_exhausted"] },
+      { name: "otherPool", label: "", options: [] },
+      { name: "otherCidr", label: "" },
       ...holderFields(),
-      ...kindFields(tenant, pool, kind),
+      ...(editable ? kindFields(tenant, editable, kind) : []),
     ],
     submit: kind === "router" ? "Record router" : "Add host",
-    async request(values, edited) {
-      const first = await place(tenant, pool, values, "cidr");
-      const address = ip.parse(first.block.cidr ?? "");
-      if (address && !pool.status.allocatedCIDRs.some((cidr) => ip.contains(ip.prefix(cidr), address)))
-        throw refusal("cidr", `This address is in ${first.pool.name}, not in ${pool.name}.`);
-      const other = await placeSecond(tenant, pool, values, edited);
-      checkKinds(values, [first, other]);
-      const one = claimRequest(tenant, first.pool.name, values, first.block);
-      if (!other) return one;
-      // Alone, each claim is refused at its own field.
-      await dryRun(one);
-      const two = await secondRequest(tenant, other, values);
-      const operations = [one, two].map(({ body }) => ({ createClaim: body }));
-      const command = `${one.command} && ${two.command}`;
-      return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
+    adapt({ values, propose }) {
+      const typed = ip.parse(values().cidr ?? "");
+      const around = typed ? subnets.filter((pool) => contains(pool, typed)) : [];
+      propose("pool", { value: around.length === 1 ? around[0]?.name : "" });
+      const pool = chosen(values());
+      const [subnet, second] = pool ? secondFields(tenant, pool, [["", `None: ${pool.status.family} only`]], kind) : [];
+      propose("cidr", { label: subnet && `${pool?.status.family} address` });
+      propose("otherPool", { options: [], ...subnet, hidden: !subnet });
+      propose("otherCidr", { label: "Second address", ...second, hidden: !second });
+    },
+    request(values, _, form) {
+      const pool = chosen(values);
+      if (!pool) throw refusal("pool", "Choose a subnet.", "required");
+      typedName = values.name ?? "";
+      return hostRequest(tenant, pool, form);
+    },
+    details(answer) {
+      const { name } = answer.results?.[0].body ?? answer;
+      const text = `A host named ${typedName} exists. This adds an address to it, as ${name}. For another device, change the name.`;
+      return typedName && name !== typedName && h("p", { class: "callout warning" }, text);
     },
     ...outcome(tenant),
   });
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {Form} form
+ */
+async function hostRequest(tenant, pool, form) {
+  const [values, entered] = [form.values(), form.entered()];
+  const first = await place(tenant, pool, values, "cidr");
+  const address = ip.parse(first.block.cidr ?? "");
+  if (address && !contains(pool, address)) throw refusal("cidr", `This address is in ${first.pool.name}, not in ${pool.name}.`);
+  const other = await placeSecond(tenant, pool, values, entered);
+  checkKinds(values, [first, other]);
+  // Alone, each claim is refused at its own field.
+  const one = await firstRequest(tenant, first, values);
+  if (!other) return one;
+  const two = await secondRequest(tenant, other, values);
+  const operations = [one, two].map(({ body }) => ({ createClaim: body }));
+  const command = `${one.command} && ${two.command}`;
+  return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
+}
+
+/**
+ * @param {Pool} pool
+ * @param {ip.Prefix} address
+ */
+function contains({ status }, address) {
+  return status.allocatedCIDRs.some((cidr) => ip.contains(ip.prefix(cidr), address));
 }
 
 /**
@@ -133,8 +206,8 @@ function secondFields(tenant, pool, options, kind) {
   const subnets = otherSubnets(tenant, pool);
   if (subnets.length === 0) return [];
   const match = matchingSubnet(pool);
-  const value = subnets.find((subnet) => subnet === match && subnet.status.phase === "Ready")?.name;
-  for (const { name, status } of subnets) options.push([name, `${name} · ${status.allocatedCIDRs[0]}`]);
+  const value = subnets.find((subnet) => subnet === match && subnet.status.phase === "Ready")?.name ?? "";
+  options.push(...subnets.map(poolOption));
   return [
     { name: "otherPool", label: `${otherName(pool)} subnet`, options, value, hint: value && "Proposed by its VLAN or name." },
     { name: "otherCidr", label: `${otherName(pool)} address`, placeholder: kind === "router" ? "its gateway" : NEXT_FREE },
@@ -179,7 +252,7 @@ async function place(tenant, pool, values, field) {
   const lookup = await get(tenantPath(tenant, "lookup", ip.cidr(address)), { space });
   const innermost = lookup.pools.at(-1);
   const source = typeof innermost === "string" && pools.byName.get(innermost);
-  if (!source) throw refusal(field, `No pool of this tenant contains ${ip.address(address)}.`);
+  if (!source) throw refusal(field, `No subnet of this tenant contains ${ip.address(address)}.`);
   const kind = KINDS[lookup.allocation?.reservedAs ?? ""];
   if (kind && !values[kind]) {
     const fact = `${ip.address(address)} is ${KIND_FIELDS[kind].place}`;
@@ -198,6 +271,7 @@ async function place(tenant, pool, values, field) {
 async function placeSecond(tenant, pool, values, edited) {
   const subnet = pools.byName.get(values.otherPool ?? "") ?? (values.otherCidr ? otherFamily(pool)[0] : undefined);
   if (!subnet && values.otherPool) throw refusal("otherPool", "This subnet no longer exists.");
+  if (!subnet && values.otherCidr) throw refusal("otherCidr", `The VRF of ${pool.name} has no ${otherName(pool)} subnet.`);
   const placed = subnet && (await place(tenant, subnet, values, "otherCidr"));
   if (placed && edited.otherPool !== undefined && edited.otherPool !== placed.pool.name)
     throw refusal("otherCidr", `This address is in ${placed.pool.name}. Choose that subnet, or empty the address.`);
@@ -216,27 +290,58 @@ function checkKinds(values, placements) {
 }
 
 /**
- * The request for a host's second claim. Its name contains its address, which a dry run finds.
+ * The request for a claim with the host's name, or for a further claim if a host in another subnet has that name.
  * @param {string} tenant
  * @param {Placement} placement
  * @param {Values} values
  */
-async function secondRequest(tenant, { pool, block }, values) {
+async function firstRequest(tenant, placement, values) {
+  const { name = "" } = values;
+  const request = claimRequest(tenant, placement.pool.name, values, placement.block);
   try {
-    // Only the name that it had gets an address back in its grace period.
-    const query = { pool: pool.name, phase: "Released", owner: values.owner };
-    /** @type {Allocation[]} */
-    const released = block.cidr ? [] : (await list(tenantPath(tenant, "allocations"), query, RELEASED_MAX)).items;
-    const former = released.find(({ claim, cidr }) => claim === furtherName(values.name ?? "", cidr))?.claim;
-    const known = block.cidr && values.name ? furtherName(values.name, block.cidr) : former;
-    const found = await dryRun(claimRequest(tenant, pool.name, { ...values, name: known ?? "" }, block));
-    const cidr = found.status.allocatedCIDR;
-    const name = furtherName(values.name || "NAME", cidr);
-    return claimRequest(tenant, pool.name, { ...values, name }, { ...block, prefixLength: undefined, cidr });
+    await dryRun(request);
+    return request;
+  } catch (error) {
+    if (!NAME.codes?.includes(problemOf(error).code)) throw error;
+    /** @type {Claim} */
+    const existing = await get(tenantPath(tenant, "claims", name));
+    if (!isHost(existing)) throw error;
+    /** @type {SearchHit[]} */
+    const hits = (await list(tenantPath(tenant, "search"), { q: name }, ROWS_MAX)).items;
+    const here = hits.find((hit) => hit.kind === "Claim" && hit.pool === placement.pool.name && hostName(hit.name) === name);
+    if (here) throw refusal("name", `${name} already has ${ip.short(here.cidrs?.[0] ?? "")} in this subnet.`);
+    if (existing.status.pool === placement.pool.name) throw error;
+    return furtherRequest(tenant, placement, values);
+  }
+}
+
+/** @type {typeof furtherRequest} Its refusals appear at the address of the other family. */
+async function secondRequest(tenant, placement, values) {
+  try {
+    return await furtherRequest(tenant, placement, values);
   } catch (error) {
     const problem = problemOf(error);
     throw isTemporary(problem) ? error : refusal("otherCidr", problem.detail);
   }
+}
+
+/**
+ * The request for a host's further claim. Its name contains its address, which a dry run finds.
+ * @param {string} tenant
+ * @param {Placement} placement
+ * @param {Values} values
+ */
+async function furtherRequest(tenant, { pool, block }, values) {
+  // Only the name that it had gets an address back in its grace period.
+  const query = { pool: pool.name, phase: "Released", owner: values.owner };
+  /** @type {Allocation[]} */
+  const released = block.cidr ? [] : (await list(tenantPath(tenant, "allocations"), query, ROWS_MAX)).items;
+  const former = released.find(({ claim, cidr }) => claim === furtherName(values.name ?? "", cidr))?.claim;
+  const known = block.cidr && values.name ? furtherName(values.name, block.cidr) : former;
+  const found = await dryRun(claimRequest(tenant, pool.name, { ...values, name: known ?? "" }, block));
+  const cidr = found.status.allocatedCIDR;
+  const name = furtherName(values.name || "NAME", cidr);
+  return claimRequest(tenant, pool.name, { ...values, name }, { ...block, prefixLength: undefined, cidr });
 }
 
 /**

@@ -101,13 +101,12 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
   const { allocatedCIDRs, minPrefixLength, maxPrefixLength } = pool.status;
   const { bits } = ip.prefix(allocatedCIDRs[0] ?? "");
   const options = sizeOptions(bits, minPrefixLength, maxPrefixLength);
+  const folded = maxPrefixLength < bits ? ["labels", "dns-name", "mac"] : ["labels"];
   /** @type {Field[]} */
   const fields = [
     NAME,
     { name: "prefixLength", label: "Size", options, value: String(length), codes: ["pool_exhausted", "address_taken"] },
-    ...holderFields().map((field) =>
-      field.name === "dns-name" || field.name === "mac" ? { ...field, advanced: maxPrefixLength < bits } : field,
-    ),
+    ...holderFields().map((field) => (folded.includes(field.name) ? { ...field, advanced: true } : field)),
     { name: "purpose", label: "Reserve only, so that nobody gets it", type: "checkbox" },
   ];
   return {
@@ -134,7 +133,7 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
  * @returns {Field[]}
  */
 export function holderFields() {
-  return [...hostFields(), NOTE, OWNER, ...settingFields([{ ...LABELS, advanced: true }, LEASE])];
+  return [...hostFields(), NOTE, OWNER, ...settingFields([LABELS, LEASE])];
 }
 
 /**

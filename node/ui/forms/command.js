@@ -1,6 +1,7 @@
 // The `ipamctl` command that does the same as a form.
 
 import { root } from "../state/api.js";
+import { session } from "../state/session.js";
 
 const DEFAULT_ENDPOINT = "http://127.0.0.1:7400";
 
@@ -24,6 +25,13 @@ export function ipamctl(tenant, words, flags = {}) {
   });
   const start = ["ipamctl", ...(tenant ? ["-t", tenant] : []), ...words].map(quote).join(" ");
   return [start, ...options].join(" ");
+}
+
+/** The flags with which a first command reaches a secured node. A browser knows no paths, so these are the usual file names. */
+export function credentialFlags() {
+  const { accessControl, actor = "" } = session.identity ?? {};
+  const holder = /^token:(.+)$/.exec(actor)?.[1] ?? "my";
+  return { "ca-file": root.protocol === "https:" && "ca.crt", "token-file": accessControl && `${holder}.token` };
 }
 
 /** @param {string} word */

@@ -1,6 +1,6 @@
 // Fields that several forms share, and parsers for what users type into them.
 
-/** @import {Labels} from "../types.js" */
+/** @import {Labels, Pool} from "../types.js" */
 /** @import {Field} from "./form.js" */
 
 import { count, plural } from "../lib/format.js";
@@ -30,6 +30,29 @@ export function sizeOptions(bits, shortest, longest) {
 }
 
 /**
+ * A pool as an option of a select.
+ * @param {Pool} pool
+ * @returns {[string, string]}
+ */
+export function poolOption({ name, status: { allocatedCIDRs, vlan, space } }) {
+  return [
+    name,
+    [name, allocatedCIDRs[0], vlan && `VLAN ${vlan}`, space !== "default" && `VRF ${space}`].filter(Boolean).join(" · "),
+  ];
+}
+
+/**
+ * The entries of a field that commas or spaces separate. A range may have spaces around its dash.
+ * @param {string} [text]
+ */
+export function words(text = "") {
+  return text
+    .replace(/ *[-–] */g, "-")
+    .split(/[\s,;]+/)
+    .filter(Boolean);
+}
+
+/**
  * The entries of a field with one entry per line.
  * @param {string} [text]
  */
@@ -48,8 +71,10 @@ export function lines(text = "") {
 export function parseLabels(text, field = "labels") {
   const entries = lines(text).map((line) => {
     const split = line.indexOf("=");
-    if (split < 1) throw refusal(field, `"${line}" is not of the form key=value.`);
-    return [line.slice(0, split), line.slice(split + 1)];
+    if (split < 1) throw refusal(field, `"${line}" is not of the form key=value, such as rack=R12.`);
+    const [key, value] = [line.slice(0, split), line.slice(split + 1)];
+    // A stored value may start with a space, so only "key = value" is trimmed.
+    return key.endsWith(" ") ? [key.trim(), value.trim()] : [key, value];
   });
   const labels = Object.fromEntries(entries);
   if (Object.keys(labels).length < entries.length) throw refusal(field, "A key is used twice.");
@@ -91,16 +116,4 @@ export function parseNumber(values, name) {
   if (!text) return undefined;
   if (!/^\/?\d{1,15}$/.test(text)) throw refusal(name, "Enter a whole number.");
   return Number(text.replace("/", ""));
-}
-
-/**
- * The parameters of a new pool with a VLAN. A pool with its own parameters inherits none, so the parent's are copied.
- * @param {string | undefined} text
- * @param {Labels} [inherited]
- * @returns {Labels | undefined}
- */
-export function parseVlan(text, inherited) {
-  if (!text) return undefined;
-  if (!/^\d+$/.test(text) || Number(text) < 1 || Number(text) > 4094) throw refusal("vlan", "A VLAN is a number from 1 to 4094.");
-  return { ...inherited, vlan: String(Number(text)) };
 }

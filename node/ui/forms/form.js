@@ -4,26 +4,24 @@
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Request} from "../state/api.js" */
 /** @import {Problem} from "../types.js" */
+/** @import {Proposal} from "./control.js" */
 
 import { h, patch } from "../lib/dom.js";
 import { sequence } from "../lib/tasks.js";
 import { ApiError, decode, isTemporary, open, problemOf } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { button, toast } from "../widgets/parts.js";
+import { createField } from "./control.js";
+
+/** @typedef {import("./control.js").Field} Field */
 
 /**
- * @typedef {object} Field
- * @property {string} name The API's name for the field, so that refusals find it.
- * @property {string} label
- * @property {"lines" | "checkbox"} [type]
- * @property {string} [value]
- * @property {[value: string, label: string][]} [options]
- * @property {string[]} [suggestions] Values that a text field offers.
- * @property {string} [placeholder]
- * @property {string} [hint]
- * @property {boolean} [required]
- * @property {boolean | string} [advanced] Shown under "More options", or in a folded section with this title.
- * @property {string[]} [codes] Problem codes that concern this field, although the problem does not name it.
+ * @typedef {object} Form An open form.
+ * @property {() => Values} values Those of the fields that are shown.
+ * @property {() => Values} entered Those that the user has changed.
+ * @property {(name: string, proposal: Proposal) => void} propose
+ * @property {(name: string, value: string) => void} enter Acts as if the user had entered the value.
+ * @property {() => void} refresh Checks the input again.
  */
 
 /** @typedef {Record<string, string>} Values A checkbox is "true" or "". */
@@ -36,9 +34,11 @@ import { button, toast } from "../widgets/parts.js";
 /**
  * @typedef {object} FormSpec
  * @property {Field[]} fields
- * @property {string} submit
+ * @property {string | ((values: Values) => string)} submit
+ * @property {(form: Form) => void} [adapt] Makes proposals, at the start and after each input.
+ * @property {(problem: Problem, form: Form) => Content} [remedy] Shown with a refusal at its field.
  * @property {boolean} [danger]
- * @property {(values: Values, edited: Values) => Write | Promise<Write>} request May throw a `refusal`.
+ * @property {(values: Values, edited: Values, form: Form) => Write | Promise<Write>} request May throw a `refusal`.
  * @property {(answer: any, status: number) => Content} [preview] Describes a dry run's result. May throw a `refusal`.
  * @property {(answer: any) => Content} [details] Shown below the preview.
  * @property {(answer: any) => Promise<string>} [warn] A warning about a dry run's result, or "". It does not prevent the write.
@@ -59,15 +59,15 @@ const EXPLANATIONS = new Map([
 ]);
 const OUTDATED = "Something changed since the last preview, so nothing was saved. Check the new preview and try again.";
 const PARTIAL = "The first part of the change was saved. The message below concerns the rest.";
-let nextId = 0;
 
 /**
  * An error that the form shows at a field.
  * @param {string} field
  * @param {string} detail
+ * @param {string} [code] With "required", it is shown only on submit.
  */
-export function refusal(field, detail) {
-  return new ApiError({ status: 422, code: "invalid_field", field, detail });
+export function refusal(field, detail, code = "invalid_field") {
+  return new ApiError({ status: 422, code, field, detail });
 }
 
 /**
@@ -93,7 +93,7 @@ export function createForm(spec, close) {
   });
   const outcome = h("div", { class: "outcome", "aria-live": "polite" });
   const command = h("code");
-  const submit = h("button", { type: "submit", class: spec.danger ? "primary danger" : "primary" }, spec.submit);
+  const submit = h("button", { type: "submit", class: spec.danger ? "primary danger" : "primary" });
   const element = h(
     "form",
     { class: "form", novalidate: true, onsubmit },
@@ -120,14 +120,30 @@ export function createForm(spec, close) {
   /** @type {object | undefined} The result of `spec.pin` for the preview of the current input. */
   let pinned;
   let warning = "";
+  const byName = new Map(fields.map((it) => [it.field.name, it]));
+  /** @type {Form} */
+  const form = {
+    values: () => valuesOf(fields),
+    entered: () => valuesOf(fields.filter(({ isEntered }) => isEntered())),
+    propose: (name, proposal) => byName.get(name)?.propose(proposal),
+    enter: (name, value) => byName.get(name)?.enter(value),
+    refresh: () => element.dispatchEvent(new Event("input")),
+  };
+
+  function adapt() {
+    spec.adapt?.(form);
+    patch(submit, typeof spec.submit === "string" ? spec.submit : spec.submit(form.values()));
+  }
 
   /** @param {() => boolean} isLatest */
   async function buildRequest(isLatest) {
-    /** @param {typeof fields} some */
-    const values = (some) => Object.fromEntries(some.map(({ field, read }) => [field.name, read()]));
     let text = "";
     try {
-      const request = await spec.request(values(fields), values(fields.filter(({ read, initial }) => read() !== initial)));
+      const request = await spec.request(
+        valuesOf(fields),
+        valuesOf(fields.filter(({ read, initial }) => read() !== initial)),
+        form,
+      );
       text = request.command;
       return [request, ...(request.further ?? [])];
     } finally {
@@ -147,8 +163,10 @@ export function createForm(spec, close) {
 
   /** @param {Problem} [problem] */
   function showProblem(problem) {
-    const messages = problem ? messagesOf(problem, spec.fields) : new Map();
-    for (const { field, control, error } of fields) {
+    const shown = fields.filter(({ row }) => !row.hidden).map(({ field }) => field);
+    const messages = problem ? messagesOf(problem, shown) : new Map();
+    for (const { field, control, error, remedy } of fields) {
+      patch(remedy, problem && messages.has(field.name) && spec.remedy?.(problem, form));
       error.textContent = messages.get(field.name) ?? "";
       control.ariaInvalid = String(messages.has(field.name));
       if (messages.has(field.name)) control.closest("details")?.setAttribute("open", "");
@@ -161,7 +179,9 @@ export function createForm(spec, close) {
     clearTimeout(timer);
     const isLatest = begin();
     /** @param {Problem} problem */
-    const isUnfilled = (problem) => missing().some(({ field }) => messagesOf(problem, spec.fields).has(field.name));
+    const isUnfilled = (problem) =>
+      (problem.code === "required" && !isSending) ||
+      missing().some(({ field }) => messagesOf(problem, spec.fields).has(field.name));
     try {
       const results = [];
       for (const request of await buildRequest(isLatest)) {
@@ -245,12 +265,14 @@ export function createForm(spec, close) {
   }
 
   element.addEventListener("input", () => {
+    adapt();
     isInDoubt = false;
     pinned = undefined;
     // The answer to an earlier input must not be pinned.
     if (spec.pin) begin();
     checkAfter(CHECK_DELAY_MS);
   });
+  adapt();
   check();
   return { element, check };
 }
@@ -274,31 +296,12 @@ export function openDialog(title, introduction, spec) {
   dialog.showModal();
   // A stray Enter must not confirm a deletion.
   if (spec.danger) /** @type {HTMLElement | null} */ (dialog.querySelector('[data-key="Cancel"]'))?.focus();
+  return dialog;
 }
 
-/** @param {Field} field */
-function createField(field) {
-  const id = `field-${nextId++}`;
-  const { name, type, options, placeholder, required } = field;
-  const common = { id, name, placeholder, required, autocomplete: "off", spellcheck: "false", "aria-describedby": `${id}-help` };
-  const control = options
-    ? h(
-        "select",
-        common,
-        options.map(([value, label]) => h("option", { value }, label)),
-      )
-    : h(type === "lines" ? "textarea" : "input", { ...common, type: type === "checkbox" && type });
-  if (type === "checkbox") control.toggleAttribute("checked", Boolean(field.value));
-  else if (field.value !== undefined) control.value = field.value;
-  const read = () => (type === "checkbox" ? (control.matches(":checked") ? "true" : "") : control.value.trim());
-  const suggestions = field.suggestions?.map((value) => h("option", { value }));
-  if (suggestions) control.setAttribute("list", `${id}-list`);
-  const error = h("p", { class: "error", "aria-live": "polite" });
-  const help = h("div", { id: `${id}-help` }, error, field.hint && h("small", {}, field.hint));
-  if (suggestions) help.append(h("datalist", { id: `${id}-list` }, suggestions));
-  const label = h("label", { for: id }, field.label);
-  const row = h("div", { class: `field ${type ?? ""}` }, type === "checkbox" ? [control, label] : [label, control], help);
-  return { field, control, error, row, read, initial: read() };
+/** @param {ReturnType<typeof createField>[]} fields */
+function valuesOf(fields) {
+  return Object.fromEntries(fields.filter(({ row }) => !row.hidden).map(({ field, read }) => [field.name, read()]));
 }
 
 /**
@@ -308,7 +311,8 @@ function createField(field) {
  */
 function messagesOf(problem, fields) {
   /** @param {string} [path] Such as `labels.team` or `cidrs[1]`. */
-  const named = (path) => fields.find(({ name }) => `${path}.`.replace("[", ".").startsWith(`${name}.`));
+  const named = (path) =>
+    fields.find(({ name, alias = name }) => [name, alias].some((it) => `${path}.`.replace("[", ".").startsWith(`${it}.`)));
   /** @type {Map<string, string>} */
   const messages = new Map();
   for (const { field, problem: text, allowed } of problem.fields ?? []) {

@@ -1,13 +1,15 @@
 // The settings in the forms that create and edit a pool. A test compares them with the API's editable fields.
 
-/** @import {Labels, Pool, PoolStatus} from "../types.js" */
+/** @import {Labels, Pool} from "../types.js" */
 /** @import {Flags} from "./command.js" */
-/** @import {Field, Values} from "./form.js" */
+/** @import {Field, Form, Values} from "./form.js" */
 /** @import {Setting} from "./settings.js" */
 
 import { pairs } from "../lib/format.js";
+import { parseVlan } from "../lib/pool-defaults.js";
 import { exclusionsOf } from "../lib/range.js";
-import { parseLabels, parseVlan } from "./fields.js";
+import { hasRole, mayReshape } from "../state/session.js";
+import { labelsEdit, parseLabels } from "./fields.js";
 import { refusal } from "./form.js";
 import {
   ANNOTATIONS,
@@ -22,6 +24,7 @@ import {
   settingFields,
   settingsEdit,
 } from "./settings.js";
+import { domainSettings, editVlan, vlanField } from "./vlan.js";
 
 /** @type {[string, string][]} */
 export const STRATEGIES = [
@@ -30,9 +33,6 @@ export const STRATEGIES = [
   ["NextFit", "After the previous claim"],
   ["LeastUtilized", "From the least used CIDR"],
 ];
-
-/** What the forms propose for a new subnet: a host that is released by mistake can get its address back for a day. */
-export const PROPOSED = { graceSeconds: 86400, returnByName: true };
 
 const RANGES = "CIDR or FIRST-LAST, one per line";
 const LENGTH = "prefix length";
@@ -45,14 +45,12 @@ const setting = (kind, name, label, flag, more) => ({ kind, name, label, flag, .
 const section = (advanced, settings) => settings.map((one) => ({ ...one, advanced }));
 
 const SETTINGS = [
-  NOTE,
-  setting("number", "defaultPrefixLength", "Default claim", "default-length", { placeholder: "prefix length, such as 24" }),
   setting("text", "gateway", "Gateway", "gateway", {
-    placeholder: "first, last or an address",
+    hint: '"first" or "last" usable address, an address, or "off".',
     codes: ["gateway_not_in_subnet"],
   }),
   { ...GRACE, placeholder: "none", hint: "A released address is kept for its holder." },
-  setting("switch", "returnByName", "Return it only to the same name and owner", "return-by-name"),
+  NOTE,
   ...section(true, [
     LABELS,
     setting("list", "dhcpRanges", "DHCP ranges", "dhcp-range", { placeholder: RANGES, cleared: { "no-dhcp-ranges": true } }),
@@ -68,7 +66,7 @@ const SETTINGS = [
   ]),
   ...section("Network configuration", [
     setting("text", "subnet", "On-link prefix", "subnet", { placeholder: "the pool's CIDR" }),
-    setting("list", "dns.nameservers", "Nameservers", DNS_FLAGS.nameservers, { placeholder: "one per line", cleared: {} }),
+    setting("list", "dns.nameservers", "Name servers", DNS_FLAGS.nameservers, { placeholder: "one per line", cleared: {} }),
     setting("text", "dns.domain", "DNS domain", DNS_FLAGS.domain, { cleared: {} }),
     setting("list", "dns.search", "Search domains", DNS_FLAGS.search, { placeholder: "one per line", cleared: {} }),
     setting("list", "dns.options", "Resolver options", DNS_FLAGS.options, { placeholder: "such as ndots:2", cleared: {} }),
@@ -80,6 +78,7 @@ const SETTINGS = [
     setting("map", "parameters", "Parameters", "parameter"),
   ]),
   ...section("Allocation", [
+    setting("number", "defaultPrefixLength", "Default claim", "default-length", { placeholder: "prefix length, such as 24" }),
     setting("number", "minPrefixLength", "Largest claim", "min-length", { placeholder: LENGTH }),
     setting("number", "maxPrefixLength", "Smallest claim", "max-length", { placeholder: LENGTH }),
     setting("text", "strategy", "Strategy", "strategy", { options: STRATEGIES }),
@@ -93,6 +92,7 @@ const SETTINGS = [
     setting("switch", "drain", "Drain: refuse new claims", "drain"),
   ]),
   ...section("Leases and releases", [
+    setting("switch", "returnByName", "Return a released address only to the same name and owner", "return-by-name"),
     setting("duration", "maxTtlSeconds", "Longest lease", "max-ttl", { placeholder: "unlimited" }),
     setting("duration", "maxGraceSeconds", "Longest grace period", "max-grace", { placeholder: "that of the pool" }),
     RECLAIM_POLICY,
@@ -123,41 +123,70 @@ const SETTINGS = [
 ];
 
 /**
- * @param {Pool | undefined} pool Absent for a new pool.
- * @param {PoolStatus} [inherited] The status of its parent.
+ * The fields that the user's role can set.
+ * @param {string} tenant
+ * @param {Pool} [pool] Absent for a new pool.
  * @returns {Field[]}
  */
-export function poolFields(pool, inherited) {
-  const { vlan: _, ...parameters } = pool?.parameters ?? {};
+export function poolFields(tenant, pool) {
   const shown = pool && {
-    ...pool,
-    parameters,
+    ...withoutVlanKeys(pool),
     manager: pool.status.manager,
     exclude: exclusionsOf(pool).map(({ addresses }) => addresses),
     routes: pool.routes?.length === 0 ? ["none"] : pool.routes?.map(routeText),
   };
-  /** @type {Record<string, unknown>} */
-  const hints = {
-    ...(!pool?.dns && Object.fromEntries(Object.entries(inherited?.dns ?? {}).map(([key, value]) => [`dns.${key}`, value]))),
-    routes: inherited?.routes?.map(routeText).join("\n"),
-    mtu: inherited?.mtu,
-    parameters: !pool?.parameters && pairs(inherited?.parameters).join("\n"),
+  const omitted = [
+    !pool && "dhcpGraceSeconds",
+    !hasRole("operator", tenant) && "sharedWith",
+    pool && !mayReshape(tenant, pool) && ["keepEmptySeconds", "vlanDomain", "vlanRanges"],
+  ].flat();
+  const settings = pool
+    ? [...SETTINGS, ...section("Network configuration", domainSettings())]
+    : [...domainSettings(), ...SETTINGS];
+  return [vlanField(pool), ...settingFields(settings, shown)].filter(({ name }) => !omitted.includes(name));
+}
+
+/**
+ * Shows in the empty fields what the pool inherits.
+ * @param {Form} form
+ * @param {Pool} [pool] Absent for a new pool.
+ * @param {Pool} [parent]
+ */
+export function showInherited({ propose }, pool, parent) {
+  const { dns, routes, mtu, parameters, vlan, vlanDomain, vlanRanges } = parent?.status ?? {};
+  const inherited = {
+    ...Object.fromEntries(Object.keys(DNS_FLAGS).map((key) => [`dns.${key}`, !pool?.dns && Reflect.get(dns ?? {}, key)])),
+    routes: routes?.map(routeText).join("\n"),
+    parameters: !pool?.parameters && pairs(parameters).join("\n"),
+    mtu,
+    vlan,
+    vlanDomain,
+    vlanRanges: vlanRanges?.join(", "),
   };
-  const fields = settingFields(SETTINGS, shown ?? PROPOSED)
-    .filter(({ name }) => pool || name !== "dhcpGraceSeconds")
-    .map((field) => (hints[field.name] ? { ...field, placeholder: `inherited: ${hints[field.name]}` } : field));
-  const value = pool ? (pool.status.parameters?.vlan ?? pool.labels?.vlan) : inherited?.parameters?.vlan;
-  return [{ name: "vlan", label: "VLAN", placeholder: "optional, 1 to 4094", value }, ...fields];
+  for (const [name, value] of Object.entries(inherited)) propose(name, { placeholder: value ? `inherited: ${value}` : "" });
+}
+
+/**
+ * A pool without the label and the parameter that the server keeps equal to its VLAN.
+ * @param {Pool} pool
+ */
+export function withoutVlanKeys(pool) {
+  /** @type {(map?: Labels) => Labels} */
+  const others = ({ vlan: _, ...rest } = {}) => rest;
+  return { ...pool, labels: others(pool.labels), parameters: others(pool.parameters) };
 }
 
 /**
  * The edited settings as body fields and as flags.
  * @param {Values} edited
- * @param {Pool | undefined} pool Absent for a new pool.
- * @param {PoolStatus} [inherited] The status of its parent.
+ * @param {Pool} [pool] Absent for a new pool.
+ * @param {Pool} [parent]
  */
-export function poolEdit({ parameters, ...edited }, pool, inherited) {
-  const { body, flags } = settingsEdit(SETTINGS, edited, pool);
+export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
+  const inherited = parent?.status;
+  for (const [field, text] of Object.entries({ labels: edited.labels, parameters }))
+    if (Object.hasOwn(parseLabels(text, field), "vlan")) throw refusal(field, 'Enter vlan in the field "VLAN".');
+  const { body, flags } = settingsEdit([...domainSettings(), ...SETTINGS], edited, pool && withoutVlanKeys(pool));
   if (body.allowRetain) body.allowRetain = body.allowRetain === "true";
   if (body.routes?.join() === "none") {
     body.routes = [];
@@ -171,7 +200,8 @@ export function poolEdit({ parameters, ...edited }, pool, inherited) {
   }
   if (Object.values(body.reservations ?? {}).includes(null)) Object.assign(flags, EDITOR);
   if (body.dns) editDns(body, flags, pool?.dns, inherited?.dns);
-  editParameters(body, flags, { vlan: edited.vlan, parameters }, pool, inherited?.parameters);
+  editParameters(body, flags, { vlan, parameters }, pool, inherited?.parameters);
+  if (vlan !== undefined) await editVlan({ body, flags }, vlan, pool, parent);
   flags.inherit = ["routes", "dns", "mtu", "parameters"].filter((name) => body[name] === null);
   return { body, flags };
 }
@@ -191,7 +221,7 @@ function editDns(body, flags, own, inherited) {
 }
 
 /**
- * The VLAN is a parameter, a label or both, and is edited where it is. Like DNS settings, parameters are inherited as a whole.
+ * Like DNS settings, parameters are inherited as a whole, so the first edit copies the others.
  * @param {Record<string, any>} body
  * @param {Flags} flags
  * @param {{vlan?: string, parameters?: string}} edited
@@ -199,30 +229,20 @@ function editDns(body, flags, own, inherited) {
  * @param {Labels} [inherited]
  */
 function editParameters(body, flags, edited, pool, inherited) {
-  const before = pool?.parameters ?? inherited ?? {};
-  const wanted = { ...before };
-  if (edited.parameters !== undefined) {
-    const typed = parseLabels(edited.parameters, "parameters");
-    if (Object.hasOwn(typed, "vlan")) throw refusal("parameters", 'Enter vlan in the field "VLAN".');
-    for (const key of Object.keys(editable(pool?.parameters))) if (key !== "vlan") delete wanted[key];
-    Object.assign(wanted, typed);
+  const own = pool?.parameters;
+  const overridesVlan = !own && inherited?.vlan && (edited.vlan || pool?.vlan);
+  if (edited.parameters === undefined && !(overridesVlan && edited.vlan)) return;
+  const shown = editable(pool && withoutVlanKeys(pool).parameters);
+  const patch = { ...(!own && inherited), ...labelsEdit(shown, edited.parameters ?? "", "parameters") };
+  // The claims of a pool with its own VLAN must not be configured with the parent's.
+  if (overridesVlan) {
+    const id = edited.vlan === undefined ? pool?.vlan : parseVlan(edited.vlan).value;
+    if (typeof id === "number") patch.vlan = String(id);
+    else delete patch.vlan;
   }
-  if (edited.vlan !== undefined) {
-    const vlan = parseVlan(edited.vlan)?.vlan;
-    const isLabel = pool?.labels?.vlan !== undefined;
-    if (body.labels?.vlan !== undefined) throw refusal("vlan", "Change the VLAN either here or in the labels.");
-    if (isLabel) body.labels = { ...body.labels, vlan: vlan ?? null };
-    if (isLabel) Object.assign(flags, mapFlags("label", body.labels));
-    if (!vlan) delete wanted.vlan;
-    else if (!isLabel || before.vlan) wanted.vlan = vlan;
-  }
-  if (pairs(wanted).sort().join("\n") === pairs(before).sort().join("\n")) return;
-  if (Object.keys(wanted).length === 0 && !inherited?.vlan) body.parameters = null;
-  else {
-    body.parameters = { ...Object.fromEntries(Object.keys(pool?.parameters ?? {}).map((key) => [key, null])), ...wanted };
-    // No flag overrides the parent's parameters with none.
-    Object.assign(flags, Object.keys(body.parameters).length > 0 ? mapFlags("parameter", body.parameters) : EDITOR);
-  }
+  body.parameters = own && Object.values({ ...own, ...patch }).every((value) => value === null) ? null : patch;
+  // No flag overrides the parent's parameters with none.
+  if (body.parameters) Object.assign(flags, Object.keys(patch).length > 0 ? mapFlags("parameter", patch) : EDITOR);
 }
 
 /** @param {{dst: string}} route */

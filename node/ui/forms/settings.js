@@ -5,11 +5,11 @@
 /** @import {Field, Values} from "./form.js" */
 
 import { duration, pairs } from "../lib/format.js";
-import { labelsEdit, lines, parseDuration, parseNumber } from "./fields.js";
+import { labelsEdit, lines, parseDuration, parseNumber, words } from "./fields.js";
 
 /**
  * @typedef {object} Mapping
- * @property {"text" | "number" | "duration" | "switch" | "list" | "map"} kind
+ * @property {"text" | "number" | "duration" | "switch" | "list" | "words" | "map"} kind
  * @property {string} flag The flag of `ipamctl`.
  * @property {Flags} [cleared] The flags for an emptied field, unless they are the value `none`.
  */
@@ -26,7 +26,7 @@ const MANAGERS = ["CNI", "Kubernetes", "LoadBalancers", "NodeCIDRs", "Terraform"
 /** @type {Setting} */
 export const NOTE = { name: "description", label: "Note", kind: "text", flag: "description", placeholder: "optional" };
 /** @type {Setting} */
-export const LABELS = { name: "labels", label: "Labels", kind: "map", flag: "label" };
+export const LABELS = { name: "labels", label: "Labels", kind: "map", flag: "label", hint: "Custom fields, such as rack=R12." };
 /** @type {Setting} */
 export const ANNOTATIONS = { name: "annotations", label: "Annotations", kind: "map", flag: "annotation" };
 /** @type {Setting} */
@@ -66,6 +66,8 @@ export function settingFields(settings, object) {
         return { ...setting, type: "checkbox", value: value ? "true" : "" };
       case "list":
         return { ...setting, type: "lines", value: value?.join("\n") };
+      case "words":
+        return { ...setting, value: value?.join(", ") };
       case "map":
         return { placeholder: "key=value, one per line", ...setting, type: "lines", value: pairs(editable(value)).join("\n") };
       case "duration":
@@ -123,6 +125,7 @@ function parse({ name, kind }, text) {
   if (kind === "switch") return text === "true";
   if (!text) return name === NOTE.name ? "" : null;
   if (kind === "list") return lines(text);
+  if (kind === "words") return words(text);
   if (kind === "duration") return parseDuration(text, name);
   return kind === "number" ? parseNumber({ [name]: text }, name) : text;
 }

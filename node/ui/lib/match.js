@@ -5,7 +5,7 @@
 import { macsInLabel, parseMac } from "./host.js";
 import * as ip from "./ip.js";
 
-/** @typedef {{blocks: Prefix[], texts: (string | undefined)[], vlan?: string, mac?: string}} Searchable */
+/** @typedef {{blocks: Prefix[], texts: (string | undefined)[], vlan?: number, mac?: string}} Searchable */
 
 /**
  * A test of whether a row has every word of a query. An address or CIDR matches the blocks that overlap it, a MAC
@@ -30,7 +30,7 @@ function wordTest(word) {
   const vlan = /^vlan[\s=]*(\d+)$/.exec(word)?.[1];
   const mac = parseMac(word).value;
   return (row) =>
-    (vlan !== undefined && row.vlan === vlan) ||
+    (vlan !== undefined && row.vlan === Number(vlan)) ||
     (mac !== undefined && macsInLabel(row.mac).includes(mac)) ||
     fold([...row.texts, row.vlan, row.mac].join("\n")).includes(word);
 }

@@ -3,15 +3,18 @@
 /** @import {Route} from "../state/route.js" */
 /** @import {Grid, Pool} from "../types.js" */
 
-import { ipamctl } from "../forms/command.js";
-import { createPool, createTenant } from "../forms/pool.js";
+import { addSite, addSubnet } from "../forms/add-pool.js";
+import { credentialFlags, ipamctl } from "../forms/command.js";
+import { openImportForm } from "../forms/import.js";
+import { createTenant } from "../forms/pool.js";
 import { h, patch } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { COLUMNS } from "../map/geometry.js";
 import { fillStyle, lookOf } from "../map/grid.js";
 import { get, tenantPath } from "../state/api.js";
-import { fullest, isNearlyFull, pools, spaces } from "../state/pools.js";
+import { descendants, fullest, isNearlyFull, pools, spaces } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
 import { hasRole, limitedRoles, roleIn } from "../state/session.js";
 import { button, cidrSummary, meter, notice, poolLink, remaining, stats, table } from "../widgets/parts.js";
@@ -38,8 +41,8 @@ export function overviewPage({ tenant }) {
       h(
         "div",
         { class: "actions" },
+        roots.length > 0 && hasRole("operator", tenant) && addButtons(tenant),
         hasRole("admin") && button("New tenant", createTenant),
-        roots.length > 0 && hasRole("operator", tenant) && button("New pool", () => createPool(tenant), "primary"),
       ),
     );
     if (roots.length === 0) return patch(element, head, firstSteps(tenant));
@@ -62,10 +65,10 @@ export function overviewPage({ tenant }) {
         ),
       ),
       stats([
-        [count(status.usage.pools), "pools"],
-        [count(status.usage.claims), "claims"],
-        [count(status.usage.ipv4Addresses), "IPv4 addresses claimed"],
-        [count(status.usage.ipv6Prefixes64), "IPv6 /64s claimed"],
+        [count(status.usage.pools), status.usage.pools === 1 ? "site or subnet" : "sites and subnets"],
+        [count(status.usage.claims), status.usage.claims === 1 ? "claim" : "claims"],
+        addressesClaimed(status.usage.ipv4Addresses, "IPv4"),
+        ipv6Claimed(status.usage.ipv6Prefixes64),
       ]),
       full.length > 0 && [
         h("h2", { class: "eyebrow" }, "Fullest pools", nearlyFullLink()),
@@ -74,7 +77,7 @@ export function overviewPage({ tenant }) {
       h(
         "h2",
         { class: "eyebrow" },
-        all.length > roots.length ? `Top-level pools: ${roots.length} of ${count(all.length)}` : "Top-level pools",
+        all.length > roots.length ? `Top level: ${roots.length} of ${count(all.length)}` : "Top level",
       ),
       h(
         "div",
@@ -85,6 +88,36 @@ export function overviewPage({ tenant }) {
   }
 
   return { title: tenant || "Welcome", element, update };
+}
+
+/** @param {string} tenant */
+function addButtons(tenant) {
+  return [
+    button("Add a site", () => addSite(tenant), "primary"),
+    button("Add a subnet", () => addSubnet(tenant)),
+    button("Import a sheet", () => openImportForm()),
+  ];
+}
+
+/** @type {(total: number, family: string) => [string, string]} */
+function addressesClaimed(total, family) {
+  return [count(total), `${family} ${total === 1 ? "address" : "addresses"} claimed`];
+}
+
+/**
+ * The quota counts one address as a whole /64. The pools show whether all of its units are single addresses.
+ * @param {number} units
+ * @returns {[string, string]}
+ */
+function ipv6Claimed(units) {
+  let addresses = 0n;
+  for (const { parent, status } of descendants().filter(({ status }) => status.family === "IPv6")) {
+    const { allocated, released, total } = status.capacity;
+    // The parent counts this pool's block as allocated.
+    addresses += BigInt(allocated) + BigInt(released) - (typeof parent === "string" ? BigInt(total) : 0n);
+  }
+  if (units === 0 || addresses === BigInt(units)) return addressesClaimed(units, "IPv6");
+  return [count(units), `IPv6 ${units === 1 ? "block" : "blocks"} of up to a /64 claimed`];
 }
 
 function nearlyFullLink() {
@@ -113,9 +146,9 @@ function poolCard(pool, grid) {
     grid?.items.map((cell) => h("i", { class: lookOf(cell), style: cell.state === "Mixed" && fillStyle(cell) })) ?? [];
   const { space, children, claims } = pool.status;
   const contents = [
-    space !== "default" && `Space ${space}`,
-    children > 0 && plural(children, "child pool"),
-    plural(claims.allocated, "claim"),
+    space !== "default" && `VRF ${space}`,
+    isSite(pool) && plural(children, "subnet"),
+    (claims.allocated > 0 || !isSite(pool)) && plural(claims.allocated, "claim"),
   ];
   return h(
     "a",
@@ -132,35 +165,35 @@ function poolCard(pool, grid) {
 function firstSteps(tenant) {
   if (!hasRole("operator", tenant)) {
     return notice(
-      "This tenant has no pools yet",
+      "This tenant has no subnets yet",
       h("p", {}, "Ask an operator of this tenant to create one. It will appear here."),
     );
   }
-  /** @type {(words: string[], flags?: Record<string, string>) => HTMLElement} */
-  const command = (words, flags) => h("div", { class: "command" }, h("code", {}, ipamctl(tenant, words, flags)));
+  const credentials = credentialFlags();
+  const files = Object.values(credentials).filter(Boolean).join(" and ");
   return notice(
-    "Start with a pool",
+    "Start your address plan",
     h(
       "p",
       {},
-      "A pool is address space that you own, such as 10.0.0.0/16. Create one, then claim subnets and addresses from its map.",
+      "A site, such as 10.1.0.0/16, holds subnets, and a subnet holds hosts. If your plan is in a workbook or a CSV file, import it.",
     ),
-    button("Create the first pool", () => createPool(tenant), "primary"),
-    h("p", {}, "Or import an existing address plan from a spreadsheet:"),
-    command(["import", "plan.xlsx"]),
+    h("div", { class: "actions" }, addButtons(tenant)),
+    h(
+      "div",
+      { class: "command" },
+      files ? `Or import from a terminal, with your paths for ${files}:` : "Or import from a terminal:",
+      h("code", {}, ipamctl(tenant, ["import", "plan.xlsx"], credentials)),
+    ),
   );
 }
 
 function noTenant() {
-  if (!hasRole("admin")) {
-    return notice(
-      "No tenant to show",
-      h("p", {}, "Your token has no role in any existing tenant. Ask an administrator for one."),
-    );
-  }
-  return notice(
-    "Welcome to ipamd",
-    h("p", {}, "Pools and claims belong to a tenant. Create one to begin."),
-    button("Create the first tenant", createTenant, "primary"),
-  );
+  const advice = hasRole("admin")
+    ? [
+        h("p", {}, "Sites, subnets and hosts belong to a tenant, such as your company. Create one to begin."),
+        button("Create the first tenant", createTenant, "primary"),
+      ]
+    : h("p", {}, "Your token has no role in any existing tenant. Ask an administrator for one.");
+  return h("div", { class: "notice" }, h("h1", {}, "Welcome to ipamd"), advice);
 }

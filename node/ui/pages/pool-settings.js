@@ -4,10 +4,12 @@
 /** @import {PoolRange} from "../lib/range.js" */
 /** @import {Pool} from "../types.js" */
 
-import { deletePool, toggleDrain } from "../forms/pool.js";
-import { STRATEGIES } from "../forms/pool-fields.js";
+import { deletePool, editPool, toggleDrain } from "../forms/pool.js";
+import { STRATEGIES, withoutVlanKeys } from "../forms/pool-fields.js";
+import { editDomain } from "../forms/vlan.js";
 import { h, patch } from "../lib/dom.js";
 import { count, duration, plural } from "../lib/format.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { poolRanges } from "../lib/range.js";
 import { formerUse } from "../lib/reserved.js";
 import { hasRole, mayReshape } from "../state/session.js";
@@ -21,8 +23,9 @@ export function createSettings(tenant) {
   const update = (_, pool) =>
     patch(
       element,
-      general(pool),
+      general(withoutVlanKeys(pool)),
       rules(tenant, pool),
+      vlans(tenant, pool),
       network(pool),
       hasRole("operator", tenant, pool.name) && retire(tenant, pool),
     );
@@ -50,8 +53,8 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
     "General",
     facts([
       ["CIDRs", addresses(status.allocatedCIDRs)],
-      ["Space", status.space],
-      ["Parent", parent && poolLink(parent)],
+      ["VRF", status.space],
+      ["Inside", parent && poolLink(parent)],
       ["Former names", status.aliases?.map(({ name }) => name).join(", ")],
       ["Note", description],
       ["Owner", owner],
@@ -105,6 +108,29 @@ function rules(tenant, pool) {
   );
 }
 
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+function vlans(tenant, pool) {
+  const { vlan, vlanInherited, vlanDomain, vlanRanges = [], invalidVlan } = pool.status;
+  /** @type {(value: string | number | undefined, isOwn: unknown) => string | undefined} */
+  const marked = (value, isOwn) => (value ? `${value}${isOwn ? "" : " (inherited)"}` : undefined);
+  const change = isSite(pool)
+    ? mayReshape(tenant, pool) && button("Change domain and ranges…", () => editDomain(tenant, pool))
+    : hasRole("operator", tenant, pool.name) && button("Change the VLAN…", () => editPool(tenant, pool));
+  return card(
+    "VLANs",
+    facts([
+      ["VLAN", marked(vlan, !vlanInherited) ?? (!isSite(pool) && "None")],
+      ["Not a VLAN ID", invalidVlan],
+      ["Domain", marked(vlanDomain, pool.vlanDomain) ?? "None, so duplicates are not refused"],
+      ["Ranges", marked(vlanRanges.join(", "), pool.vlanRanges?.length) ?? (vlanDomain && "1-4094")],
+    ]),
+    change && h("div", { class: "actions" }, change),
+  );
+}
+
 /** @param {Pool} pool */
 function network({ status }) {
   return card(
@@ -113,7 +139,7 @@ function network({ status }) {
     facts([
       ["Gateway", addresses(status.cidrs.map(({ gateway }) => gateway)) || "None"],
       ["Routes", addresses(status.routes?.map(({ dst, gw }) => (gw ? `${dst} via ${gw}` : dst)))],
-      ["Nameservers", addresses(status.dns?.nameservers)],
+      ["Name servers", addresses(status.dns?.nameservers)],
       ["DNS domain", status.dns?.domain],
       ["MTU", status.mtu],
       ["Parameters", chips(status.parameters)],

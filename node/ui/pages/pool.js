@@ -5,18 +5,20 @@
 /** @import {Pool} from "../types.js" */
 
 import { giveAccess } from "../forms/access.js";
+import { addHostIn, hostSubnets } from "../forms/add-host.js";
+import { addSite, addSubnet } from "../forms/add-pool.js";
 import { claimNext } from "../forms/claim.js";
-import { pasteHosts } from "../forms/paste.js";
+import { openImportForm } from "../forms/import.js";
 import { mergePools, resizePool, splitPool } from "../forms/plan.js";
-import { createPool, editPool } from "../forms/pool.js";
+import { editPool } from "../forms/pool.js";
 import { canEditPool } from "../forms/range.js";
-import { addSubnets } from "../forms/subnets.js";
 import { h, patch } from "../lib/dom.js";
 import { count, percent } from "../lib/format.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { sequence } from "../lib/tasks.js";
 import { createMap } from "../map/map.js";
 import { get, tenantPath } from "../state/api.js";
-import { ancestors, fullness, isOnlyDivided, vlanOf } from "../state/pools.js";
+import { ancestors, fullness, isOnlyDivided } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
 import { hasRole, mayReshape } from "../state/session.js";
 import { clearInspector } from "../widgets/inspector.js";
@@ -85,7 +87,7 @@ function heading(pool) {
   const { phase, space, aliasOf, conditions } = pool.status;
   const unreachable = conditions.find(({ type, status }) => type === "UnreachableNextHop" && status === "True");
   const crumbs = [
-    h("a", { href: href({}) }, space === "default" ? "Pools" : `Pools in ${space}`),
+    h("a", { href: href({}) }, space === "default" ? "Overview" : `VRF ${space}`),
     ...ancestors(pool).map(({ name }) => poolLink(name)),
   ];
   return [
@@ -124,15 +126,17 @@ function createActions(tenant) {
   function update(pool) {
     const canClaim = hasRole("user", tenant, pool.name);
     const canManage = canEditPool(tenant, pool);
-    patch(
-      buttons,
-      canClaim && button("Claim", () => claimNext(tenant, pool), "primary"),
-      canClaim && button("Paste hosts", () => pasteHosts(tenant, pool)),
-      canManage && button("Add subnets", () => addSubnets(tenant, pool)),
-    );
+    const offered = [
+      canManage && isSite(pool) && button("Add a subnet", () => addSubnet(tenant, pool)),
+      hostSubnets(tenant, pool).length > 0 && button("Add a host", () => addHostIn(tenant, pool)),
+      canClaim && button("Claim", () => claimNext(tenant, pool)),
+      canClaim && button("Import a sheet", () => openImportForm(pool)),
+    ].filter((it) => it !== false);
+    offered[0]?.classList.add("primary");
+    patch(buttons, offered);
     menu.update({
       "Edit pool": () => editPool(tenant, pool),
-      "New child pool": () => createPool(tenant, pool),
+      ...(isSite(pool) ? { "Add a site": () => addSite(tenant, pool) } : { "Add a subnet": () => addSubnet(tenant, pool) }),
       ...(mayReshape(tenant, pool) && {
         Resize: () => resizePool(tenant, pool),
         Split: () => splitPool(tenant, pool),
@@ -159,9 +163,10 @@ function summary(pool) {
     blocks ? [count(blocks.available), `/${blocks.prefixLength} blocks free`] : [count(capacity.available), "addresses free"],
     [largest !== undefined && `/${largest}`, "largest free block"],
     [count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
-    [children > 0 && count(children), children === 1 ? "child pool" : "child pools"],
+    [children > 0 && count(children), children === 1 ? "subnet" : "subnets"],
     [cidrs.length === 1 && cidrs[0]?.gateway, "gateway"],
-    [vlanOf(pool), "VLAN"],
+    [pool.status.vlan, "VLAN"],
+    [isSite(pool) && pool.status.vlanDomain, "VLAN domain"],
   ];
   return stats(items.filter(([value]) => value));
 }

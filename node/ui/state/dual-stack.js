@@ -12,6 +12,7 @@ import { parentOf, pools } from "./pools.js";
 
 const HITS_MAX = 1000;
 const ADDRESSES_MAX = 8;
+const FAMILY_SUFFIX = /[-_.]?(ip)?v[46]$/i;
 
 /** A search reads the whole tenant, so it is repeated only if the claim or a pool of the other family has changed. */
 let searched = { key: "", names: /** @type {string[]} */ ([]) };
@@ -120,7 +121,7 @@ export function poolOf(pool) {
 
 /**
  * The pools of the other address family in the same space that can allocate single addresses.
- * @param {Pool} pool
+ * @param {{status: {family: string, space: string}}} pool
  */
 export function otherFamily({ status: { family, space } }) {
   const single = family === "IPv4" ? 128 : 32;
@@ -139,6 +140,18 @@ export function matchingSubnet(pool) {
   return match && bestMatch(match)?.name === pool.name ? match : undefined;
 }
 
+/**
+ * The only pool of the other family that has a new pool's name, as "lan" does for "lan-v6".
+ * @param {string} name
+ * @param {32 | 128} bits
+ * @param {string} space
+ */
+export function namesake(name, bits, space) {
+  const candidates = otherFamily({ status: { family: bits === 32 ? "IPv4" : "IPv6", space } });
+  const [match, second] = candidates.filter((other) => stem(other) === name.replace(FAMILY_SUFFIX, ""));
+  return second ? undefined : match;
+}
+
 /** @param {Pool} pool */
 function bestMatch(pool) {
   const subnets = otherFamily(pool).filter(({ status }) => status.children === 0);
@@ -151,13 +164,17 @@ function bestMatch(pool) {
  * @param {Pool} other
  */
 function likeness(one, other) {
-  /** @param {(pool: Pool) => string | undefined} read */
+  /** @param {(pool: Pool) => string | number | undefined} read */
   const agree = (read) => (read(one) && read(other) ? read(one) === read(other) : undefined);
-  const vlan = agree(({ status, labels }) => status.parameters?.vlan ?? labels?.vlan);
+  const vlan = agree(({ status }) => status.vlan);
   const site = agree(({ labels }) => labels?.site);
   const name = agree(stem);
+  const domain = agree(({ status }) => status.vlanDomain);
+  const parent = agree((pool) => stem(parentOf(pool)));
   if (vlan === false || site === false || !(vlan || name)) return 0;
-  return (vlan ? 2 : 0) + (site || agree((pool) => stem(parentOf(pool))) ? 1 : 0) + (name ? 4 : 0);
+  // Equal numbers in different domains are different VLANs.
+  if (domain === false && !(name || site || parent)) return 0;
+  return (vlan ? 2 : 0) + (domain || site || parent ? 1 : 0) + (name ? 4 : 0);
 }
 
 /**
@@ -166,5 +183,5 @@ function likeness(one, other) {
  */
 function stem(pool) {
   const cidr = pool?.status.allocatedCIDRs[0]?.replace("/", "-");
-  return pool?.name.replace(`-${cidr}`, "").replace(/[-_.]?(ip)?v[46]$/i, "");
+  return pool?.name.replace(`-${cidr}`, "").replace(FAMILY_SUFFIX, "");
 }

@@ -125,11 +125,3 @@ export function fullest(count) {
   const candidates = [...pools.byName.values()].filter((pool) => (fullness(pool) ?? 0) >= 0.5);
   return candidates.sort((one, other) => (fullness(other) ?? 0) - (fullness(one) ?? 0)).slice(0, count);
 }
-
-/**
- * A pool's VLAN: its own or inherited parameter, or else the label that an import gives it.
- * @param {Pool} pool
- */
-export function vlanOf(pool) {
-  return pool.status.parameters?.vlan ?? pool.labels?.vlan;
-}

@@ -1,0 +1,157 @@
+// The form that adds a site or a subnet, at the top level or inside another pool.
+
+/** @import {Pool} from "../types.js" */
+/** @import {Field, Form, Values} from "./form.js" */
+
+import { h } from "../lib/dom.js";
+import { duration, plural } from "../lib/format.js";
+import { parseVlan, siteDefaults, siteVlanDefaults, subnetDefaults, vlanText } from "../lib/pool-defaults.js";
+import { ownVlan } from "../lib/vlan-domain.js";
+import { tenantPath } from "../state/api.js";
+import { namesake } from "../state/dual-stack.js";
+import { ancestors, descendants, pools } from "../state/pools.js";
+import { go, poolHref } from "../state/route.js";
+import { hasRole, limitedRoles } from "../state/session.js";
+import { hasVlanField } from "../state/vlans.js";
+import { toast } from "../widgets/parts.js";
+import { ipamctl } from "./command.js";
+import { NAME } from "./fields.js";
+import { openDialog, refusal } from "./form.js";
+import { adaptPlacement, placementFields, placementRemedy, readPlacement } from "./placement.js";
+import { poolEdit, poolFields, showInherited } from "./pool-fields.js";
+import { vlanRemedy } from "./vlan.js";
+
+/** @type {Field} */
+const HOLDS = {
+  name: "holds",
+  label: "It will hold",
+  type: "radio",
+  options: [
+    ["subnets", "Subnets", "It is a site"],
+    ["hosts", "Hosts", "It is a subnet"],
+  ],
+};
+/** @type {Field} */
+const OWNER = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
+
+/** A second click must not open a second form while the first waits for the node. */
+let isOpening = false;
+
+/**
+ * Whether the user may add a site or a subnet anywhere in a tenant.
+ * @param {string} tenant
+ */
+export function canAddPool(tenant) {
+  return hasRole("operator", tenant) || limitedRoles(tenant).some(({ role }) => role === "operator");
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} [parent]
+ */
+export function addSite(tenant, parent) {
+  return addPool(tenant, "subnets", parent);
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} [parent]
+ * @param {string} [cidr]
+ */
+export function addSubnet(tenant, parent, cidr) {
+  return addPool(tenant, "hosts", parent, cidr);
+}
+
+/**
+ * @param {string} tenant
+ * @param {"subnets" | "hosts"} holds
+ * @param {Pool} [opened]
+ * @param {string} [cidr]
+ */
+async function addPool(tenant, holds, opened, cidr) {
+  if (isOpening) return;
+  isOpening = true;
+  const hasDomains = hasRole("operator", tenant) && (await hasVlanField(tenant));
+  isOpening = false;
+  if (pools.tenant !== tenant) return;
+  const dialog = openDialog("Add a site or subnet", undefined, {
+    fields: [{ ...HOLDS, value: holds }, NAME, ...placementFields(tenant, cidr), ...poolFields(tenant), OWNER],
+    submit: (values) => (values.holds === "subnets" ? "Add site" : "Add subnet"),
+    adapt: (form) => proposeSettings(form, { ...adaptPlacement(tenant, form, opened), hasDomains }),
+    request: (values, edited) => createRequest(tenant, values, edited),
+    remedy: (problem, form) =>
+      placementRemedy(tenant, problem, form) ?? vlanRemedy(tenant, problem, form, pools.byName.get(form.values().parent ?? "")),
+    preview,
+    async warn(/** @type {Pool} */ { vlanDomain }) {
+      const other = vlanDomain && descendants().find((pool) => pool.vlanDomain === vlanDomain);
+      return other ? `It shares its VLAN domain with ${other.name}.` : "";
+    },
+    done(/** @type {Pool} */ pool, warning) {
+      toast(`Added ${pool.name}${ownVlan(pool) ? ` with VLAN ${ownVlan(pool)}` : ""}. ${warning}`);
+      go(poolHref(pool.name));
+    },
+  });
+  /** @type {HTMLElement | null} */ (dialog.querySelector('[name="name"]'))?.focus();
+}
+
+/**
+ * @param {Form} form
+ * @param {{parent?: Pool, size?: {bits: 32 | 128, length: number}, hasDomains: boolean}} place
+ */
+function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDomains }) {
+  const { propose } = form;
+  const { holds, name = "", space, allAddresses, minPrefixLength, maxPrefixLength } = form.values();
+  const subnet = holds === "hosts" ? subnetDefaults(size, parent) : undefined;
+  showInherited(form, undefined, parent);
+  propose("owner", { hidden: !parent });
+  propose("gateway", { value: subnet?.gateway ?? "", hidden: !subnet });
+  propose("graceSeconds", { value: subnet ? duration(subnet.graceSeconds) : "", hidden: !subnet });
+  propose("returnByName", { value: subnet?.returnByName ? "true" : "" });
+  propose("usableOnly", { value: subnet?.usableOnly && !allAddresses ? "true" : "" });
+  const needsLength = !subnet && !minPrefixLength && !maxPrefixLength;
+  propose("defaultPrefixLength", { value: needsLength ? String(siteDefaults(size).defaultPrefixLength) : "" });
+
+  // In a part of another tenant's pool, that tenant decides the VLAN.
+  const mayHaveDomain = hasDomains && !(parent && (ancestors(parent)[0] ?? parent).parent);
+  const twin = subnet && mayHaveDomain ? namesake(name, size.bits, parent?.status.space ?? (space || "default")) : undefined;
+  const isTwin = twin && ownVlan(twin) && twin.status.vlanDomain === parent?.status.vlanDomain;
+  propose("vlan", { value: isTwin ? vlanText({ sameAs: twin.name }) : "", hidden: !subnet });
+  const site = !subnet && mayHaveDomain ? siteVlanDefaults(name, parent) : undefined;
+  const hidden = !site && !(!parent && parseVlan(form.values().vlan ?? "").value === "next");
+  propose("vlanDomain", { value: site?.vlanDomain ?? "", hidden });
+  propose("vlanRanges", { value: site?.vlanRanges?.join() ?? "", hidden });
+}
+
+/**
+ * @param {string} tenant
+ * @param {Values} values
+ * @param {Values} edited
+ */
+async function createRequest(tenant, values, edited) {
+  const place = readPlacement(tenant, values);
+  const { body, flags } = await poolEdit(edited, undefined, place.parent);
+  const owner = values.owner || undefined;
+  return {
+    method: "POST",
+    path: tenantPath(tenant, "pools"),
+    body: { name: values.name, ...place.body, owner, ...body },
+    command: ipamctl(tenant, ["pool", "create", values.name || "NAME"], { ...place.flags, owner, ...flags }),
+  };
+}
+
+/**
+ * @param {Pool} pool
+ * @param {number} httpStatus
+ */
+function preview({ name, status }, httpStatus) {
+  if (httpStatus === 200) throw refusal("name", "A site or subnet with this name already exists.");
+  const { allocatedCIDRs, cidrs, space, vlan, capacity } = status;
+  return [
+    `${name} gets `,
+    h("strong", { class: "address" }, allocatedCIDRs.join(", ")),
+    space !== "default" && ` in the VRF ${space}`,
+    vlan !== undefined && [" and ", h("strong", {}, `VLAN ${vlan}`)],
+    `, with ${plural(capacity.available, "free address")}.`,
+    cidrs.length === 1 && cidrs[0]?.gateway && ` Its gateway is ${cidrs[0].gateway}.`,
+  ];
+}

@@ -1,0 +1,70 @@
+// What the console proposes for a new site or subnet, in its form and in an import. The API itself proposes nothing.
+
+/** @import {Pool, VlanRequest} from "../types.js" */
+
+/** @typedef {{bits: 32 | 128, length: number}} Size */
+
+/** It avoids VLAN 1, and the IDs from 1002 on, some of which switches reserve. */
+export const VLAN_RANGE = "100-999";
+
+/**
+ * Whether a pool holds subnets rather than hosts.
+ * @param {Pool} pool
+ */
+export function isSite({ status }) {
+  return status.children > 0 || (status.defaultPrefixLength ?? status.maxPrefixLength) !== (status.family === "IPv4" ? 32 : 128);
+}
+
+/**
+ * A site reserves nothing. Its default length tells it from a subnet while it is empty.
+ * @param {Size} size
+ */
+export function siteDefaults({ bits, length }) {
+  const usual = bits === 32 ? 24 : 64;
+  return { defaultPrefixLength: length < usual ? usual : Math.max(length, Math.min(length + 2, bits - 1)) };
+}
+
+/**
+ * A site gets its own domain even if it would inherit one, because the wider block may have other sites.
+ * @param {string} name
+ * @param {Pool} [parent]
+ */
+export function siteVlanDefaults(name, parent) {
+  return { vlanDomain: name, vlanRanges: parent?.status.vlanRanges?.length ? undefined : [VLAN_RANGE] };
+}
+
+/**
+ * A host that is released by mistake can get its address back for a day. A point-to-point link has no address to spare for a
+ * gateway, and a part of a wider link keeps that link's gateway.
+ * @param {Size} size
+ * @param {Pool} [parent]
+ */
+export function subnetDefaults({ bits, length }, parent) {
+  const needsGateway = bits - length > 1 && !parent?.status.cidrs.some(({ flat }) => flat);
+  const gateway = parent?.status.cidrs[0]?.gatewayRule === "last" ? "last" : "first";
+  return { usableOnly: true, gateway: needsGateway ? gateway : undefined, graceSeconds: 86400, returnByName: true };
+}
+
+/**
+ * Reads `20`, `VLAN 20`, `Servers (20)`, `next` or `same-as:POOL`. An empty text has neither a value nor a problem.
+ * @param {string} entry
+ * @returns {{value?: VlanRequest, problem?: string}}
+ */
+export function parseVlan(entry) {
+  const text = entry.trim();
+  if (!text) return {};
+  if (/^next( free)?$/i.test(text)) return { value: "next" };
+  const sameAs = /^same[- ]as[: ] *(\S+)$/i.exec(text)?.[1];
+  if (sameAs) return { value: { sameAs } };
+  const id = Number((/^(?:vlan *)?(\d+)$/i.exec(text) ?? /^[^()]*\((\d+)\)$/.exec(text))?.[1]);
+  return id >= 1 && id <= 4094 ? { value: id } : { problem: 'A VLAN is a number from 1 to 4094, "next" or "same-as:SUBNET".' };
+}
+
+/**
+ * A VLAN as the value of `--vlan`.
+ * @param {VlanRequest} vlan
+ */
+export function vlanText(vlan) {
+  if (typeof vlan !== "object") return String(vlan);
+  return "sameAs" in vlan ? `same-as:${vlan.sameAs}` : `shared:${vlan.shared}`;
+}

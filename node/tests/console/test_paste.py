@@ -1,37 +1,44 @@
-"""Adding hosts from a spreadsheet, and several subnets at once."""
+"""Importing pasted cells and text files. unit/ tests the rules that need no browser."""
 
 import re
+from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
-from steps import fill, press
-from test_forms import choose
+from steps import press
+
+
+def open_import(page):
+    page.get_by_role("button", name="Import a sheet").first.click()
+    return page.get_by_role("dialog")
 
 
 def paste(page, rows):
-    """Opens the dialog on a pool's page, and enters rows as a spreadsheet copies them. Returns the dialog."""
-    press(page, "Paste hosts")
-    dialog = page.get_by_role("dialog")
+    """Enters rows as a spreadsheet copies them, and accepts the proposed columns. Returns the dialog."""
+    dialog = open_import(page)
     # `fill` enters one line after the other, which takes minutes for many rows.
-    script = """(field, text) => {
-        const clipboardData = new DataTransfer();
-        clipboardData.setData("text/plain", text);
-        field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, cancelable: true }));
-    }"""
-    dialog.get_by_label("Rows to add").evaluate(script, "".join("\t".join(row) + "\r\n" for row in rows))
+    script = "(field, text) => { field.value = text; field.dispatchEvent(new Event('input', { bubbles: true })); }"
+    dialog.get_by_label("Pasted cells").evaluate(script, "".join("\t".join(row) + "\r\n" for row in rows))
+    press(dialog, "Preview")
     return dialog
 
 
-def paste_hosts(page, rows):
-    """Adds rows, of which the first has the headings, and expects every one to succeed."""
-    dialog, hosts = paste(page, rows), len(rows) - 1
-    press(dialog, f"Add {hosts:,} host{'s' * (hosts != 1)}")
-    expect(dialog.get_by_role("status")).to_contain_text(f": {hosts:,} added.")
-    press(dialog, "Close")
+def expect_status(dialog, text):
+    expect(dialog.get_by_role("status")).to_contain_text(text)
+
+
+def add(dialog, what):
+    """Expects every row to succeed."""
+    press(dialog, f"Add {what}")
+    expect(dialog.get_by_role("status")).to_have_text(re.compile(r"^[\d,]+ added\.$"))
 
 
 def expect_rows(dialog, *patterns):
-    expect(dialog.locator("tbody tr")).to_have_text([re.compile(pattern, re.S) for pattern in patterns])
+    expect(dialog.locator(".import-rows tbody tr")).to_have_text([re.compile(pattern, re.S) for pattern in patterns])
+
+
+def pools(cluster, tenant):
+    return {pool["name"]: pool for pool in cluster.request("GET", f"tenants/{tenant}/pools?limit=1000")["items"]}
 
 
 def upload(dialog, name, content):
@@ -55,43 +62,47 @@ def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
     for name, cidr in ("same", "10.1.1.1"), ("old", "10.1.1.2"), ("moved", "10.1.1.3"):
         cluster.request("POST", f"tenants/{tenant}/claims", {"name": name, "pool": "hosts", "cidr": cidr, "owner": "it"})
     cases = [
-        (["", "next", "", "", ""], r"To add10\.1\.0\.5next"),
-        (["10.1.0.2/22", "Müller PC", "0200.5E10.0001", '"<b>a\n""b"""', "R1"], "To add10.1.0.2Muller-PC02:00:5e:10:00:01<b>a"),
+        (["", "next", "", "", ""], r"To addhost10\.1\.0\.5next"),
+        (["10.1.0.2/22", "Müller PC", "0200.5E10.0001", '"<b>a\n""b"""', "R1"], "10.1.0.2Muller-PC.*<b>a.*shelf=R1"),
         (["10.1.0.3", "typo", "02:00"], 'To add.*"02:00" is kept as an annotation'),
-        (["10.1.0.4", "moved"], "To add.*moved-10.1.0.4.*already holds 10.1.1.3"),
-        (["10.1.0.2", "twin"], "Skipped.*Row 3 has the same address"),
-        (["10.1.0.9", "next"], "Refused.*Row 2 has the same name"),
-        (["10.9.0.1", "far"], "Refused.*not in any pool"),
-        (["10.1.2.5", "nested"], "To add10.1.2.5nestedinner"),
+        (["10.1.0.4", "moved"], "To add.*moved-10.1.0.4.*already has 10.1.1.3"),
+        (["10.1.0.2", "twin"], "Refused.*Row 3 has the same address"),
+        (["10.1.0.9", "next"], "To add.*next-10.1.0.9"),
+        (["10.9.0.1", "far"], "Refused.*in no subnet"),
+        (["10.1.2.5", "nested"], "10.1.2.5nestedinner"),
         (["10.1.1.1", "same"], "Unchanged"),
         (["10.1.1.2", "old", "", "new note"], "Different.*no note"),
-        (["10.1.0.20"], "Skipped.*names no holder"),
+        (["10.1.0.20"], "Skipped.*only an address"),
         (["10.1.0.21", "late"], "To add"),
-        (["", "", "", "only a note"], "Skipped.*no address, name"),
+        (["", "", "", "only a note"], "Skipped.*no address"),
     ]
     dialog = paste(page, [["IP Address", "Hostname", "MAC", "Comment", "Shelf"], *(row for row, _ in cases)])
-    expect(dialog.locator("tbody tr").first).to_contain_text("SkippedIt has no address")
+    expect(dialog.locator(".import-rows tbody tr").first).to_contain_text("It has no address")
     dialog.get_by_label("Next free address").check()
     expect_rows(dialog, *(pattern for _, pattern in cases))
-    expect(dialog).to_contain_text("Not imported: Shelf.")
-    dialog.get_by_label("Import Shelf as").select_option("A label")
-    expect(dialog).to_contain_text("shelf=R1")
-    expect(dialog.locator(".command")).to_contain_text("--column Shelf=label:shelf")
     assert len(claims(cluster, tenant)) == 3
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "hosts", "cidr": "10.1.0.21"})
-    press(dialog, "Add 6 hosts")
-    expect(dialog.get_by_role("status")).to_contain_text("13 rows: 5 added, 1 unchanged, 1 different, 3 skipped, 3 refused.")
+    press(dialog, "Add 7 hosts")
+    expect(dialog.get_by_role("status")).to_contain_text("6 added, 1 unchanged, 1 different, 2 skipped, 3 refused.")
     stored = claims(cluster, tenant)
-    assert stored.keys() == {"same", "old", "moved", "faster", "next", "Muller-PC", "typo", "moved-10.1.0.4", "nested"}
+    assert stored.keys() - {"same", "old", "moved", "faster"} == {
+        "next",
+        "next-10.1.0.9",
+        "Muller-PC",
+        "typo",
+        "moved-10.1.0.4",
+        "nested",
+    }
     assert stored["next"]["status"]["allocatedCIDR"] == "10.1.0.5/32"
     host = stored["Muller-PC"]
     assert (host["description"], host["labels"]) == ('<b>a\n"b"', {"mac": "02:00:5e:10:00:01", "shelf": "R1"})
 
 
-def test_500_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
-    paste_hosts(page, [["IP", "Name"], *([f"10.1.{1 + n // 250}.{n % 250}", f"pc-{n}"] for n in range(500))])
-    assert len(claims(cluster, tenant)) == 500
-    expect(paste(page, [[f"pc-{n}"] for n in range(1001)]).get_by_role("status")).to_contain_text("at most 1,000 rows")
+def test_600_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
+    add(paste(page, [["IP", "Name"], *([f"10.1.{1 + n // 250}.{n % 250}", f"pc-{n}"] for n in range(600))]), "600 hosts")
+    assert len(claims(cluster, tenant)) == 600
+    press(page, "Close")
+    expect_status(paste(page, [[f"pc-{n}"] for n in range(5001)]), "at most 5,000 rows")
 
 
 def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
@@ -105,46 +116,84 @@ def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
     assert claims(cluster, tenant).keys() == {"a", "b"}
 
 
-def test_files_are_read_however_they_were_saved(page, tenant):
-    press(page, "Paste hosts")
-    dialog = page.get_by_role("dialog")
+def test_files_are_read_however_they_were_saved(page):
+    dialog = open_import(page)
     for n, encoding in enumerate(["utf-8-sig", "utf-16", "utf-16-be", "cp1252"]):
         upload(dialog, "hosts.csv", f"sep=;\rIP;Name;Note\r10.1.0.7\xa0;pc{n};'=5 €, Köln\r".encode(encoding))
-        expect_rows(dialog, f"To add10.1.0.7pc{n}=5 €, Köln$")
-    dialog.get_by_label("has the headings").uncheck()
+        expect(dialog.locator("tbody td")).to_have_text(["10.1.0.7", f"pc{n}", "=5 €, Köln"])
+    dialog.get_by_label("Headings").select_option("None")
     expect(dialog.locator("tbody tr")).to_have_count(2)
-    upload(dialog, "my plan.xlsx", b"PK\3\4\0\0")
-    expect(dialog.locator(".command")).to_contain_text(f"ipamctl -t {tenant} import 'my plan.xlsx' --dry-run")
 
 
-def test_subnets_are_placed_around_each_other_and_created(visit, cluster, tenant):
-    page = visit(f"{tenant}/pools/lan", "operator")
-    dialog = page.get_by_role("dialog")
-    choose(page, "New child pool")
-    fill(dialog, Name="site", CIDR="10.0.8.0/21", VLAN="7")
-    press(dialog, "Create pool")
-    expect(page.get_by_role("heading", level=1)).to_contain_text("site 10.0.8.0/21")
-    expect(page.locator(".stats")).to_contain_text("VLAN7")
-    choose(page, "New child pool")
-    press(dialog, "Add several subnets at once")
-    lines = "voice /24 20\nHead office, 10.0.8.0/24, 10, 2nd floor\nlate /24\nprint, 10.0.12.0/24, , 2 floor printers"
-    added = ["To addvoice10.0.9.0/2420", "To addHead-office10.0.8.0/24102nd floor", "To addlate10.0.10.0/24", "To addprint"]
-    fill(dialog, Subnets=f"{lines}\nx /24 5000\n/24")
-    expect_rows(dialog, *added, "Unclear.*1 to 4094", "Unclear.*needs a name")
-    expect(dialog.get_by_role("button", name="Add 4 subnets")).to_be_disabled()
-    fill(dialog, Subnets=lines)
-    dialog.get_by_role("combobox", name="Gateway", exact=True).select_option("first")
-    expect(dialog.get_by_role("status")).to_contain_text("4 rows: 4 to add.")
-    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "site", "cidr": "10.0.10.0/24"})
-    press(dialog, "Add 4 subnets")
-    expect_rows(dialog, "Added", "Added", "Refused.*faster", "Added")
-    voice, printers = (cluster.request("GET", f"tenants/{tenant}/pools/{name}") for name in ("voice", "print"))
-    assert (voice["labels"], voice["parameters"], voice["gateway"]) == ({"vlan": "20"}, {"vlan": "20"}, "first")
-    assert (printers["labels"], printers["description"]) == ({}, "2 floor printers")
+def test_the_user_changes_columns_and_leaves_out_unclear_rows(page, cluster, tenant):
+    dialog = open_import(page)
+    dialog.get_by_label("Pasted cells").fill("IP,Name,iLO,Shelf,Price\n10.1.0.5,a,10.1.1.5,top,9\n10.1.0.300,b")
+    expect_status(dialog, "Choose what iLO means.")
+    dialog.get_by_label("Import iLO as").select_option("Address")
+    dialog.get_by_label("Import Price as").select_option("Do not import")
+    dialog.get_by_label("Label key for Shelf").fill("rack")
+    page.keyboard.press("Enter")
+    press(dialog, "Preview")
+    expect(dialog.get_by_role("button", name="Add 2 hosts")).to_be_disabled()
+    expect(dialog).to_contain_text("Not imported: Price.")
+    assert not claims(cluster, tenant)
+    dialog.get_by_label("Leave out the unclear rows").check()
+    press(dialog, "Add 2 hosts")
+    expect_status(dialog, "2 added, 1 unclear.")
+    assert [claim["labels"] for claim in claims(cluster, tenant).values()] == [{"rack": "top"}] * 2
+
+
+def test_a_range_called_dhcp_becomes_a_dhcp_range(visit, cluster, tenant):
+    pool = {"name": "wifi", "cidrs": ["10.2.20.0/24"], "usableOnly": True, "dhcpRanges": ["10.2.20.10-10.2.20.19"]}
+    cluster.request("POST", f"tenants/{tenant}/pools", pool)
+    add(paste(visit(f"{tenant}/pools/wifi", "operator"), [["10.2.20.100-10.2.20.199", "DHCP"]]), "1 DHCP range")
+    assert pools(cluster, tenant)["wifi"]["dhcpRanges"] == ["10.2.20.10-10.2.20.19", "10.2.20.100-10.2.20.199"]
+    assert not claims(cluster, tenant)
+
+
+def test_a_site_and_its_subnets_are_added_together(visit, cluster, tenant):
+    rows = [
+        ["Name", "IPv4", "IPv6", "VLAN"],
+        ["berlin", "10.0.16.0/20", "fd00::/48"],
+        ["voice", "10.0.16.0/24", "fd00::/64", "next"],
+        ["office", "10.0.31.0/24", "fd00:0:0:1::/64", "100"],
+    ]
+    add(paste(visit(f"{tenant}/pools/lan", "operator"), rows), "2 sites and 4 subnets")
+    stored = pools(cluster, tenant)
+    assert {name: (pool["parent"], pool["vlan"]) for name, pool in stored.items() if "vlan" in pool} == {
+        "voice": ("berlin", 101),
+        "voice-v6": ("berlin-v6", 101),
+        "office": ("berlin", 100),
+        "office-v6": ("berlin-v6", 100),
+    }
+    assert (stored["berlin"]["status"]["capacity"]["reserved"], stored["voice"]["graceSeconds"]) == ("0", 86400)
+    host = cluster.request("POST", f"tenants/{tenant}/claims", {"name": "phone", "pool": "voice"})
+    assert host["status"]["allocatedCIDR"] == "10.0.16.2/32"
+
+
+def test_sizes_are_placed_around_the_other_rows(visit, cluster, tenant):
+    dialog = paste(visit(f"{tenant}/pools/lan", "operator"), [["voice /24 20"], ["Head office, 10.0.0.0/24, 10"], ["late /24"]])
+    dialog.get_by_label("Gateway, if a row has none").select_option("last")
+    expect_rows(dialog, "10.0.1.0/24voicelan2010.0.1.254", "10.0.0.0/24Head-officelan10", "10.0.2.0/24late")
+    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "lan", "cidr": "10.0.2.0/24"})
+    press(dialog, "Add 3 subnets")
+    expect_rows(dialog, "Added", "Added", "Refused.*faster")
     press(dialog, "Check again")
-    expect_rows(dialog, "Unchanged", "Unchanged", "To addlate10.0.11.0/24", "Unchanged")
-    cluster.shell(dialog.locator(".command code").text_content())
-    assert cluster.request("GET", f"tenants/{tenant}/pools/late")["status"]["allocatedCIDRs"] == ["10.0.11.0/24"]
+    expect_rows(dialog, "Unchanged", "Unchanged", "To addsubnet10.0.3.0/24late")
+
+
+def test_rows_in_new_pools_are_checked_before_anything_is_added(visit, cluster, tenant):
+    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "core", "pool": "lan"})
+    cases = [
+        (["10.7.0.0/16", "rome"], "To addsite"),
+        (["10.7.0.0/24", "a"], "To addsubnet"),
+        (["10.7.0.1", "core"], "To add.*core-10.7.0.1.*router"),
+        (["10.7.0.2", "long", "", "x" * 300], "Unclear.*labels"),
+        (["10.7.1.0/24", "b", "10.9.9.9"], "(Unclear|Refused).*gateway"),
+        (["10.7.1.5", "orphan"], "Refused.*Its subnet b is not added"),
+    ]
+    dialog = paste(visit(f"{tenant}/pools/lan", "operator"), [["IP", "Name", "Gateway", "Rack"], *(row for row, _ in cases)])
+    expect_rows(dialog, *(pattern for _, pattern in cases))
 
 
 def test_the_menu_works_by_keyboard_and_survives_a_live_update(visit, cluster, tenant):
@@ -161,18 +210,12 @@ def test_the_menu_works_by_keyboard_and_survives_a_live_update(visit, cluster, t
     expect(page.get_by_role("menu")).to_be_hidden()
 
 
-def test_free_rows_and_totals_are_listed(page):
-    dialog = paste(page, [["IP", "Hostname", "Status"], ["10.1.0.2", "web"], ["10.1.0.3", "", "Free"], ["Total: 45"]])
-    expect_rows(dialog, "To add10.1.0.2web", 'SkippedIt says "Free".10.1.0.3', "SkippedIt has no address.Total: 45")
-
-
-def test_spaces_may_separate_an_address_and_a_name(page):
-    expect_rows(paste(page, [["10.1.0.5 web"], ["10.1.0.6   db"]]), "To add10.1.0.5web$", "To add10.1.0.6db$")
-
-
-def test_an_empty_cell_is_no_vlan(visit, tenant):
-    page = visit(f"{tenant}/pools/lan", "operator")
-    press(page, "Add subnets")
-    fill(page.get_by_role("dialog"), Subnets="print\t10.0.9.0/24\t\t2 floor printers")
-    expect(page.get_by_role("dialog").locator("[data-label=Note]")).to_have_text("2 floor printers")
-    expect(page.get_by_role("columnheader", name="VLAN")).to_have_count(0)
+@pytest.mark.parametrize("name", ["free-rows.tsv", "german.csv", "first-and-last.csv", "unknown-columns.csv"])
+def test_a_plain_table_takes_the_same_addresses_as_with_ipamctl(page, cluster, tenant, name):
+    file, dialog = Path(__file__).parent / "tables/hosts" / name, open_import(page)
+    upload(dialog, name, file.read_bytes())
+    press(dialog, "Preview")
+    expect_status(dialog, "to add")
+    shown = dialog.locator("tr", has_text="To add").locator("[data-label=Address]").all_text_contents()
+    cluster.shell(f"ipamctl -t {tenant} import {file} --endpoint {cluster.urls[1]}")
+    assert set(shown) == {claim["status"]["allocatedCIDR"].removesuffix("/32") for claim in claims(cluster, tenant).values()}

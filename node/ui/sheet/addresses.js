@@ -1,0 +1,109 @@
+// Reads the addresses in cells.
+
+import * as ip from "../lib/ip.js";
+import { CELL_LENGTH_MAX } from "./limits.js";
+
+/** @typedef {{first: ip.Prefix, last: ip.Prefix, length?: number}} Span Its ends are single addresses. `length` is its mask. */
+
+const ITEM = /^([\da-f.:]+)(?:(?:-|–|—|to )([\da-f.:]+))?(?:(?:\/|\b (?=255\.))([\d.]+))?$/i;
+
+/**
+ * The addresses, networks and ranges of a cell; none if it has anything else.
+ * @param {string} cell
+ * @returns {Span[]}
+ */
+export function readSpans(cell) {
+  if (cell.length > CELL_LENGTH_MAX) return [];
+  const spans = cell.split(/\s*[,;\n]\s*/).map((item) => {
+    const [, from = "", to, mask] = ITEM.exec(item.replace(/\s+/g, " ").replace(/ ?([-–—/]|to ) ?/g, "$1")) ?? [];
+    const [first, length] = [readAddress(from), readMask(mask ?? "")];
+    const last = to ? readAddress(/^\.?\d+$/.test(to) ? from.replace(/\.\d+$/, `.${to.replace(".", "")}`) : to) : first;
+    if (!first || last?.bits !== first.bits || (mask && !(Number(length) <= first.bits))) return undefined;
+    return last.first > first.first || !to ? { first, last, length } : undefined;
+  });
+  return spans.every((span) => span !== undefined) ? spans : [];
+}
+
+/** @param {string} text */
+function readAddress(text) {
+  // Sheets pad octets with zeros so that they sort.
+  return ip.parse(text.includes(":") ? text : text.replace(/\b0+(?=\d)/g, ""));
+}
+
+/**
+ * The length in `24`, `/24` or `255.255.255.0`.
+ * @param {string} text
+ */
+export function readMask(text) {
+  if (/^\/?\d{1,3}$/.test(text)) return Number(text.replace("/", ""));
+  const bits = text.startsWith("255.") ? readAddress(text)?.first.toString(2) : undefined;
+  return bits?.match(/^(1+)0*$/)?.[1]?.length;
+}
+
+/**
+ * The network that a span names, if it is the first address of one with its length.
+ * @param {Span} span
+ */
+export function networkOf({ first, last, length = first.bits }) {
+  const block = ip.resize(first, Math.min(length, first.bits));
+  return length < first.bits && block.first === last.first ? block : undefined;
+}
+
+/**
+ * The fewest blocks that cover a span without some addresses.
+ * @param {Span} span
+ * @param {bigint[]} holes
+ * @returns {ip.Prefix[]}
+ */
+export function blocksOf(span, holes, block = ip.span(span.first, span.last)) {
+  const [low, high] = [block.first, block.first + ip.size(block) - 1n];
+  const inside = holes.filter((hole) => low <= hole && hole <= high);
+  if (low >= span.first.first && high <= span.last.first && inside.length === 0) return [block];
+  if (high < span.first.first || low > span.last.first || low === high) return [];
+  return [low, high].flatMap((first) => blocksOf(span, inside, ip.resize({ ...block, first }, block.length + 1)));
+}
+
+/** @param {string} cell A prefix length asks for any free subnet. */
+export function isSize(cell) {
+  return /^\/\d+$/.test(cell);
+}
+
+/** @param {string} cell */
+export function isAddresses(cell) {
+  return readSpans(cell).length > 0;
+}
+
+/** @param {Span} span */
+export function isRange({ first, last }) {
+  return first.first !== last.first;
+}
+
+/**
+ * FIRST-LAST, a CIDR or the only address.
+ * @param {Span} span
+ */
+export function spanText(span) {
+  const block = networkOf(span);
+  return block ? ip.cidr(block) : [...new Set([span.first, span.last].map(ip.address))].join("-");
+}
+
+/**
+ * The addresses and CIDRs in free text.
+ * @param {string} text
+ */
+export function mentionsIn(text) {
+  return (text.match(/\b\d{1,3}(\.\d{1,3}){3}(\/\d+)?|\b[\da-f]{1,4}:[\da-f:]{2,}(\/\d+)?/gi) ?? []).filter(isAddresses);
+}
+
+/**
+ * The addresses and ranges of a pool's setting, or undefined if the text has anything else. Up to a /24, last octets suffice.
+ * @param {string} text
+ * @param {ip.Prefix} block
+ */
+export function readSetting(text, block) {
+  const start = block.bits === 32 && block.length >= 24 && ip.address(block).replace(/\d+$/, "");
+  const spans = text
+    .split(/\s*[,;\n]\s*|(?<=[\da-f]) +(?=[\da-f])/i)
+    .map((item) => readSpans(start ? item.replace(/^\.?(?=\d{1,3}( ?[-–]|$))/, start) : item)[0]);
+  return spans.every((span) => span !== undefined) ? spans : undefined;
+}

@@ -1,0 +1,93 @@
+// The words that a sheet may use, and valid names for what people write. `ipamctl import` compiles in the same words.json.
+
+import words from "./words.json" with { type: "json" };
+
+/** A proposal replaces a heading's meaning. */
+const MEANINGS = new Map(
+  [words.headings, words.proposals]
+    .flatMap((lists) => Object.entries(lists))
+    .flatMap(([meaning, headings]) => headings.split(" ").map((heading) => [heading, meaning])),
+);
+
+/**
+ * What a heading means; empty if it is not known.
+ * @param {string} heading
+ * @returns {string}
+ */
+export function meaningOf(heading) {
+  if (heading.startsWith("label:")) return heading;
+  const label = plain(heading).replace(/(id|number|nummer|nr|no)$/, "");
+  const whole = MEANINGS.get(plain(heading)) ?? (isAmong(words.labels, label) ? `label:${label}` : "");
+  // A site is a parent here, and a VLAN a field.
+  if (whole || !/[/(&]/.test(heading)) return whole.replace(/^label:(site|vlan)$/, "$1");
+  // Alternatives, as in "Device/Host".
+  const parts = heading.split(/[/(&]/).map(meaningOf);
+  return parts.every(Boolean) ? (parts.find((part) => part === "name") ?? parts[0] ?? "") : "";
+}
+
+/** @param {string} text */
+export function saysFree(text) {
+  return isAmong(words.free, text);
+}
+
+/**
+ * Whether a text says that a DHCP server leases its addresses, and nothing else.
+ * @param {string} text
+ */
+export function saysDhcp(text) {
+  const telling = (text.match(/dhcp|\p{L}+/giu) ?? []).filter((word) => !isAmong(words.neutral, word));
+  return telling.length > 0 && telling.every((word) => isAmong(words.dynamic, word));
+}
+
+/** @param {string} cell People write a dash or "n/a" for nothing. */
+export function hasValue(cell) {
+  return !/^([-–—]*|n\/a|\[\])$/i.test(cell);
+}
+
+/** @param {string} heading */
+export function labelKey(heading) {
+  return /^[a-z\d][\w./-]*$/.test(heading) ? heading : nameFrom(heading).toLowerCase() || plain(heading);
+}
+
+/**
+ * A valid name for what people write: "Müller PC" becomes Muller-PC.
+ * @param {string} text
+ */
+export function nameFrom(text) {
+  return ascii(text)
+    .replace(/[^\w.:~]+/g, "-")
+    .replace(/^[^a-z\d]+|-$/gi, "");
+}
+
+/** @param {string} text */
+export function ownerFrom(text) {
+  if (/^[!-~]+$/.test(text) && text.split("/").every(Boolean)) return text;
+  const segments = text.split("/").map((segment) =>
+    ascii(segment)
+      .replace(/^[^!-~]+/, "")
+      .replace(/-?[^!-~]+/g, "-")
+      .replace(/-+$/, ""),
+  );
+  return segments.filter(Boolean).join("/");
+}
+
+/** @param {string} text */
+function ascii(text) {
+  return text.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss").replace(/æ/gi, "ae").replace(/ø/gi, "o");
+}
+
+/** @param {string} text */
+export function plain(text) {
+  return text
+    .normalize("NFKD")
+    .replace(/[^\p{L}\p{N}]/gu, "")
+    .toLowerCase();
+}
+
+/**
+ * @param {string} list
+ * @param {string} text
+ */
+function isAmong(list, text) {
+  return list.split(" ").includes(plain(text));
+}

@@ -14,7 +14,9 @@ OWNER = "@<script>alert(1)</script>"
 def tour(page, tenant, block):
     """Visits every view of the pool `lan`, and yields once each shows its data."""
     views = {
-        "": "Top-level pools",
+        "": "Top level",
+        "/subnets": "Sites and subnets",
+        "/hosts": "10.0.0.0/24",
         f"/pools/lan?select={block}": "Since",
         "/pools/lan?tab=claims": "Allocated",
         "/pools/lan?tab=free": "Last address",
@@ -109,8 +111,8 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
     for block in ["10.0.0.0/24", "10.0.1.0/24", "10.0.2.0/24"]:
         for route in tour(page, tenant, block):
             assert not re.search("secret-|acme-corp|demo", page.content()), route
-            buttons = page.locator("#main button, #side button").all_text_contents()
-            assert set(buttons) <= {"Export", "Options", "Look up", "×"}, route
+            buttons = page.locator("#main button:visible, #side button").all_text_contents()
+            assert set(buttons) <= {"Export", "Look up", "×"}, route
     page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/lan")
     expect_cell(page, "10.0.1.0/24", "allocated to another tenant")
     cluster.request("POST", "tenants/secret-tenant/claims", {"name": "secret-later", "pool": shared})

@@ -86,7 +86,7 @@ def test_a_server_is_recorded_from_a_pool_of_subnets_and_from_a_search(visit: Vi
     expect(dialog.get_by_label("Address", exact=True)).to_have_accessible_description(re.compile("one address"))
     fill(dialog, Address="10.0.7.9")
     press(dialog, "Add host")
-    expect(selection(page)).to_contain_text(re.compile(f"10.0.7.9.*db.example.org.*{MAC}Poolrack"))
+    expect(selection(page)).to_contain_text(re.compile(f"10.0.7.9.*db.example.org.*{MAC}Subnetrack"))
     search(page, "10.0.7.10")
     press(page, "Add a host here…")
     fill(dialog, Name="db2")
@@ -109,7 +109,7 @@ def test_a_host_is_renamed_and_moved_and_activity_says_so(visit: Visit, cluster:
     expect(dialog).to_contain_text("scanner becomes copier")
     command = dialog.locator(".command code").text_content()
     press(dialog, "Rename")
-    expect(selection(page)).to_contain_text(re.compile("Claimcopier.*scanner.*renamed by"))
+    expect(selection(page)).to_contain_text(re.compile("Namecopier.*scanner.*renamed by"))
     cluster.shell(command)
 
     press(page, "Move…")

@@ -81,7 +81,9 @@ def test_no_view_overflows_a_phone(visit):
     page = visit("acme-corp")
     page.set_viewport_size({"width": 390, "height": 844})
     views = {
-        "": "Top-level pools",
+        "": "Top level",
+        "/subnets": "berlin-lan-v6",
+        "/hosts?subnet=berlin-lan": "desk-1",
         "/pools/corp-v6": "One cell is",
         "/pools/berlin-lan?tab=claims": "desk-1",
         "/pools/berlin-v6?tab=free": "2001:db8:2003:8000::/49",
@@ -119,7 +121,7 @@ def test_the_keyboard_alone_claims_and_returns_to_the_map(visit, cluster, tenant
         expect_cell(page, cursor, f"allocated to {claim}")
         expect(cell(page, cursor)).to_be_focused()
     assert cluster.request("GET", f"tenants/{tenant}/claims/two")["status"]["allocatedCIDR"] == "10.0.2.0/23"
-    expect(selection(page)).to_contain_text("Claimtwo")
+    expect(selection(page)).to_contain_text("Nametwo")
     page.keyboard.press("Enter")
     expect(selection(page).get_by_role("button", name="Edit")).to_be_focused()
     page.keyboard.press("Escape")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
-from steps import press
+from steps import navigate, press
 
 
 def open_import(page):
@@ -219,3 +219,22 @@ def test_a_plain_table_takes_the_same_addresses_as_with_ipamctl(page, cluster, t
     shown = dialog.locator("tr", has_text="To add").locator("[data-label=Address]").all_text_contents()
     cluster.shell(f"ipamctl -t {tenant} import {file} --endpoint {cluster.urls[1]}")
     assert set(shown) == {claim["status"]["allocatedCIDR"].removesuffix("/32") for claim in claims(cluster, tenant).values()}
+
+
+def test_rows_that_need_an_operator_do_not_stop_those_of_a_user(page):
+    rows = [["10.1.0.1", "core"], ["10.1.0.5", "web"], ["10.1.0.100-199", "DHCP"], ["10.9.0.0/24", "lab"]]
+    expect_rows(paste(page, rows), "Refused", "To add", "Refused", "Refused")
+
+
+def test_an_operator_of_one_site_adds_only_what_is_inside_it(page, cluster, tenant):
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lan", {"vlanDomain": "lan", "vlanRanges": ["10-19"]})
+    roles = [{"role": "operator", "tenant": tenant, "pools": ["lan"]}]
+    token = cluster.request("POST", "tokens", {"name": f"{tenant}-lan", "roles": roles})["token"]
+    page.evaluate("(token) => sessionStorage.setItem('ipamd.token', token)", token)
+    navigate(page, f"{tenant}/pools/lan")
+    page.reload()
+    rows = [["10.0.1.0/24", "lab", "next"], ["10.0.1.1", "core"], ["10.0.1.5", "web"], ["10.1.0.5", "far"]]
+    dialog = paste(page, [["IP", "Name", "VLAN"], *rows])
+    expect_rows(dialog, "To add", "To add", "To add", "Refused.*role")
+    press(dialog, "Add 1 subnet and 2 hosts")
+    expect_status(dialog, "3 added, 1 refused.")

@@ -10,6 +10,7 @@ import { followHolder, isPending, settle, settleExisting } from "../sheet/outcom
 import { TooLarge } from "../sheet/plan.js";
 import { creationOrder } from "../sheet/vlans.js";
 import { decode, get, isTemporary, open, problemOf, tenantPath } from "../state/api.js";
+import { hasRole } from "../state/session.js";
 import { explain } from "./rows.js";
 
 /** @typedef {{status: number, body?: any, problem?: Problem, abridged?: boolean}} BatchResult */
@@ -40,6 +41,11 @@ export async function checkRows(tenant, rows, isLatest) {
       if (isTemporary(problem)) throw error;
       settleRefusal(row, problem);
     }
+  }
+  // The node refuses a whole batch if the user may not make one of its claims.
+  for (const row of claims.filter(followHolder)) {
+    const role = row.body.router || row.body.inDhcpRange ? "operator" : "user";
+    if (!hasRole(role, tenant, nearestPool(row))) settle(row, "refused", `It needs the role ${role} in ${row.body.pool}.`);
   }
   for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr))) {
     if (!isLatest()) return;
@@ -125,6 +131,14 @@ function byKind(rows) {
   };
 }
 
+/**
+ * The innermost existing pool around a row.
+ * @param {Row} row
+ */
+function nearestPool({ inside }) {
+  return lineageOf(inside).find(({ pool }) => pool)?.name;
+}
+
 /** @param {Row[]} rows */
 function inParts(rows) {
   return [...Map.groupBy(rows, (_, index) => Math.floor(index / HOSTS_PER_REQUEST)).values()];
@@ -134,10 +148,10 @@ function inParts(rows) {
  * If the parent is new too, the nearest existing ancestor stands in for it.
  * @type {(tenant: string, row: Row) => Promise<void>}
  */
-async function checkPool(tenant, { body: request, inside }) {
-  const body = { ...request };
+async function checkPool(tenant, row) {
+  const [{ inside }, body] = [row, { ...row.body }];
   if (inside?.row) {
-    body.parent = lineageOf(inside).find(({ pool }) => pool)?.name;
+    body.parent = nearestPool(row);
     if (!body.parent) Object.assign(body, { cidr: undefined, cidrs: [body.cidr], space: inside.space });
     body.labels = { ...body.labels, vlan: undefined };
   }
@@ -177,7 +191,14 @@ async function addRange(tenant, { body: { pool, cidr } }, query) {
  * @param {object[]} [before] Claims that come first in the batch.
  */
 async function sendClaims(tenant, rows, query, before = []) {
-  const results = await claimBatch(tenant, [...before, ...rows.map(({ body }) => body)], query);
+  // A role that is limited to pools may not name one that does not exist yet.
+  const needsStandIn = query.dryRun && !hasRole("operator", tenant);
+  const bodies = rows.map((row) =>
+    needsStandIn && row.inside?.row
+      ? { ...row.body, pool: nearestPool(row), router: undefined, inDhcpRange: undefined }
+      : row.body,
+  );
+  const results = await claimBatch(tenant, [...before, ...bodies], query);
   const clashes = [];
   for (const [index, row] of rows.entries()) {
     const { status, body, problem, abridged } = results[before.length + index] ?? {};

@@ -130,7 +130,9 @@ export function readSettings({ settings }, block) {
 /** @type {(gateway: string | undefined, block: ip.Prefix) => string | undefined} */
 function gatewayAddress(gateway, block) {
   if (gateway !== "first" && gateway !== "last") return gateway === "none" ? undefined : gateway;
-  const offset = gateway === "first" ? 1n : ip.size(block) - (block.bits === 32 ? 2n : 1n);
+  // A point-to-point link has no network or broadcast address.
+  const margin = ip.size(block) > 2n ? 1n : 0n;
+  const offset = gateway === "first" ? margin : ip.size(block) - 1n - (block.bits === 32 ? margin : 0n);
   return ip.address({ ...block, first: block.first + offset });
 }
 

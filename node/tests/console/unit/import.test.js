@@ -137,6 +137,9 @@ test("a site may be as large as its only subnet, and a second row for a subnet i
 test("an address in another column is not skipped", () =>
   check("Name,IP\na,10.0.0.5\nLab 10.0.1.0/24", "refused: It is in no subnet.\nunclear: Its only address is under Name."));
 
+test("the first address of a point-to-point link can be its gateway", () =>
+  check("Name,Subnet,Gateway\nlink,10.0.0.0/31,first", "subnet link 10.0.0.0/31 via 10.0.0.0"));
+
 test("a setting for the other family is not dropped", () =>
   check("Subnet,Gateway\nfd00::/64,10.0.0.1", 'unclear: The row has no network of the family of "10.0.0.1".'));
 

@@ -203,6 +203,7 @@ fn schema_for_shape(shape: FieldShape) -> Value {
         }
         FieldShape::List(item) => result["items"] = schema_for_shape(*item),
         FieldShape::Map(item) => result["additionalProperties"] = schema_for_shape(*item),
+        FieldShape::IntegerOrText => result["format"] = "int-or-string".into(),
         FieldShape::Opaque => result["x-kubernetes-preserve-unknown-fields"] = true.into(),
         FieldShape::Text | FieldShape::Integer | FieldShape::Number | FieldShape::Flag => {}
     }

@@ -12,6 +12,7 @@ use super::kind::{
 };
 use super::metadata::{self, BLOCK_ANNOTATION, KubeMetadataFields};
 use crate::fields::Reservations;
+use crate::vlan::VlanRequest;
 
 /// The annotation of a former name, with the pools that now have its addresses.
 pub const ALIAS_ANNOTATION: &str = "ipamd/alias-of";
@@ -93,6 +94,21 @@ pub static KIND: Kind = Kind {
             FieldShape::Text,
             "The longest time for which a retained block is kept, such as 24h.",
         ),
+        SchemaField(
+            "vlan",
+            FieldShape::IntegerOrText,
+            "Its VLAN: an ID from 1 to 4094, next or same-as:POOL. The label vlan follows it.",
+        ),
+        SchemaField(
+            "vlanDomain",
+            FieldShape::Text,
+            "The layer 2 domain in which VLAN IDs are unique. Child pools inherit it.",
+        ),
+        SchemaField(
+            "vlanRanges",
+            FieldShape::List(&FieldShape::Text),
+            "The ranges from which next chooses, such as 100-199. Child pools inherit them.",
+        ),
     ],
     status: &[
         SchemaField("phase", FieldShape::Text, "Ready, Exhausted or Draining."),
@@ -125,6 +141,7 @@ pub static KIND: Kind = Kind {
             FieldShape::Integer,
             "The prefix length of the largest free block. Absent if nothing is free.",
         ),
+        SchemaField("vlan", FieldShape::Integer, "Its own or inherited VLAN ID."),
         CONDITIONS_FIELD,
     ],
     columns: &[
@@ -140,6 +157,7 @@ pub static KIND: Kind = Kind {
         TableColumn::wide("Scope", "/spec/scope"),
         TableColumn::wide("Phase", "/status/phase"),
         TableColumn::wide("Offers", "/spec/classNames"),
+        TableColumn::wide("VLAN", "/status/vlan"),
     ],
     selectable: &[
         "spec.classRef.name",
@@ -208,6 +226,7 @@ pub fn object(view: &PoolView) -> Value {
     if let Some(length) = view.largest_free_prefix_length {
         status["largestFreePrefix"] = length.into();
     }
+    set_vlan_fields(&mut spec, &mut status, view, &echoed["vlan"]);
     let mut object = metadata::build_kube_object(&KIND, source, &view.spec.labels, spec, status);
     metadata::add_stored_annotations(&KIND, &mut object, &view.spec.annotations);
     if matches!(view.spec.source, PoolSource::Child { .. }) {
@@ -238,6 +257,27 @@ fn set_spec_class_fields(spec: &mut Value, pool: &PoolSpec) {
     }
     if let Some(seconds) = pool.max_retention_seconds {
         spec["maxRetentionLease"] = format_go_duration(seconds).into();
+    }
+}
+
+/// `spec.vlan` shows a request such as `next` as it was written, so that the object equals its manifest.
+fn set_vlan_fields(spec: &mut Value, status: &mut Value, view: &PoolView, written: &Value) {
+    let own = &view.spec.vlan;
+    if let Some(id) = own.number() {
+        spec["vlan"] = match written.as_str().and_then(|text| text.parse().ok()) {
+            Some(VlanRequest::Id(other) | VlanRequest::Shared(other)) if other != id => id.into(),
+            Some(_) => written.clone(),
+            None => id.into(),
+        };
+    }
+    if let Some(domain) = &own.domain {
+        spec["vlanDomain"] = domain.as_str().into();
+    }
+    if !own.ranges.is_empty() {
+        spec["vlanRanges"] = own.ranges.iter().map(ToString::to_string).collect();
+    }
+    if let Some(id) = view.vlan.id {
+        status["vlan"] = id.into();
     }
 }
 

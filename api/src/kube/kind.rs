@@ -59,6 +59,8 @@ pub(super) struct SchemaField(
 pub(super) enum FieldShape {
     Text,
     Integer,
+    /// Kubernetes' `IntOrString`.
+    IntegerOrText,
     Number,
     Flag,
     Object(&'static [SchemaField]),

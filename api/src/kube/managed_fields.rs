@@ -15,7 +15,8 @@ use super::status::{Status, Subject};
 /// Maximum depth of a tracked field.
 const FIELD_DEPTH_MAX: usize = 6;
 const OWNER_REFERENCES_KEY: &str = "ownerReferences";
-pub(super) const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The annotation in which `kubectl apply` records its manifest.
+pub const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// A field's path in the `FieldsV1` format: `f:spec`, `f:poolRef`, `f:name`.
 type ManagedFieldPath = Vec<String>;

@@ -193,11 +193,12 @@ impl SchemaErrors {
     fn check_value(&mut self, shape: FieldShape, value: &mut Value, path: &mut String) {
         let length = path.len();
         match (shape, value) {
-            (FieldShape::Text, Value::String(_))
+            (FieldShape::Text | FieldShape::IntegerOrText, Value::String(_))
             | (FieldShape::Number, Value::Number(_))
             | (FieldShape::Flag, Value::Bool(_))
             | (FieldShape::Opaque, Value::Object(_)) => {}
-            (FieldShape::Integer, Value::Number(number)) if number.is_i64() => {}
+            (FieldShape::Integer | FieldShape::IntegerOrText, Value::Number(number))
+                if number.is_i64() => {}
             (FieldShape::List(item), Value::Array(items)) => {
                 for (index, value) in items.iter_mut().enumerate() {
                     path.extend(["[", &index.to_string(), "]"]);
@@ -266,7 +267,7 @@ impl FieldShape {
     /// Its type in OpenAPI.
     pub(super) fn type_name(self) -> &'static str {
         match self {
-            Self::Text => "string",
+            Self::Text | Self::IntegerOrText => "string",
             Self::Integer => "integer",
             Self::Number => "number",
             Self::Flag => "boolean",

@@ -277,6 +277,10 @@ impl Subject<'_> {
                 }
                 self.invalid(&fields)
             }
+            // `spec.vlan` can name another pool.
+            Some(Code::PoolNotFound) if self.kind.name == "IPPool" && problem_fact_text(&problem, "pool") != self.name => {
+                self.status(400, detail)
+            }
             Some(Code::ClaimNotFound | Code::ClassNotFound | Code::PoolNotFound | Code::AllocationNotFound) => self.not_found(),
             Some(Code::RevisionMismatch | Code::GenerationStale) => self.modified(),
             Some(Code::FamilyMismatch) => {

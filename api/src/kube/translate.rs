@@ -15,6 +15,7 @@
 //! | `spec.scope` | `scope`, with each reference as `Kind.group/name` |
 
 mod classes;
+mod vlans;
 
 use ipam_types::answer::FieldProblem;
 use ipam_types::prefix::Prefix;
@@ -115,6 +116,7 @@ impl KubeObjectTranslator {
         self.move_spec_field("ipFamily", "family");
         self.move_spec_field("prefixLength", "prefixLength");
         self.translate_pool_classes();
+        self.translate_vlan_fields();
         let parent = self.take_pool_ref("parentPoolRef");
         self.set_request_field("parent", "spec.parentPoolRef.name", parent);
         let mut allocation = self.take_spec_object("allocation");
@@ -152,7 +154,7 @@ impl KubeObjectTranslator {
         }
         self.finish(
             None,
-            "cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease",
+            "cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease, vlan, vlanDomain, vlanRanges",
         )
     }
 

@@ -1,9 +1,10 @@
 //! The commands that create, edit and delete an object of each of Milo's kinds. They come from the parsers of `/v1`.
 
 use allocator::State;
-use allocator::command::{AllocationReclaim, ClaimRelease, Command};
+use allocator::command::{AllocationReclaim, ClaimRelease, Command, PoolSpec};
 use allocator::name::Name;
 use allocator::view::{ClaimView, Phase};
+use api::fields::SPEC_ANNOTATION;
 use api::kube::metadata::ClaimIdentity;
 use api::kube::saved::Saved;
 use api::kube::translate::{self, Paths, Translation};
@@ -96,12 +97,11 @@ pub(super) fn build_update_command(
                 "its current value; `ipamctl pool resize` changes a pool's ranges",
             ));
         }
-        KubeObjectRecord::Pool(view) => PoolPatch::parse(
-            &encode_json_body(&changes),
-            &view.spec.tenant,
-            &view.spec.name,
-            Some(view.revision),
-        ),
+        KubeObjectRecord::Pool(view) => {
+            complete_vlan_change(&mut changes, &fields, &view.spec);
+            let (body, spec) = (encode_json_body(&changes), &view.spec);
+            PoolPatch::parse(&body, &spec.tenant, &spec.name, Some(view.revision))
+        }
         KubeObjectRecord::Class(view) => ClassPatch::parse(
             &encode_json_body(&changes),
             &view.spec.tenant,
@@ -127,6 +127,24 @@ pub(super) fn build_update_command(
         command.map_err(|problem| subject.refused(problem, &paths))?,
         paths,
     ))
+}
+
+/// Makes a changed `spec.vlan` appear in the object as it was written.
+fn complete_vlan_change(
+    changes: &mut Map<String, Value>,
+    fields: &Map<String, Value>,
+    pool: &PoolSpec,
+) {
+    let Some(vlan) = changes.get_mut("vlan") else {
+        return;
+    };
+    // With `next`, an ID in a parameter would not move to the field.
+    if let Some(id) = pool.own_vlan().filter(|_| *vlan == "next") {
+        *vlan = id.into();
+    }
+    // The record may still have the request for a VLAN that another client has removed.
+    let written = fields.get("annotations").map(|all| &all[SPEC_ANNOTATION]);
+    changes.entry("annotations").or_insert(Value::Null)[SPEC_ANNOTATION] = written.cloned().into();
 }
 
 /// The command that deletes an object, unless the record changes first.

@@ -113,4 +113,46 @@ def watching(kubectl: Kubectl) -> None:
         expect(wait.wait(), 0, "the exit code of wait")
 
 
-ALL = [reading, applying, editing, watching]
+def keeping_vlans(kubectl: Kubectl) -> None:
+    def subnet(name: str, label: str | None = None, **spec: object) -> dict:
+        metadata = {"labels": {"vlan": label}} if label else None
+        return pool(name, None, metadata, parentPoolRef={"name": "vlans"}, prefixLength=24, **spec)
+
+    def vlan(name: str) -> object:
+        return kubectl.get(f"ippool {name}")["status"].get("vlan")
+
+    kubectl("create -f -", pool("vlans", "10.5.0.0/16", vlanDomain="berlin", vlanRanges=["100-199"]))
+    kubectl("replace -f -", pool("vlans", "10.5.0.0/16"))
+    kubectl("create -f -", subnet("lower", vlan="next"), subnet("voice", vlan="next"), claim("phone", "voice", 32))
+    expect(kubectl.get("ipclaim phone")["status"]["vlan"], 101, "the VLAN of a claim")
+    for replacement in subnet("voice", vlan="next"), subnet("voice"):
+        kubectl("replace -f -", replacement)
+    saved = kubectl.get("ippool voice")
+    kubectl("delete ipclaim/phone ippool/lower ippool/voice")
+    kubectl("create -f -", saved)
+    expect(vlan("voice"), 101, "the VLAN of a saved copy")
+
+    for name, flags in ("client-side", ""), ("server-side", "--server-side"):
+        for manifest, expected in [
+            (subnet(name, "20"), 20),
+            (subnet(name, vlan="next"), 20),
+            (subnet(name, "21", vlan=21), 21),
+            (subnet(name, vlan=21), 21),
+            (subnet(name, vlan="same-as:voice"), 101),
+            (subnet(name), None),
+            (subnet(name, vlan="next"), 100),
+            (subnet(name, "100"), 100),
+            (subnet(name, "22"), 22),
+        ]:
+            kubectl(f"apply {flags} -f -", manifest)
+            expect(vlan(name), expected, f"the VLAN of {manifest}")
+            expect(kubectl(f"diff {flags} -f -", manifest), "", "the difference after an apply")
+        kubectl.refused("contradicts", f"apply {flags} -f -", subnet(name, "22", vlan=23))
+        kubectl.refused("voice", f"apply {flags} -f -", subnet(name, vlan=101))
+        kubectl.refused("nowhere", f"apply {flags} -f -", subnet(name, vlan="same-as:nowhere"))
+        kubectl(f"delete ippool {name}")
+    for invalid in 4095, "nxt", True:
+        kubectl.refused("spec.vlan", "create -f -", subnet("invalid", vlan=invalid))
+
+
+ALL = [reading, applying, editing, watching, keeping_vlans]

@@ -16,6 +16,7 @@ use super::propose::{
     require_preconditions,
 };
 use super::slice::try_update_slice;
+use super::vlan::{applied_manifest, keep_vlan_fields, reconcile_vlan_label};
 use crate::kube::commands;
 use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
@@ -84,14 +85,15 @@ async fn server_side_apply(
         manager.ok_or_else(|| Status::bad_request("an apply needs the parameter fieldManager"))?;
     let force = request.query.flag("force")? == Some(true);
     let saved = Saved::of(&configuration);
-    let warnings = validate_object(request, &mut configuration)?;
+    let mut warnings = validate_object(request, &mut configuration)?;
     let applied =
         |current: &Value| managed_fields::apply(subject, current, &configuration, manager, force);
     for attempt in 0..WRITE_ATTEMPTS_MAX {
         if let Some((record, current)) = read_latest_object(request, attempt).await? {
-            if let Some(record) =
-                try_update_object(request, &record, &current, &applied(&current)?).await?
-            {
+            let mut updated = applied(&current)?;
+            let kept = reconcile_vlan_label(subject, &current, &mut updated, &configuration)?;
+            if let Some(record) = try_update_object(request, &record, &current, &updated).await? {
+                warnings.extend(kept);
                 return Ok(written_object_response(
                     request,
                     StatusCode::OK,
@@ -136,6 +138,14 @@ async fn modify_object(
         change(&mut updated)?;
         let mut warnings = validate_object(request, &mut updated)?;
         warnings.extend(keep_legacy_keys(&record, &current, &mut updated, patch));
+        warnings.extend(keep_vlan_fields(&current, &mut updated, patch));
+        let manifest = applied_manifest(&current, &updated);
+        warnings.extend(reconcile_vlan_label(
+            subject,
+            &current,
+            &mut updated,
+            &manifest,
+        )?);
         managed_fields::record_update(subject.kind, &current, &mut updated, manager);
         if let Some(record) = try_update_object(request, &record, &current, &updated).await? {
             return Ok(written_object_response(

@@ -28,9 +28,10 @@ pub(super) fn keep_legacy_keys(
     let annotations = keys.annotations.iter().map(|(key, _)| *key).chain(mark);
     let mut warnings = Vec::new();
     for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
+        let pointer = format!("/metadata/{field}/{}", key.replace('/', "~1"));
         if let Some(value) = current["metadata"][field].get(key)
             && updated["metadata"][field][key].is_null()
-            && !patch.is_some_and(|patch| names_key(patch, field, key))
+            && !patch.is_some_and(|patch| changes_pointer(patch, &pointer))
         {
             updated["metadata"][field][key] = value.clone();
             warnings.push(format!(
@@ -41,11 +42,10 @@ pub(super) fn keep_legacy_keys(
     warnings
 }
 
-/// Whether a JSON patch or a merge patch changes this very key.
-fn names_key(patch: &Value, field: &str, key: &str) -> bool {
-    let pointer = format!("/metadata/{field}/{}", key.replace('/', "~1"));
+/// Whether a JSON patch or a merge patch changes the very member at this JSON pointer.
+pub(super) fn changes_pointer(patch: &Value, pointer: &str) -> bool {
     let Some(operations) = patch.as_array() else {
-        return patch.pointer(&pointer).is_some();
+        return patch.pointer(pointer).is_some();
     };
     operations.iter().any(|one| {
         (one["op"] != "test" && one["path"] == pointer)

@@ -97,8 +97,8 @@ pub(super) fn written_object_response(
     mut warnings: Vec<String>,
 ) -> Response {
     let mut object = record.to_kube_object();
-    // A CIDR loses its host bits, and a claim that has grown accepts its former length.
-    for field in ["cidr", "prefixLength"] {
+    // A CIDR loses its host bits, and a claim that has grown accepts its former length. The label `vlan` sets its field.
+    for field in ["cidr", "prefixLength", "vlan"] {
         let (stated, actual) = (&stated["spec"][field], &object["spec"][field]);
         if !stated.is_null() && !actual.is_null() && stated != actual {
             warnings.push(format!(

@@ -10,6 +10,7 @@ mod legacy_keys;
 mod message;
 mod propose;
 mod slice;
+mod vlan;
 
 pub(super) use self::create::handle_create;
 pub(super) use self::delete::{handle_delete, handle_delete_collection};

@@ -290,3 +290,31 @@ def test_a_state_with_every_attribute_is_recovered(tofu, tenant, cluster):
     tofu.run("plan", "-detailed-exitcode")
     cluster.restore()
     recover(tofu, "made")
+
+
+@pytest.mark.smoke
+def test_twenty_parallel_pools_get_twenty_vlans_and_keep_them_through_a_restore(tofu, tenant, cluster):
+    def vlans():
+        return {pool["name"]: pool.get("vlan") for pool in tenant.request("GET", "pools")["items"]}
+
+    def subnet(name, vlan):
+        return block("pool", name, name=name, parent="=ipamd_pool.site.id", prefix_length=24, vlan=vlan)
+
+    site = {"name": "site", "cidrs": ["10.1.0.0/16"]}
+    tofu.apply(block("pool", "site", **site), subnet("net0", None), subnet("changed", 7), subnet("removed", 8))
+    cluster.back_up()
+    tofu.write(
+        block("pool", "site", **site, vlan_domain="berlin", vlan_ranges=["100-199"]),
+        *(subnet(f"net{index}", "next") for index in range(20)),
+        subnet("twin", "same-as:${ipamd_pool.net1.id}"),
+        subnet("changed", 9),
+        subnet("removed", ""),
+    )
+    assert "vlan_id = (known after apply)" in tofu.run("apply", "-parallelism=20")
+    assert sorted(tofu[f"pool.net{index}"]["vlan_id"] for index in range(20)) == list(range(100, 120))
+    tofu.assert_settled()
+    before = vlans()
+    cluster.restore()
+    assert_refused(tofu, "apply")
+    recover(tofu)
+    assert vlans() == before

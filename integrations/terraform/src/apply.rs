@@ -356,6 +356,7 @@ fn require_only_unprotected_ranges(
 fn build_object_patch(kind: ResourceKind, before: &Value, after: &Value, object: &Value) -> Value {
     let mut patch = convert::build_merge_patch(kind, before, after);
     keep_automatic_exclusions(object, &mut patch);
+    crate::vlan::resolve_next(&mut patch, object);
     let freed = former_addresses_leaving_exclude(before, after, object);
     if !freed.is_empty() {
         patch.insert("reclaim".to_owned(), freed.into());

@@ -11,6 +11,7 @@ use crate::schema::AttributeRole::{
     AllocationHint, KeptSetting, Output, Placement, ProviderOnly, Resolved, Setting,
 };
 use crate::schema::{Attribute, AttributeRole, AttributeType};
+use crate::vlan;
 
 /// A type of resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +45,7 @@ const POOL_FIELDS: &[(AttributeRole, &str)] = &[
     ),
     (Setting, "keepEmptySeconds labels annotations description"),
     (Setting, "returnByName"),
-    (KeptSetting, "dhcpRanges controllers"),
+    (KeptSetting, "dhcpRanges controllers vlanDomain vlanRanges"),
 ];
 
 const CLAIM_FIELDS: &[(AttributeRole, &str)] = &[
@@ -146,6 +147,8 @@ fn pool_attributes() -> Vec<Attribute> {
                 "How long the addresses that leave `dhcp_ranges` stay reserved. By default, until they are reclaimed. With 0, ranges do not prevent a destroy.",
             )
         },
+        vlan::request_attribute(),
+        vlan::id_attribute("PoolStatus"),
         Attribute::of_field("PoolStatus", "allocatedCIDRs", Output),
         Attribute {
             name: "networks".to_owned(),
@@ -167,6 +170,7 @@ fn claim_attributes() -> Vec<Attribute> {
     attributes.extend(outputs.map(|field| Attribute::of_field("ClaimStatus", field, Output)));
     attributes.extend([
         tenant_name_attribute(),
+        vlan::id_attribute("ClaimStatus"),
         Attribute::new(
             "name_prefix",
             AttributeType::String,
@@ -221,7 +225,9 @@ fn common_attributes(schema: &str, fields: &[(AttributeRole, &str)]) -> Vec<Attr
 fn field_default(field: &str) -> Value {
     match field {
         "labels" | "annotations" | "scope" => json!({}),
-        "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "controllers" => json!([]),
+        "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "controllers" | "vlanRanges" => {
+            json!([])
+        }
         "usableOnly" | "privateOnly" | "drain" | "sparse" | "allAddresses" | "returnByName"
         | "router" | "inDhcpRange" => json!(false),
         "description" => json!(""),

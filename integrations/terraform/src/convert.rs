@@ -9,9 +9,9 @@ use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
-use crate::host;
 use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::value::{JsonObject, is_fully_known, list_items, map_entries};
+use crate::{host, vlan};
 
 /// The create request for these attributes. It omits the unknown ones.
 pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Value {
@@ -35,6 +35,9 @@ pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Val
         {
             *entry = json!({ "addresses": entry, "reason": reason });
         }
+    }
+    if let Some(fields) = document.as_object_mut() {
+        vlan::convert_request(fields, resource);
     }
     document
 }
@@ -158,6 +161,7 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
     if !object["parent"].is_null() && status["allocatedCIDRs"][1].is_null() {
         set_cidr_attributes(&mut resource, &status["allocatedCIDRs"][0]);
     }
+    resource["vlan"] = object["vlan"].as_u64().map(|id| id.to_string()).into();
     resource["space"] = status["space"].clone();
     resource["family"] = status["family"].clone();
     resource["cidr_settings"] = long_form_entries_by_key(
@@ -348,6 +352,7 @@ pub(crate) fn build_merge_patch(kind: ResourceKind, before: &Value, after: &Valu
             .collect()
     });
     let mut patch = kind.fields().patch(&old, &new);
+    vlan::separate_field_and_label(&mut patch, after);
     let grace = &after["dhcp_grace_seconds"];
     if patch.contains_key("dhcpRanges") && grace.is_number() {
         patch.insert("dhcpGraceSeconds".to_owned(), grace.clone());

@@ -146,6 +146,7 @@ fn problem_to_diagnostics(problem: &Problem, config: &Value) -> Vec<Diagnostic> 
             &["class", "family", "name"]
         }
         Some(Code::NoOfferingPool | Code::ScopeRolesMissing) => &["scope", "class"],
+        Some(Code::VlanTaken | Code::VlansExhausted) => &["vlan", "vlan_domain", "labels"],
         _ => &[],
     };
     let attribute = candidates.iter().find(|name| !config[**name].is_null());

@@ -117,9 +117,13 @@ impl InPlaceChange<'_> {
             .into_iter()
             .any(differs);
         let is_moved = self.allow_in_place(&["parent", "space"]);
+        crate::vlan::plan_update(prior, config, &mut self.state);
         if is_moved {
             self.check_move().await?;
             self.mark_unknown(&["space"]);
+            if !crate::vlan::has_own_id(&self.state) {
+                self.mark_unknown(&["vlan_id"]);
+            }
             if prior["parent"].is_null() != config["parent"].is_null() {
                 self.mark_unknown(&SIZE_ATTRIBUTES);
             }

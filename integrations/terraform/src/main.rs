@@ -28,6 +28,7 @@ mod reshape;
 mod schema;
 mod session;
 mod value;
+mod vlan;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {

@@ -79,6 +79,7 @@ pub(crate) fn validate_config_offline(
         }
     }
     crate::host::validate_host_attributes(config)?;
+    crate::vlan::validate(config)?;
     validate_dhcp_grace(&config["dhcp_grace_seconds"])?;
     let mut request = convert::build_create_request(kind, config);
     if request["name"].is_null() {
@@ -150,6 +151,7 @@ pub(crate) async fn plan_resource(
     if kind != ResourceKind::Tenant {
         state["tenant"] = planned_tenant(session, prior, config)?;
     }
+    crate::vlan::parse_attribute(&state)?;
     if prior.is_null() {
         return Ok(ResourcePlan {
             state,

@@ -38,6 +38,7 @@ pub(crate) async fn refresh_state(
     }
     let mut current = remote.to_attributes(&without_automatic_changes(remote.kind, &object, state));
     crate::host::move_labels_to_attributes(&mut current, state);
+    crate::vlan::keep_fulfilled_request(&mut current, state);
     warnings.extend(unconfigured_lease_warning(&object));
     let changed = differing_attributes(kind, state, &current);
     for attribute in kind.attributes() {
@@ -188,6 +189,7 @@ pub(crate) fn without_automatic_changes(
     state: &Value,
 ) -> Value {
     let mut object = without_gateway_pinning(object, state);
+    crate::vlan::hide_copied_label(&mut object, state);
     let Some(keys) = kind.legacy_keys() else {
         return object;
     };

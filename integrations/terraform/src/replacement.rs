@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use api::problem::{Code, Problem};
+use api::vlan::VlanRequest;
 use ipam_types::name::Name;
 use serde_json::Value;
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, tenant_qualified_name};
 use crate::diagnostic::{Diagnostic, ProviderError};
-use crate::marker;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
 use crate::value::{is_fully_known, list_items};
+use crate::{marker, vlan};
 
 const MAY_FAIL_SUMMARY: &str = "The replacement may fail after the destroy";
 
@@ -79,7 +80,8 @@ pub(crate) async fn dry_run_replacement(
         .as_ref()
         .map_or(kind == ResourceKind::Claim && !changing.is_empty(), |id| {
             changing.contains(id)
-        });
+        })
+        || matches!(vlan::requested(&trial), Some(VlanRequest::SameAs(pool)) if changing.contains(&format!("{tenant}/{pool}")));
     let remote = RemoteObject::from_attributes(session, kind, &trial)?;
     let Err(failure) = remote
         .dry_run_create(convert::build_create_request(kind, &trial))
@@ -95,6 +97,7 @@ pub(crate) async fn dry_run_replacement(
         }
     });
     let holder = holder.as_ref().map(Name::as_str);
+    let vlan_holder = failure.problem().and_then(|it| it.facts.get("pool"));
     let may_free = match failure.code() {
         // A viewer may plan. A role that allows the destroy must allow the create too.
         Some(Code::Forbidden) => {
@@ -106,17 +109,22 @@ pub(crate) async fn dry_run_replacement(
         }
         _ if unchecked.is_some() => return Ok(unchecked),
         Some(Code::AddressTaken) if holder.is_some() => prior["name"].as_str() == holder,
+        Some(Code::VlanTaken) if vlan_holder == Some(&prior["name"]) => true,
         _ if may_change || changing.contains(tenant) => return Ok(None),
         Some(Code::PoolExhausted) => {
             source.is_none() || source == tenant_qualified_name(tenant, &prior["pool"])
         }
-        Some(Code::QuotaExceeded | Code::RangeHeld) => true,
+        Some(Code::QuotaExceeded | Code::RangeHeld | Code::VlansExhausted) => true,
         _ => false,
     };
     if !may_free {
         return Err(failure);
     }
-    Ok(failure
+    Ok(may_fail_warning(failure, config))
+}
+
+fn may_fail_warning(failure: ProviderError, config: &Value) -> Option<Diagnostic> {
+    failure
         .into_diagnostics(config)
         .pop()
         .map(|refusal| Diagnostic {
@@ -126,5 +134,5 @@ pub(crate) async fn dry_run_replacement(
                 refusal.detail
             ),
             ..refusal
-        }))
+        })
 }

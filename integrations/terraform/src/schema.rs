@@ -109,8 +109,10 @@ impl Attribute {
     /// Whether the provider may give it a value that is not configured.
     pub(crate) fn is_computed(&self) -> bool {
         !self.required
-            && (matches!(self.role, AttributeRole::Resolved | AttributeRole::Output)
-                || !self.default.is_null())
+            && (matches!(
+                self.role,
+                AttributeRole::KeptSetting | AttributeRole::Resolved | AttributeRole::Output
+            ) || !self.default.is_null())
     }
 }
 

@@ -15,7 +15,7 @@ short_description: Hosts from the claims in ipamd
 description:
   - Makes a host of each claim of a single address. The file's name must end in C(ipamd.yml) or C(ipamd.yaml).
   - A host has its claim's name, and the variables C(ansible_host), C(ipamd_address), C(ipamd_gateway), C(ipamd_pool),
-    C(ipamd_owner), C(ipamd_labels) and C(ipamd_claim), which is the claim as the API shows it.
+    C(ipamd_vlan), C(ipamd_owner), C(ipamd_labels) and C(ipamd_claim), which is the claim as the API shows it.
 author: The ipamd maintainers
 extends_documentation_fragment:
   - ipamd.ipam.connection
@@ -69,6 +69,7 @@ class InventoryModule(BaseInventoryPlugin, Constructable):  # type: ignore[misc]
             "ansible_host": status["address"].split("/")[0],
             "ipamd_address": status["address"],
             "ipamd_gateway": status.get("gateway"),
+            "ipamd_vlan": status.get("vlan"),
             "ipamd_pool": pool if isinstance(pool, str) else f"{pool['tenant']}/{pool['name']}",
             "ipamd_owner": claim.get("owner"),
             "ipamd_labels": claim["labels"],

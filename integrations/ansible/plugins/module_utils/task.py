@@ -64,7 +64,14 @@ class Task:
     def write(self, method: str, path: str, body: Document | None = None, seen: Document | None = None) -> Document:
         """A write, or its dry run in check mode. With `seen`, only if the object has not changed since it was read."""
         query = {"dryRun": "true"} if self.module.check_mode else {}
-        answer: Document = self.client.request(method, path, body, query, seen["status"]["revision"] if seen else None)
+        try:
+            answer: Document = self.client.request(method, path, body, query, seen["status"]["revision"] if seen else None)
+        except IpamdError as error:
+            if not (self.module.check_mode and body and lacks_vlan_source(body.get("vlan"), error)):
+                raise
+            self.module.warn(f"{error} Check mode assumes that an earlier task provides the VLAN or its domain.")
+            answer = self.write(method, path, {field: value for field, value in body.items() if field != "vlan"}, seen)
+            answer["vlan"], answer["status"]["vlan"] = body["vlan"], None
         return answer
 
     def changes(self, current: Document) -> Document:
@@ -95,6 +102,13 @@ class Task:
                 raise
             self.module.warn(f"{error} Check mode assumes that an earlier task creates the pool.")
             return self.create_request()
+
+
+def lacks_vlan_source(vlan: Any, error: IpamdError) -> bool:
+    """Whether `next` has found no domain, or `sameAs` no pool with a VLAN."""
+    if error.code == "pool_not_found":
+        return bool(vlan == {"sameAs": error.problem.get("pool")})
+    return any(one["field"] == "vlan" and "no VLAN" in one["problem"] for one in error.problem.get("fields", []))
 
 
 def is_cidr(value: Any) -> bool:

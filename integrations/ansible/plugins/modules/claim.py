@@ -80,6 +80,7 @@ cidr: {type: str, returned: success, description: The block., sample: 10.0.0.5/3
 ip: {type: str, returned: success, description: The first address of the block., sample: 10.0.0.5}
 address: {type: str, returned: success, description: A single address with its subnet's prefix length., sample: 10.0.0.5/24}
 gateway: {type: str, returned: success, description: "The gateway, if the pool has one.", sample: 10.0.0.1}
+vlan: {type: int, returned: success, description: "The VLAN ID, if the pool has one.", sample: 100}
 claim: {type: dict, returned: success, description: "The claim as the API shows it, or null if it is absent."}
 problem: {type: dict, returned: failure, description: "The error response of ipamd, with its C(code)."}
 """
@@ -201,7 +202,8 @@ def warn_of_repeated_labels(task: Task, claim: Document) -> None:
 
 def results(status: Document) -> Document:
     cidr = status.get("allocatedCIDR")
-    return {"cidr": cidr, "ip": cidr and cidr.split("/")[0], "address": status.get("address"), "gateway": status.get("gateway")}
+    network = {field: status.get(field) for field in ("address", "gateway", "vlan")}
+    return {"cidr": cidr, "ip": cidr and cidr.split("/")[0], **network}
 
 
 if __name__ == "__main__":

@@ -70,6 +70,11 @@ options:
   dns: {type: dict, description: "C(nameservers), C(domain), C(search) and C(options) for holders."}
   mtu: {type: int, description: The MTU for holders.}
   parameters: {type: dict, description: "Key-value pairs for holders, like O(labels)."}
+  vlan:
+    description: An ID from 1 to 4094, V(next) or V(same-as:POOL). V(next) keeps the pool's own ID. An empty string removes it.
+    type: raw
+  vlan_domain: {type: str, description: The layer 2 domain in which VLAN IDs are unique. An empty string removes it.}
+  vlan_ranges: {type: list, elements: str, description: "The ranges from which O(vlan=next) chooses, such as V(100-199)."}
   dhcp_ranges:
     description: All ranges that a DHCP server leases from, each C(FIRST-LAST) or a CIDR. An empty list removes them.
     type: list
@@ -103,6 +108,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 cidrs: {type: list, elements: str, returned: success, description: The pool's blocks., sample: [10.0.0.0/24]}
+vlan: {type: int, returned: success, description: "Its own or inherited VLAN ID, if it has one.", sample: 100}
 pool: {type: dict, returned: success, description: "The pool as the API shows it, or null if it is absent."}
 problem: {type: dict, returned: failure, description: "The error response of ipamd, with its C(code)."}
 """
@@ -160,6 +166,9 @@ OPTIONS = {
     "dns": {"type": "dict"},
     "mtu": {"type": "int"},
     "parameters": {"type": "dict"},
+    "vlan": {"type": "raw"},
+    "vlan_domain": {"type": "str"},
+    "vlan_ranges": {"type": "list", "elements": "str"},
     "dhcp_ranges": {"type": "list", "elements": "str"},
     "dhcp_grace_seconds": {"type": "int"},
     "return_by_name": {"type": "bool"},
@@ -187,6 +196,19 @@ AUTOMATIC_REASONS = (
 def prepare(task: Task) -> None:
     if task.module.params["state"] == "present" and "dhcpGraceSeconds" in task.fields and "dhcpRanges" not in task.fields:
         raise IpamdError("dhcp_grace_seconds has no effect without dhcp_ranges")
+    if "vlan" in task.fields:
+        task.fields["vlan"] = vlan_request(task.module.params["vlan"])
+    if task.fields.get("vlanDomain") == "":
+        task.fields["vlanDomain"] = None
+
+
+def vlan_request(option: Any) -> Any:
+    """The API's form of the option `vlan`. A template may have turned a number into text."""
+    if not isinstance(option, str):
+        return option
+    if option.startswith("same-as:"):
+        return {"sameAs": option.removeprefix("same-as:")}
+    return int(option) if option.isdecimal() else option or None
 
 
 def edit(task: Task, pool: Document) -> Document:
@@ -207,7 +229,11 @@ def edit(task: Task, pool: Document) -> Document:
             # The edit may be valid only after the resize, so it has no dry run.
             cidrs = [one["cidr"] for shown in after if shown["name"] == task.name for one in shown["cidrs"]]
             settings = {field: value for field, value in patch.items() if field in SENT_IF_CHANGED}
-            return {**pool, **task.create_request(), **settings, "status": {**pool["status"], "allocatedCIDRs": cidrs}}
+            vlans = {field: value for field, value in patch.items() if field.startswith("vlan")}
+            if vlans:
+                pool = task.write("PATCH", task.path, vlans)
+            stated = {field: value for field, value in task.create_request().items() if field not in vlans}
+            return {**pool, **stated, **settings, "status": {**pool["status"], "allocatedCIDRs": cidrs}}
         pool = task.client.request("GET", task.path)
     if "exclude" in patch:
         keep_automatic_exclusions(pool, patch)
@@ -289,7 +315,7 @@ def delete(task: Task, pool: Document) -> None:
 
 
 def results(status: Document) -> Document:
-    return {"cidrs": status.get("allocatedCIDRs")}
+    return {"cidrs": status.get("allocatedCIDRs"), "vlan": status.get("vlan")}
 
 
 if __name__ == "__main__":

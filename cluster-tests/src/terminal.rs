@@ -216,7 +216,7 @@ fn normalize_for_comparison(list: &str, item: &mut Value) -> Vec<String> {
     if let Some(fields) = item.as_object_mut() {
         fields.retain(|field, _| !requested.split(' ').any(|it| it == field));
     }
-    let resolved = "allocatedCIDR cidrs space pool subnet gateway grownFrom aliases poolSelector manager moved takenIn takenFrom formerAddresses minPrefixLength maxPrefixLength defaultPrefixLength";
+    let resolved = "allocatedCIDR cidrs space pool subnet gateway grownFrom aliases poolSelector manager moved takenIn takenFrom formerAddresses vlan vlanDomain vlanRanges invalidVlan minPrefixLength maxPrefixLength defaultPrefixLength";
     let mut kept = json!({ "free": status["capacity"]["available"], "lease": status["expiresAt"].is_string() });
     kept["deadline"] = json!(status["reclaimAt"].is_string());
     kept["phase"] = json!((list == "claims").then_some(&status["phase"]));

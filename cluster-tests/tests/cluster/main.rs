@@ -40,4 +40,5 @@ mod slice_config;
 mod stopping;
 mod synced_before_answer;
 mod upgrade;
+mod vlans;
 mod watch;

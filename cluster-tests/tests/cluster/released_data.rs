@@ -70,7 +70,7 @@ fn connect(cluster: &TestCluster, id: u64, tokens: &Value) -> Connection {
 }
 
 /// The nodes get other ports than their memberships have, since those may be in use.
-async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> {
+pub(crate) async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> {
     let data_roots = vec![home.to_owned(); usize::try_from(size)?];
     let cluster =
         TestCluster::unstarted(size, cluster_tests::STABLE_LEADER_FLAGS, Some(&data_roots))?;

@@ -38,9 +38,9 @@ fn sample_pool_specs() -> Vec<Value> {
             "labels": { "zone": "a,b", "note": "=1+1" }, "description": "Site\nCologne",
         }),
         json!({ "name": "inner", "parent": "site", "prefixLength": 24, "owner": "team/a", "labels": { "app": "web" } }),
-        json!({ "name": "deep", "parent": "inner", "prefixLength": 26, "strategy": "BestFit" }),
+        json!({ "name": "deep", "parent": "inner", "prefixLength": 26, "strategy": "BestFit", "vlan": "next", "vlanDomain": "007", "vlanRanges": ["1-9", "20"] }),
         json!({ "name": "blocks", "maxGraceSeconds": 600, "cidrs": ["10.8.0.0/16"], "minPrefixLength": 18, "maxPrefixLength": 28, "defaultPrefixLength": 28 }),
-        json!({ "name": "six", "cidrs": ["2001:db8::/40"], "minPrefixLength": 48, "maxPrefixLength": 64, "defaultPrefixLength": 64 }),
+        json!({ "name": "six", "cidrs": ["2001:db8::/40"], "minPrefixLength": 48, "maxPrefixLength": 64, "defaultPrefixLength": 64, "vlan": { "sameAs": "deep" }, "vlanDomain": "007" }),
         json!({ "name": "closing", "cidrs": ["10.12.0.0/24"], "description": "Drained once it has its claim" }),
         json!({ "name": "blue", "space": "vrf-blue", "cidrs": [{ "cidr": "10.0.0.0/24", "subnet": "10.0.0.0/16", "gateway": "10.0.255.1" }] }),
     ]

@@ -271,6 +271,28 @@ fn problem_hint(problem: &Problem) -> Option<String> {
             "'ipamctl claim show {}' shows it; use another name for a new claim",
             fact("claim")
         )),
+        Code::AddressTaken
+            if let Some(held) = problem.held()
+                && matches!(
+                    held.reserved_as.as_deref(),
+                    Some("NetworkAddress" | "BroadcastAddress" | "AnycastAddress")
+                )
+                && held.pool.tenant.is_none()
+                && held.cidr.to_string() != fact("cidr") =>
+        {
+            Some(format!(
+                "if pool {0} holds subnets and no hosts, 'ipamctl pool edit {0} --usable-only false' frees its first and last address",
+                held.pool
+            ))
+        }
+        Code::CidrOverlap => Some(format!(
+            "in 'pool create', --space NAME chooses the space, and --parent {} creates a part of that pool",
+            fact("pool")
+        )),
+        Code::VlanTaken | Code::VlansExhausted => Some(format!(
+            "'ipamctl pool list --vlan-domain {}' shows the IDs in use",
+            fact("vlanDomain")
+        )),
         Code::AddressTaken => Some(format!(
             "'ipamctl lookup {}' shows who holds it",
             fact("cidr")
@@ -353,6 +375,8 @@ mod tests {
             5 cidr_overlap
             5 pool_in_use
             5 class_in_use
+            5 vlan_taken
+            5 vlans_exhausted
             5 range_held
             5 block_retained
             5 tenant_in_use

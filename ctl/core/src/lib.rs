@@ -13,4 +13,5 @@ pub mod progress;
 pub mod sanitize;
 pub mod settings;
 pub mod values;
+pub mod vlans;
 mod yaml;

@@ -73,7 +73,7 @@ pub struct Import {
     /// Save the guessed mapping; implies --dry-run
     #[arg(long, conflicts_with_all = ["from", "mapping"], value_name = "FILE")]
     pub write_mapping: Option<PathBuf>,
-    /// Meaning of a column; may be repeated. FIELD is cidr, network, parent, mask, gateway, dhcp-range, reserved, name, dns-name, mac, owner, description, state, space, label:KEY, ignore, or another field of a mapping
+    /// Meaning of a column; may be repeated. FIELD is cidr, network, parent, mask, gateway, dhcp-range, reserved, name, dns-name, mac, owner, description, state, space, vlan, vlan-domain, label:KEY, ignore, or another field of a mapping
     #[arg(long = "column", value_parser = pair, value_name = "HEADING=FIELD")]
     pub columns: Vec<(String, String)>,
     /// Read only this sheet of a workbook; may be repeated [default: every sheet with addresses]

@@ -106,6 +106,10 @@ pub(super) fn parse_optional_length(text: &str) -> Result<OptionalLimit, String>
     parse_limit_or_none(text, |text| prefix_length(text).map(u64::from))
 }
 
+pub(super) fn parse_text_or_none(text: &str) -> Option<&str> {
+    (text != "none").then_some(text)
+}
+
 fn parse_limit_or_none(
     text: &str,
     parse: fn(&str) -> Result<u64, String>,

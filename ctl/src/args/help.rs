@@ -19,7 +19,7 @@ const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert proxy timeout"),
     (POOL_CREATE_AND_EDIT, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
     (POOL_CREATE_AND_EDIT, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
-    (POOL_CREATE_AND_EDIT, "DHCP", "dhcp-range no-dhcp-ranges dhcp-grace reclaim"),
+    (POOL_CREATE_AND_EDIT, "VLAN and DHCP", "vlan vlan-domain vlan-range no-vlan-ranges dhcp-range no-dhcp-ranges dhcp-grace reclaim"),
     (POOL_CREATE_AND_EDIT, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
     (POOL_CREATE_AND_EDIT, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty return-by-name"),
     (POOL_CREATE_AND_EDIT, "Sharing and classes", "share-with share-with-nobody controller add-controller remove-controller no-controllers closed class no-classes scope remove-scope carved-for"),

@@ -29,6 +29,9 @@ pub(crate) struct PoolList {
     /// Only pools that offer this class or were carved for it
     #[arg(long, value_parser = name, value_name = "CLASS")]
     class: Option<Name>,
+    /// Only in this VLAN domain, ordered by VLAN ID
+    #[arg(long, value_parser = name, conflicts_with = "all_tenants", value_name = "NAME")]
+    pub(crate) vlan_domain: Option<Name>,
     /// Only in this phase
     #[arg(long, value_enum)]
     phase: Option<PoolPhase>,

@@ -20,6 +20,7 @@ mod reconcile;
 mod restore;
 #[cfg(test)]
 mod tests;
+mod vlan;
 
 use api::fields::PoolRef;
 use api::pool_selector::PoolSelector;

@@ -19,10 +19,11 @@ use super::class::{ReserveEditFlags, ReserveFlags, parse_scope_flags};
 use super::controllers::ControllerEditFlags;
 use super::edit::{
     MetadataEditFlags, OptionalLimit, add_map_patch, insert_if_some, metadata_patch,
-    parse_optional_duration, parse_optional_length, parse_optional_limit,
+    parse_optional_duration, parse_optional_length, parse_optional_limit, parse_text_or_none,
 };
 use super::manager::{OptionalManager, parse_manager, parse_optional_manager};
 use super::network_config::{NetworkConfigEdit, NetworkConfigFlags};
+use super::vlan::{VlanEditFlags, VlanFlags};
 
 /// Whether a pool allocates addresses that no host can use, such as the network and broadcast addresses.
 #[derive(Debug, Clone, Copy, Args)]
@@ -108,6 +109,8 @@ pub(crate) struct PoolCreate {
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
     pub(crate) network_config: NetworkConfigFlags,
+    #[command(flatten)]
+    pub(crate) vlan: VlanFlags,
     /// Grace period: how long a released block stays reserved for its last holder
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) grace: Option<u32>,
@@ -227,6 +230,8 @@ pub(crate) struct PoolEdit {
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
     pub(crate) network_config: NetworkConfigEdit,
+    #[command(flatten)]
+    pub(crate) vlan: VlanEditFlags,
     /// Grace period: how long a released block stays reserved for its last holder. Applies to later releases
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) grace: Option<OptionalLimit>,
@@ -345,6 +350,9 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         former_addresses: None,
         taken_from: Vec::new(),
         controllers: create.controllers.clone(),
+        vlan: create.vlan.vlan.clone(),
+        vlan_domain: create.vlan.domain.clone(),
+        vlan_ranges: create.vlan.ranges.clone(),
         status: Ignored,
     })
 }
@@ -429,6 +437,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError
         &edit.scope_removed,
     );
     insert_if_some(&mut patch, "controllers", edit.controllers.replacement());
+    edit.vlan.add_to_patch(&mut patch);
     edit.reserve.add_to_patch(&mut patch);
     Ok(patch)
 }
@@ -463,10 +472,6 @@ fn dhcp_range_parser() -> impl TypedValueParser<Value = String> {
     NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-"))
 }
 
-fn parse_text_or_none(text: &str) -> Option<&str> {
-    (text != "none").then_some(text)
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{Command, FromArgMatches};
@@ -477,7 +482,7 @@ mod tests {
     const EDIT_WITH_ALL_FLAGS: &str = "edit p --min-length 1 --max-length 1 --default-length 1 --strategy FirstFit --usable-only true
         --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
         --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
-        --controller c --class c --scope a=b --reserve-leading 1 --max-retention 1
+        --controller c --class c --scope a=b --reserve-leading 1 --max-retention 1 --vlan 1 --vlan-domain d --vlan-range 1
         --dhcp-range 10.0.0.8/29 --dhcp-grace 1 --reclaim 10.0.0.2 --return-by-name true --manager none
         --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1 --sparse true --all-addresses true";
     const IMMUTABLE_POOL_FIELDS: &[&str] = &[

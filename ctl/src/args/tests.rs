@@ -30,6 +30,11 @@ fn conflicting_arguments_are_rejected() {
         pool edit p --dhcp-range 10.0.0.8/29 --dhcp-range 10.0.0.32/29 --dhcp-grace 1h |
         pool edit p --dhcp-range 10.0.0.8/29 --no-dhcp-ranges | ArgumentConflict
         pool edit p --dhcp-grace 1h | MissingRequiredArgument
+        pool create p --parent s --length 24 --vlan same-as:q --vlan-range 1-9 --vlan-range 20 |
+        pool create p --cidr 10.0.0.0/8 --vlan 9999 | ValueValidation
+        pool edit p --vlan none --vlan-domain none --no-vlan-ranges |
+        pool edit p --vlan-range 1-9 --no-vlan-ranges | ArgumentConflict
+        pool list -A --vlan-domain d | ArgumentConflict
         pool edit p --manager Ansible | ValueValidation
         claim create c --pool p --router | MissingRequiredArgument
         claim create c --cidr 10.0.0.1 --router --in-dhcp-range | ArgumentConflict

@@ -19,6 +19,7 @@ use ctl_core::marks::MarkSupport;
 use ctl_core::output;
 use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
+use ctl_core::vlans;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -298,12 +299,7 @@ impl<'a> ApplyRun<'a> {
         } else {
             match patch_object(&client.with_dry_run(), key, &patch, &before).await {
                 Err(client::Error::Refused(problem))
-                    if self.is_plan
-                        && self.planned.explains_refusal(document, &problem)
-                        && problem
-                            .fields()
-                            .iter()
-                            .any(|it| ["router", "inDhcpRange"].contains(&it.field.as_str())) =>
+                    if self.is_plan && self.planned.explains_refused_edit(document, &problem) =>
                 {
                     let shown = before.as_object().cloned().unwrap_or_default();
                     key.kind.fields().merged(&shown, &patch).into()
@@ -340,6 +336,9 @@ impl<'a> ApplyRun<'a> {
         };
         if step.changed_fields().any(|field| field == "dhcpRanges") {
             pool_notes::print_former_dhcp_ranges(&pool);
+        }
+        if step.changed_fields().any(|field| field == "vlanDomain") {
+            vlans::warn_of_domain(&self.context.client, &key.tenant, &pool).await;
         }
         if self.is_plan {
             pool_notes::warn_of_next_hop(&pool);

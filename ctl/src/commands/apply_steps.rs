@@ -189,6 +189,7 @@ impl PlannedObjects {
             name: document.key.tenant.clone(),
         };
         match code {
+            _ if self.explains_vlan_refusal(document, problem) => true,
             Code::TenantNotFound => self.creates(&tenant),
             Code::QuotaExceeded => self.edits(&tenant, &["quota"]),
             Code::CidrOverlap => {
@@ -214,6 +215,49 @@ impl PlannedObjects {
                         && self.explains_pool_refusal(key, code, problem)
                 }),
             },
+        }
+    }
+
+    /// The same for an edit.
+    pub(super) fn explains_refused_edit(
+        &self,
+        document: &ManifestDocument,
+        problem: &Problem,
+    ) -> bool {
+        let fields = problem.fields();
+        let is_placement = fields
+            .iter()
+            .any(|it| ["router", "inDhcpRange"].contains(&it.field.as_str()));
+        (is_placement && self.explains_refusal(document, problem))
+            || self.explains_vlan_refusal(document, problem)
+    }
+
+    fn explains_vlan_refusal(&self, document: &ManifestDocument, problem: &Problem) -> bool {
+        let tenant = &document.key.tenant;
+        // Domains and ranges are inherited, and the documents need not show from which pool.
+        let edits_any = |fields: &[&str]| {
+            self.0
+                .keys()
+                .any(|it| it.tenant == *tenant && self.edits(it, fields))
+        };
+        let named = problem
+            .facts
+            .get("pool")
+            .and_then(|it| Key::pool(tenant.as_str(), it.as_str()?));
+        let source = document.vlan_source();
+        match problem.known_code() {
+            Some(Code::VlanTaken) => {
+                named.is_some_and(|it| self.edits(&it, &["vlan", "vlanDomain"]))
+            }
+            Some(Code::VlansExhausted) => edits_any(&["vlan", "vlanDomain", "vlanRanges"]),
+            Some(Code::PoolNotFound) => {
+                named == source && source.is_some_and(|it| self.creates(&it))
+            }
+            Some(Code::InvalidField) if matches!(&problem.fields()[..], [it] if it.field == "vlan") => {
+                edits_any(&["vlanDomain"])
+                    || source.is_some_and(|it| self.creates_or_edits(&it, &["vlan"]))
+            }
+            _ => false,
         }
     }
 

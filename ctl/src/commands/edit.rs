@@ -15,6 +15,7 @@ use ctl_core::manifest::Kind;
 use ctl_core::output::{self, Row};
 use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
+use ctl_core::vlans;
 use ipam_types::name::Name;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -71,13 +72,16 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     let patch_sets_gateway = patch
         .get("gateway")
         .is_some_and(|gateway| !gateway.is_null());
+    let mut sets_domain = patch.contains_key("vlanDomain");
     let answer = if edit.about.editor {
         require_no_field_flags(&patch)?;
         let shown = context.client.pool_show(tenant, name).await?.body;
         let revision = edit.if_revision.unwrap_or(shown.status.revision);
         let send =
             |patch| async move { client.pool_edit(tenant, name, &patch, Some(revision)).await };
-        edit_in_editor(Kind::Pool, name, &shown, edit.dry_run, send).await?
+        let answer = edit_in_editor(Kind::Pool, name, &shown, edit.dry_run, send).await?;
+        sets_domain = answer.body.vlan_domain != shown.vlan_domain;
+        answer
     } else {
         require_changes(&patch)?;
         client.pool_edit(tenant, name, &patch, if_revision).await?
@@ -88,6 +92,9 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     }
     if edit.about.editor || patch.contains_key("dhcpRanges") {
         pool_notes::print_former_dhcp_ranges(pool);
+    }
+    if sets_domain {
+        vlans::warn_of_domain(&context.client, tenant, pool).await;
     }
     pool_notes::warn_of_holders_out_of_policy(pool);
     if edit.dry_run.dry_run {

@@ -1,7 +1,7 @@
 //! `ipamctl pool`: creates, lists, inspects, drains and deletes pools.
 
 use client::{Filter, FreeBlocks};
-use ctl_core::context::Context;
+use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, TreeRows, column, table};
 use ctl_core::pool_notes;
@@ -113,7 +113,24 @@ async fn pool_list(context: &Context, asked: PoolList) -> Result<(), CliError> {
     }
     let tenant = context.tenant()?;
     let page = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
-    context.list(filter, &asked.paging, page).await
+    if asked.vlan_domain.is_none() {
+        return context.list(filter, &asked.paging, page).await;
+    }
+    let (mut pools, revision) = collect(filter, None, page).await?;
+    pools.retain(|it| it.status.vlan_domain == asked.vlan_domain);
+    pools.sort_by_key(|it| {
+        (
+            it.status.vlan.is_none(),
+            it.status.vlan,
+            it.status.vlan_inherited,
+        )
+    });
+    let limit = asked.paging.limit.and_then(|it| usize::try_from(it).ok());
+    if let Some(limit) = limit.filter(|it| *it < pools.len()) {
+        pools.truncate(limit);
+        output::note(&format!("{limit} shown; there are more"));
+    }
+    context.output.list(&pools, revision)
 }
 
 async fn show_free_blocks(

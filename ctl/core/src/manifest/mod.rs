@@ -12,6 +12,7 @@ mod order;
 mod read;
 pub mod resize;
 mod unwrapped;
+mod vlan;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -174,7 +175,10 @@ impl ManifestDocument {
         );
         diff::keep_automatic_exclusions(shown, &mut patch);
         let keys = match self.key.kind {
-            Kind::Pool => legacy::POOL_KEYS,
+            Kind::Pool => {
+                vlan::correct_patch(&mut patch, &self.fields, shown);
+                legacy::POOL_KEYS
+            }
             Kind::Claim => legacy::CLAIM_KEYS,
             Kind::Tenant | Kind::Class => return patch,
         };
@@ -261,6 +265,12 @@ impl ManifestDocument {
         let mut open = (self.key.kind == Kind::Pool && is_drained).then(|| self.clone())?;
         open.fields.remove("drain");
         Some(open)
+    }
+
+    /// The pool whose VLAN it shares.
+    pub fn vlan_source(&self) -> Option<Key> {
+        let name = self.fields.get("vlan")?["sameAs"].as_str()?;
+        Key::pool(self.key.tenant.as_str(), name)
     }
 
     /// The pool that it allocates from, if it names one; for a class, its parent.
@@ -446,10 +456,11 @@ impl ManifestValidationResult {
 }
 
 fn validate_documents(
-    raw: Vec<(DocumentLocation, Value)>,
+    mut raw: Vec<(DocumentLocation, Value)>,
     tenant: Option<&Name>,
 ) -> ManifestValidationResult {
     let mut validation = ManifestValidationResult::default();
+    vlan::mark_shared_ids(raw.iter_mut().map(|(_, value)| value));
     for (location, value) in raw {
         if value["status"]["phase"] == "Released" {
             validation

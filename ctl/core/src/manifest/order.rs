@@ -33,7 +33,29 @@ pub(super) fn sort_by_dependency(mut documents: Vec<ManifestDocument>) -> Vec<Ma
     documents.sort_by_cached_key(|document| {
         (document.key.kind, count_ancestors(&document.key, &parents))
     });
+    if documents.iter().any(|it| it.vlan_source().is_some()) {
+        return with_vlan_sources_first(documents);
+    }
     documents
+}
+
+/// Moves a pool whose VLAN another one shares before that one, together with its ancestors.
+fn with_vlan_sources_first(documents: Vec<ManifestDocument>) -> Vec<ManifestDocument> {
+    let keys: Vec<Key> = documents.iter().map(|it| it.key.clone()).collect();
+    let mut waiting: BTreeMap<Key, ManifestDocument> =
+        keys.iter().cloned().zip(documents).collect();
+    let (mut sorted, mut stack) = (Vec::new(), Vec::<ManifestDocument>::new());
+    for key in &keys {
+        stack.extend(waiting.remove(key));
+        while let Some(last) = stack.last() {
+            let mut needed = last.source().into_iter().chain(last.vlan_source());
+            match needed.find_map(|it| waiting.remove(&it)) {
+                Some(first) => stack.push(first),
+                None => sorted.extend(stack.pop()),
+            }
+        }
+    }
+    sorted
 }
 
 /// How many of its ancestors are among the documents.

@@ -192,7 +192,7 @@ metadata: {name: i}
             fault f.yaml, document 7: apiVersion is "apps/v1"; allowed: v1, ipamd/v1
             fault f.yaml, document 8: it is not an object; allowed: the fields of a Tenant, Pool or Claim
             fault f.yaml, document 9: spec.name is set; allowed: metadata.name
-            fault f.yaml, document 12: spec.colour has no counterpart; allowed: cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease
+            fault f.yaml, document 12: spec.colour has no counterpart; allowed: cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease, vlan, vlanDomain, vlanRanges
             fault f.yaml, document 13: spec.ipFamily is the string "IPv5"; allowed: IPv4, IPv6
             fault f.yaml, document 14: kind is "IPAllocation"; allowed: IPClass, IPPool, IPClaim: Milo's other kinds have no counterpart
             fault f.yaml, document 11: tenant twice is also described in f.yaml, document 10

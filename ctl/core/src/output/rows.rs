@@ -34,7 +34,7 @@ impl Row for Pool {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "FULL" "PHASE" "AGE"
         ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "UTIL" "LARGEST" "LABELS"
-        ; optional "CLASS" "SCOPE" "DHCP" "MANAGER"
+        ; optional "CLASS" "SCOPE" "DHCP" "MANAGER" "VLAN" "VLAN-DOMAIN" "VLAN-RANGES"
         ; filled "DESCRIPTION"
     );
 
@@ -74,6 +74,9 @@ impl Row for Pool {
             format_labels(&self.scope),
             self.dhcp_ranges.join(","),
             shown(status.manager.as_ref()),
+            shown(status.vlan),
+            shown(status.vlan_domain.as_ref()),
+            self.vlan_ranges.join(","),
             self.description.clone(),
         ]
     }
@@ -154,7 +157,7 @@ impl Row for Claim {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "POOL" "BLOCK" "OWNER" "PHASE" "EXPIRES" "AGE"
         ; wide "ADDRESS" "GATEWAY" "GENERATION" "LABELS"
-        ; optional "CLASS" "SCOPE" "TARGET" "PLACEMENT" "MANAGER"
+        ; optional "CLASS" "SCOPE" "TARGET" "PLACEMENT" "MANAGER" "VLAN"
         ; filled "DESCRIPTION"
     );
 
@@ -189,6 +192,7 @@ impl Row for Claim {
             shown(self.target.map(|target| format!("{target:?}"))),
             shown(placement(self)),
             shown(status.manager.as_ref()),
+            shown(status.vlan),
             self.description.clone(),
         ]
     }

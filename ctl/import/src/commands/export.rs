@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 use api::plural::counted;
 use api::scalar::Time;
-use api::views::{Claim, List};
+use api::views::{Claim, List, Pool};
 use client::{Answer, Error, Filter, Pager};
 use ctl_core::args::Format;
 use ctl_core::context::Context;
@@ -117,9 +117,15 @@ struct ExportPageSender<'a> {
 impl ExportPageSender<'_> {
     async fn export_all(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
         self.export_rows(context, export).await?;
-        // To a list, a pool that does not exist is a filter that matches nothing.
-        if let (0, Some(pool)) = (self.rows, &export.pool) {
-            context.client.pool_show(context.tenant()?, pool).await?;
+        if let Some(name) = &export.pool {
+            match context.client.pool_show(context.tenant()?, name).await {
+                Ok(pool) if export.what == Exported::Claims && pool.body.status.children > 0 => {
+                    self.progress.note(&descendants_hint(&pool.body));
+                }
+                // To a list, a pool that does not exist is a filter that matches nothing.
+                Err(error) if self.rows == 0 => return Err(error.into()),
+                _ => {}
+            }
         }
         // An export without rows still has its headings.
         self.send(Vec::<Value>::new()).await;
@@ -196,6 +202,17 @@ impl ExportPageSender<'_> {
             .ok();
         self.progress.set_status(counted(self.rows, "row"));
     }
+}
+
+fn descendants_hint(pool: &Pool) -> String {
+    let (name, space) = (&pool.name, &pool.status.space);
+    let command = |cidr| format!("'ipamctl export claims --space {space} --within {cidr}'");
+    let commands: Vec<String> = pool.allocated_cidrs().map(command).collect();
+    format!(
+        "hint: pool {name} has {}; to include the claims below it, run {}",
+        counted(pool.status.children, "child pool"),
+        commands.join(" and ")
+    )
 }
 
 fn write_export_pages(

@@ -71,7 +71,15 @@ pub(crate) struct Subnet {
     pub(crate) block: Prefix,
     pub(crate) names: BlockNames,
     pub(crate) gateway: Option<Address>,
+    pub(crate) vlan: StatedVlan,
     pub(crate) details: Details,
+}
+
+/// The VLAN of a network in a sheet. The label `vlan` has the text of its cell.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct StatedVlan {
+    pub(crate) id: Option<u16>,
+    pub(crate) domain: Option<String>,
 }
 
 /// The user of one exact block.

@@ -183,6 +183,7 @@ impl SubnetFact {
             block: self.prefix,
             names: BlockNames::new(&self.name),
             gateway,
+            vlan: super::StatedVlan::default(),
             details,
         };
         let origin = Origin {

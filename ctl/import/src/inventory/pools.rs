@@ -19,29 +19,42 @@ pub(crate) enum PoolFact {
     Name,
     Description,
     Owner,
+    VlanDomain,
     Label(String),
 }
 
 impl PoolFact {
     pub(crate) fn vlan() -> Self {
-        Self::Label("vlan".to_owned())
+        Self::Label(api::vlan::KEY.to_owned())
+    }
+
+    pub(crate) fn is_of_vlan(&self) -> bool {
+        *self == Self::VlanDomain || *self == Self::vlan()
     }
 
     /// The facts in the fields of a pool, except the gateway.
     fn all_in(fields: &Value) -> BTreeMap<Self, String> {
         let labels = fields["labels"].as_object().into_iter().flatten();
         let labels = labels.map(|(key, value)| (Self::Label(key.clone()), value));
+        // A pending pool has no status.
+        let effective = fields.get("status").unwrap_or(fields);
+        let id = effective["vlan"]
+            .as_u64()
+            .map(|it| (Self::vlan(), it.to_string()));
         let others = [
             (Self::Name, &fields["name"]),
             (Self::Description, &fields["description"]),
             (Self::Owner, &fields["owner"]),
             (Self::Owner, &fields["annotations"]["owner"]),
-            (Self::vlan(), &fields["parameters"]["vlan"]),
+            (Self::VlanDomain, &effective["vlanDomain"]),
         ];
         let texts = labels
             .chain(others)
             .filter_map(|(fact, it)| Some((fact, it.as_str()?.to_owned())));
-        texts.filter(|(_, text)| !text.is_empty()).collect()
+        texts
+            .filter(|(_, text)| !text.is_empty())
+            .chain(id)
+            .collect()
     }
 }
 
@@ -52,6 +65,7 @@ impl std::fmt::Display for PoolFact {
             Self::Name => "name",
             Self::Description => "description",
             Self::Owner => "owner",
+            Self::VlanDomain => "VLAN domain",
             Self::Label(key) => key,
         })
     }

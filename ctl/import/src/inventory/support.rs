@@ -1,8 +1,10 @@
 //! Adapts exported facts to a cluster or a role that cannot record them as they were.
 
 use api::fields::PoolRef;
+use api::problem::Code;
 use api::requests::ClaimCreate;
 use api::views::ExportedStatus;
+use api::vlan::{self, VlanRequest};
 use client::Client;
 use ctl_core::failure::CliError;
 use ctl_core::marks::MarkSupport;
@@ -13,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::facts::{Fact, Network, Subject, drop_exported_status};
+use crate::facts::{Fact, Network, StatedVlan, Subject, drop_exported_status};
 
 /// What the cluster accepts. It is asked once, by the first fact that depends on it.
 pub(crate) struct ExportSupport<'a> {
@@ -21,6 +23,7 @@ pub(crate) struct ExportSupport<'a> {
     tenant: &'a Name,
     progress: &'a Progress,
     accepts_exports: Option<bool>,
+    accepts_vlans: Option<bool>,
     marks: MarkSupport,
 }
 
@@ -31,13 +34,29 @@ impl<'a> ExportSupport<'a> {
             tenant,
             progress,
             accepts_exports: None,
+            accepts_vlans: None,
             marks: MarkSupport::default(),
         }
     }
 
     pub(crate) async fn fit(&mut self, fact: &mut Fact) -> Result<(), CliError> {
         match &mut fact.subject {
-            Subject::Network(Network::Pool(pool)) => self.fit_marks(pool).await,
+            Subject::Network(Network::Pool(pool)) => {
+                if let Some(VlanRequest::Id(id)) = pool.vlan
+                    && !self.cluster_accepts_vlans().await?
+                {
+                    pool.vlan = None;
+                    let label = pool.labels.0.entry(vlan::KEY.to_owned());
+                    label.or_insert_with(|| id.to_string());
+                }
+                self.fit_marks(pool).await
+            }
+            Subject::Network(Network::Subnet(subnet)) => {
+                if subnet.vlan != StatedVlan::default() && !self.cluster_accepts_vlans().await? {
+                    subnet.vlan = StatedVlan::default();
+                }
+                Ok(())
+            }
             Subject::Host(host) => {
                 let claim = &mut host.claim;
                 let is_own = claim.pool.as_ref().is_none_or(|it| it.tenant.is_none());
@@ -68,6 +87,26 @@ impl<'a> ExportSupport<'a> {
             *request = serde_json::from_value(fields.into()).map_err(client::Error::Unwritable)?;
         }
         Ok(())
+    }
+
+    async fn cluster_accepts_vlans(&mut self) -> Result<bool, CliError> {
+        if let Some(accepts) = self.accepts_vlans {
+            return Ok(accepts);
+        }
+        let pool = Name::new("no-such-pool").expect("it is a name");
+        let (client, probe) = (self.client.with_dry_run(), json!({ "vlan": 1 }));
+        let is_older = match client.pool_edit(self.tenant, &pool, &probe, None).await {
+            Ok(_) => false,
+            Err(client::Error::Refused(problem)) => {
+                problem.known_code() == Some(Code::VersionRefused)
+                    || problem.fields().iter().any(|it| it.field == vlan::KEY)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if is_older {
+            self.progress.note("this cluster is older than state version 7: a new pool gets its VLAN as a label, and no VLAN domain");
+        }
+        Ok(*self.accepts_vlans.insert(!is_older))
     }
 
     /// Whether the cluster records exported pools and claims as they were. That needs state version 5 and the role `operator`.

@@ -36,6 +36,8 @@ pub(crate) enum ColumnMeaning {
     State,
     /// A routing domain.
     Space,
+    /// The layer 2 domain of a network.
+    VlanDomain,
     Gateway,
     /// When a lease ends, in seconds since 1970.
     Expires,
@@ -54,7 +56,13 @@ impl ColumnMeaning {
     pub(crate) fn has_one_value(&self) -> bool {
         matches!(
             self,
-            Self::Name | Self::Owner | Self::Space | Self::State | Self::Mask | Self::Label(_)
+            Self::Name
+                | Self::Owner
+                | Self::Space
+                | Self::VlanDomain
+                | Self::State
+                | Self::Mask
+                | Self::Label(_)
         )
     }
 
@@ -106,6 +114,7 @@ const FIELDS: &[(&str, ColumnMeaning, Usage)] = &[
     ("description", ColumnMeaning::Description, Usage::Plain),
     ("state", ColumnMeaning::State, Usage::Plain),
     ("space", ColumnMeaning::Space, Usage::Plain),
+    ("vlan-domain", ColumnMeaning::VlanDomain, Usage::Plain),
     ("dhcp-range", ColumnMeaning::Reserved, Usage::Dhcp),
     ("dhcp-first", ColumnMeaning::First, Usage::Dhcp),
     ("dhcp-last", ColumnMeaning::Last, Usage::Dhcp),
@@ -146,6 +155,7 @@ impl FromStr for Field {
         let (meaning, usage) = match (name, FIELDS.iter().find(|it| it.0 == name)) {
             (_, Some((_, meaning, usage))) => (meaning.clone(), *usage),
             (MAC_LABEL | DNS_NAME_LABEL, _) => (label(name), Usage::Own),
+            (api::vlan::KEY, _) => (label(name), Usage::Plain),
             _ if let Some(key) = name.strip_prefix("label:") => {
                 if !(1..=LABEL_KEY_BYTES_MAX).contains(&key.len()) {
                     return Err(format!(
@@ -157,7 +167,7 @@ impl FromStr for Field {
             _ => {
                 let names = FIELDS.iter().map(|it| it.0).collect::<Vec<_>>().join(", ");
                 return Err(format!(
-                    "there is no field {name:?}; allowed: {names}, mac, dns-name, label:KEY"
+                    "there is no field {name:?}; allowed: {names}, vlan, mac, dns-name, label:KEY"
                 ));
             }
         };
@@ -168,7 +178,9 @@ impl FromStr for Field {
 impl fmt::Display for Field {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.meaning {
-            ColumnMeaning::Label(key) if key == MAC_LABEL || self.usage == Usage::Own => {
+            ColumnMeaning::Label(key)
+                if key == MAC_LABEL || key == api::vlan::KEY || self.usage == Usage::Own =>
+            {
                 f.write_str(key)
             }
             ColumnMeaning::Label(key) => write!(f, "label:{key}"),

@@ -40,6 +40,9 @@ pub(crate) fn native_only_fields() -> Vec<&'static str> {
             "reservations",
             "dhcpRanges",
             "controllers",
+            "vlan",
+            "vlanDomain",
+            "vlanRanges",
         ]
         .contains(field)
             && !EXPORT_ONLY_COLUMNS.contains(field)
@@ -150,7 +153,7 @@ pub(crate) fn may_be_network_table(fields: &[Option<String>]) -> bool {
 pub(crate) fn field_of_api_name(name: &str) -> Field {
     match name {
         "cidrs" => ColumnMeaning::Network.into(),
-        "parent" => Field::default(),
+        "parent" | "vlan" => Field::default(),
         name => name.parse().unwrap_or_default(),
     }
 }

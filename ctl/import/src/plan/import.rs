@@ -190,10 +190,13 @@ impl<'a> Planner<'a> {
             &self.options.space,
             pools,
             |origin, block, placed| match placed {
-                Placed::Existing(name) => steps.push(ImportStep::PoolExists(RowRef {
-                    name,
-                    ..RowRef::new(origin.clone())
-                })),
+                Placed::Existing(name, vlan) => steps.push(ImportStep::PoolExists(
+                    RowRef {
+                        name,
+                        ..RowRef::new(origin.clone())
+                    },
+                    vlan,
+                )),
                 Placed::Repeated(first) => steps.push(ImportStep::Skipped {
                     location: RowRef::new(origin.clone()),
                     reason: Skip::repeated(None).reason.to_owned(),

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, HashSet};
 
 use api::fields::{Labels, PoolRef};
 use api::requests::PoolCreate;
+use api::vlan::VlanRequest;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
 use crate::facts::origin::{Origin, SourceLine};
-use crate::facts::{Fact, Network, Subject, Subnet, stated_blocks};
+use crate::facts::{Fact, Network, StatedVlan, Subject, Subnet, stated_blocks};
 use crate::inventory::pools::{ImportPoolIndex, PoolBlock, enclosing_blocks};
 use crate::text::sanitize_names::dashed_cidr;
 
@@ -17,7 +18,7 @@ use crate::text::sanitize_names::dashed_cidr;
 pub(super) enum Placed {
     New(Box<PoolCreate>),
     /// This pool has its block.
-    Existing(String),
+    Existing(String, StatedVlan),
     /// It is merged with the one from this line.
     Repeated(SourceLine),
 }
@@ -82,6 +83,9 @@ pub(super) fn place_subnets(
         let mut merged = first.clone();
         for (later, other) in &same[1..] {
             merged.gateway = merged.gateway.or(other.gateway);
+            if merged.vlan == StatedVlan::default() {
+                merged.vlan = other.vlan.clone();
+            }
             merged.details.fill_from(&other.details);
             if merged.names.written.is_empty() && !other.names.written.is_empty() {
                 merged.names = other.names.clone();
@@ -92,7 +96,11 @@ pub(super) fn place_subnets(
         }
         match pools.innermost_pool_containing(space, *block) {
             Some((around, pool)) if around == *block => {
-                each(origin, *block, Placed::Existing(pool.name.clone()));
+                each(
+                    origin,
+                    *block,
+                    Placed::Existing(pool.name.clone(), merged.vlan),
+                );
             }
             // A single address needs a pool of its own only if it has no other.
             around
@@ -119,6 +127,7 @@ fn new_pool(subnet: Subnet, is_leaf: bool, pools: &mut ImportPoolIndex) -> Box<P
         block,
         names,
         gateway,
+        vlan,
         mut details,
     } = subnet;
     let name = match names.of_pool(block) {
@@ -137,6 +146,8 @@ fn new_pool(subnet: Subnet, is_leaf: bool, pools: &mut ImportPoolIndex) -> Box<P
         name,
         gateway: gateway.map(|it| it.to_string()),
         usable_only: is_leaf,
+        vlan: vlan.id.map(VlanRequest::Id),
+        vlan_domain: vlan.domain,
         description: details.description,
         labels: Labels(details.labels),
         annotations: Labels(details.annotations),

@@ -13,6 +13,7 @@ pub(crate) mod recovery;
 pub(crate) mod server_hosts;
 pub(crate) mod settings;
 pub(crate) mod step;
+pub(crate) mod vlans;
 
 #[cfg(test)]
 mod testing;

@@ -17,7 +17,7 @@ use crate::facts::servers::ServerFacts;
 use crate::facts::skip_reason::SkipReason;
 use crate::facts::{Fact, Item, Network, ReservedFor, SpaceHint, Subject, drop_exported_status};
 use crate::inventory::claims::labelled_macs;
-use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
+use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
 use crate::text::address::{AddressSpan, is_special_use_address};
 
 /// An address that a file shows in use.
@@ -131,6 +131,17 @@ impl<'a> Observed<'a> {
         }: Fact,
         pools: &ImportPoolIndex,
     ) {
+        if let Subject::Network(Network::Subnet(it)) = &subject
+            && let Some((id, pool)) = it.vlan.id.zip(pools.find_exact(&it.space, it.block))
+            && let recorded = pool.fact(&PoolFact::vlan())
+            && recorded.as_deref().and_then(api::vlan::id_in_text) != Some(id)
+        {
+            let (at, recorded) = (origin.source.at(), recorded.as_deref().unwrap_or("none"));
+            self.notes.push(format!(
+                "warning: {at}: the VLAN is {id}, but pool {} has {recorded}",
+                pool.name
+            ));
+        }
         let (space, span, name, macs) = match subject {
             Subject::Network(Network::Subnet(it)) if !origin.is_implied => {
                 return self.networks.extend([(it.space, it.block)]);

@@ -10,7 +10,7 @@ use ipam_types::prefix::Prefix;
 
 use crate::facts::origin::{Origin, SourceLine};
 use crate::facts::skip_reason::SkipReason;
-use crate::facts::{Fault, Matching};
+use crate::facts::{Fault, Matching, StatedVlan};
 use crate::text::sanitize_names::{default_claim_name, is_pre_edit_name};
 
 /// One thing that an import does. A row may lead to several: a range is several blocks.
@@ -36,7 +36,7 @@ pub(crate) enum ImportStep {
     /// The cluster has what the row asks for.
     Exists(RowRef),
     /// The same for a network. It has the name of the pool.
-    PoolExists(RowRef),
+    PoolExists(RowRef, StatedVlan),
     /// The row asks for nothing.
     Skipped {
         location: RowRef,

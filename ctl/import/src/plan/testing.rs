@@ -97,6 +97,7 @@ pub(super) fn subnet(origin: &Origin, name: &str, cidr: &str, gateway: &str) -> 
         block: cidr.parse().unwrap(),
         names: BlockNames::new(name),
         gateway: gateway.parse().ok(),
+        vlan: crate::facts::StatedVlan::default(),
         details: Details::default(),
     };
     Fact::new(

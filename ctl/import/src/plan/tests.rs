@@ -26,7 +26,7 @@ fn describe(step: ImportStep) -> String {
     match step {
         ImportStep::Pool { pool, .. } => format!("pool {}\n", json!(pool)),
         ImportStep::Claim { claim, .. } => format!("claim {}\n", json!(claim)),
-        ImportStep::PoolExists(row) => format!("{} exists\n", row.name),
+        ImportStep::PoolExists(row, _) => format!("{} exists\n", row.name),
         ImportStep::Skipped { reason, .. } | ImportStep::Note(reason) => reason + "\n",
         other => panic!("{other:?}"),
     }

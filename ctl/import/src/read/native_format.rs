@@ -5,8 +5,10 @@ use std::sync::LazyLock;
 
 use api::plural::counted;
 use api::requests::PoolCreate;
+use api::vlan::{self, VlanRequest};
 use ctl_core::marks;
 use ctl_core::output::joined;
+use ctl_core::vlans::MIRROR_FIELDS;
 use ipam_types::name::Name;
 use serde_json::{Map, Value};
 
@@ -225,19 +227,19 @@ fn parse_row_fields(
                 }
             }
             "cidrs" | "sharedWith" | "exclude" | "classes" | "dhcpRanges" | "takenFrom"
-            | "controllers"
+            | "controllers" | "vlanRanges"
                 if !cell.starts_with('[') =>
             {
                 parse_list_cell(cell).into()
             }
             "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "classes" | "reservations"
             | "aliases" | "resolvedCidrs" | "dhcpRanges" | "takenFrom" | "controllers"
-            | "formerAddresses" | "poolSelector" => serde_json::from_str(cell)
+            | "formerAddresses" | "poolSelector" | "vlanRanges" => serde_json::from_str(cell)
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => parse_single_block(cell)?.into(),
             field
                 if matches!(field, "ttlSeconds" | "grownFrom" | "generation")
-                    || pool_field_has_type(field, "integer") =>
+                    || (field != vlan::KEY && pool_field_has_type(field, "integer")) =>
             {
                 parse_integer_cell(cell).map_or_else(|| cell.into(), Value::from)
             }
@@ -287,6 +289,7 @@ fn pool_field_has_type(field: &str, kind: &str) -> bool {
 /// Converts an exported pool to a request: a child's own block is listed under its CIDRs, and prefix length limits that follow from
 /// the blocks are dropped.
 fn parse_pool_row(mut fields: Map<String, Value>) -> ParsedRow {
+    parse_vlan_cell(&mut fields);
     let only = match fields
         .get("cidrs")
         .and_then(Value::as_array)
@@ -332,4 +335,32 @@ fn parse_pool_row(mut fields: Map<String, Value>) -> ParsedRow {
         }
     }
     ParsedRow::Pool(fields.into())
+}
+
+/// Reads the text of a pool's column `vlan`. As in a sheet, a name such as `Servers (8)` or `Lab` becomes the label.
+fn parse_vlan_cell(fields: &mut Map<String, Value>) {
+    let Some(Value::String(cell)) = fields.remove(vlan::KEY) else {
+        return;
+    };
+    let text = parse_integer_cell(&cell).map_or_else(|| cell.clone(), |it| it.to_string());
+    let keys = MIRROR_FIELDS
+        .iter()
+        .filter_map(|it| fields.get(*it)?[vlan::KEY].as_str());
+    let (keys, id): (Vec<&str>, _) = (keys.collect(), vlan::id_in_text(&text));
+    // The console of 0.5.0 repeats the label or the parameter, which may be no ID, or contradict each other.
+    if keys.contains(&cell.as_str())
+        && (id.is_none() || keys.iter().any(|it| vlan::id_in_text(it) != id))
+    {
+        return;
+    }
+    let value = match text.parse::<VlanRequest>() {
+        Ok(request) => Some(serde_json::json!(request)),
+        Err(_) if keys.is_empty() => {
+            fields.entry("labels").or_insert(Value::Null)[vlan::KEY] = text.into();
+            id.map(Value::from)
+        }
+        // Field validation reports a text.
+        Err(_) => Some(id.map_or(Value::from(text), Value::from)),
+    };
+    fields.extend(value.map(|it| (vlan::KEY.to_owned(), it)));
 }

@@ -5,6 +5,7 @@
 use api::diff::Fields;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
+use api::vlan::VlanRequest;
 use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
 use ipam_types::name::Name;
 use serde::Deserialize;
@@ -131,6 +132,15 @@ fn claim_fields(resource: &Value, tenant: &Name) -> Map<String, Value> {
 
 fn pool_fields(resource: &Value, tenant: &Name) -> Map<String, Value> {
     let mut fields = request_fields(PoolCreate::FIELDS, resource, tenant);
+    fields.retain(|field, value| !field.starts_with("vlan") || *value != "");
+    // The attribute has the configured text, such as `next`.
+    if let Some(vlan) = fields.get_mut("vlan") {
+        if let Some(id) = resource.get("vlanId") {
+            vlan.clone_from(id);
+        } else if let Some(Ok(request)) = vlan.as_str().map(str::parse::<VlanRequest>) {
+            *vlan = json!(request);
+        }
+    }
     if fields.contains_key("parent") {
         fields.remove("space");
         fields.remove("prefixLength");

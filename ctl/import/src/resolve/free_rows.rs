@@ -33,6 +33,7 @@ impl ClassifiedTable {
                     self.in_use != InUse::Holder
                         || !word_list_contains(NETWORK_LOCATION_LABELS, key)
                 }
+                ColumnMeaning::VlanDomain => self.in_use != InUse::Holder,
                 ColumnMeaning::Network => index == own.column,
                 ColumnMeaning::Gateway => is_yes(cell),
                 // A note beside the address.

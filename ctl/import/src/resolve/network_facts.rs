@@ -1,28 +1,30 @@
 //! Merges what the rows say about a network: its own rows in any file, and the gateway and VLAN cells of its hosts.
 //!
 //! 1. A new pool gets every fact that a row states. If rows disagree, its first own row counts, or else most of its hosts.
-//! 2. An existing pool is not edited.
+//! 2. An existing pool is not edited. The plan gets only the VLAN of its own row, to share or recover it.
 //! 3. A cell that differs from what the pool has is reported with its line.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use api::vlan::id_in_text;
 use ipam_types::prefix::Prefix;
 
 use super::row_addresses::AddressRole;
 use super::{AddressEntry, ImportTables};
+use crate::args::Task;
 use crate::facts::findings::Findings;
 use crate::inventory::pools::{
     ImportPoolIndex, PoolBlock, PoolFact, enclosing_blocks, is_host_address,
 };
 use crate::mapping::field::ColumnMeaning;
-use crate::text::sanitize_names::{dashed_cidr, sanitize_name};
+use crate::text::sanitize_names::{dashed_cidr, has_foreign_letters, sanitize_name};
 
 /// A space and a block.
 type Network = (u32, Prefix);
 
 /// The rows that state one value.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Sources {
     /// The network's entry in the first of its own rows.
     pub(super) own_entry: Option<usize>,
@@ -46,9 +48,12 @@ impl ImportTables {
         let (mut merged, mut notes) = (BTreeMap::<_, MergedFacts>::new(), Findings::new());
         for ((network, fact), values) in stated {
             let (block, pool) = (network.1, existing(network));
-            let is_usable = |value: &str| {
-                fact != PoolFact::Gateway
-                    || value.parse().is_ok_and(|it| is_host_address(it, block))
+            let is_usable = |value: &str| match fact {
+                PoolFact::Gateway => value.parse().is_ok_and(|it| is_host_address(it, block)),
+                PoolFact::VlanDomain => {
+                    sanitize_name(value).is_some() && !has_foreign_letters(value)
+                }
+                _ => true,
             };
             let mut values = Vec::from_iter(values);
             values.sort_by_key(|(value, it)| {
@@ -57,6 +62,15 @@ impl ImportTables {
             });
             let mut values = values.into_iter().peekable();
             let taken = values.next_if(|(value, _)| pool.is_none() && is_usable(value));
+            let facts = merged.entry(network).or_default();
+            if let (Some(pool), Some(first @ (value, sources))) = (pool, values.peek())
+                && fact.is_of_vlan()
+                && sources.own_entry.is_some()
+            {
+                facts.insert(fact.clone(), first.clone());
+                let is_valid = fact == PoolFact::VlanDomain || id_in_text(value).is_some();
+                values.next_if(|_| self.task == Task::Recover && is_valid && !pool.is_pending);
+            }
             let kept = pool.and_then(|it| it.fact(&fact));
             let kept = kept.or(taken.as_ref().map(|(value, _)| value.clone()));
             for (value, sources) in values {
@@ -68,17 +82,7 @@ impl ImportTables {
                             .at_beside(&self.location(sources.rows[0]));
                         format!("{block} gets {kept:?}, as in {at}")
                     }
-                    (Some(kept), _, Some(pool)) => {
-                        let command = if fact == PoolFact::Name {
-                            "rename"
-                        } else {
-                            "edit"
-                        };
-                        format!(
-                            "pool {} has {kept:?}; 'ipamctl pool {command}' changes that",
-                            pool.name
-                        )
-                    }
+                    (Some(kept), _, Some(pool)) => advice_to_change(&pool.name, &fact, kept),
                     (None, _, Some(PoolBlock { name, .. })) if is_usable(&value) => match fact {
                         PoolFact::Gateway => format!(
                             "pool {name} has no gateway, so the address is only claimed; 'ipamctl pool edit {name} --gateway {value}' sets it"
@@ -89,6 +93,9 @@ impl ImportTables {
                             format!("an import does not edit pool {name}; 'ipamctl pool edit' does")
                         }
                     },
+                    _ if fact == PoolFact::VlanDomain => {
+                        "a name needs Latin letters or digits".to_owned()
+                    }
                     _ => format!("it is not a host address of {block}"),
                 };
                 // Each wrong gateway or VLAN is a mistake of its own. Other facts tend to differ in a whole column.
@@ -101,10 +108,7 @@ impl ImportTables {
                     });
                 }
             }
-            merged
-                .entry(network)
-                .or_default()
-                .extend(taken.map(|it| (fact, it)));
+            facts.extend(taken.map(|it| (fact, it)));
         }
         self.notes.extend(notes.into_messages());
         merged
@@ -147,13 +151,17 @@ impl ImportTables {
                 .labels
                 .into_iter()
                 .map(|(key, text)| (PoolFact::Label(key), text));
+            let domain = table
+                .cells(row)
+                .first_with_meaning(&ColumnMeaning::VlanDomain);
             let texts = [
+                (PoolFact::VlanDomain, domain.to_owned()),
                 (PoolFact::Name, table.row_name(row).to_owned()),
                 (PoolFact::Description, details.description),
                 (PoolFact::Owner, details.owner),
             ];
             for (fact, value) in labels.chain(texts).filter(|(_, text)| !text.is_empty()) {
-                if own_entry.is_some() || fact == PoolFact::vlan() {
+                if own_entry.is_some() || fact.is_of_vlan() {
                     state(entry, block, own_entry, fact, value);
                 }
             }
@@ -202,16 +210,23 @@ impl ImportTables {
     }
 }
 
+fn advice_to_change(pool: &str, fact: &PoolFact, kept: &str) -> String {
+    let command = if *fact == PoolFact::Name {
+        "rename"
+    } else {
+        "edit"
+    };
+    format!("pool {pool} has {kept:?}; 'ipamctl pool {command}' changes that")
+}
+
 /// Whether a `cell` says what a pool has. A pool's name may have a suffix, and `Servers (8)` is VLAN 8.
 fn is_same(fact: &PoolFact, block: Prefix, kept: &str, cell: &str) -> bool {
-    let number = |text: &str| {
-        text.rsplit(|it: char| !it.is_ascii_digit())
-            .find_map(|it| it.parse::<u32>().ok())
-    };
     kept.eq_ignore_ascii_case(cell)
         || (*fact == PoolFact::Name
             && sanitize_name(cell).is_some_and(|it| {
                 kept == it || kept.starts_with(&format!("{it}-{}", dashed_cidr(block)))
             }))
-        || (*fact == PoolFact::vlan() && number(kept).is_some() && number(kept) == number(cell))
+        || (*fact == PoolFact::vlan()
+            && id_in_text(kept).is_some_and(|it| id_in_text(cell) == Some(it)))
+        || (*fact == PoolFact::VlanDomain && sanitize_name(cell).is_some_and(|it| it == kept))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use api::vlan::{self, id_in_text};
 use ipam_types::prefix::Prefix;
 
 use super::network_facts::MergedFacts;
@@ -9,10 +10,11 @@ use super::row_addresses::AddressRole;
 use super::{EntryDisposition, ImportTables, to_u32_index};
 use crate::facts::details::Details;
 use crate::facts::origin::{Authority, Origin};
-use crate::facts::{Fact, Network, Subject, Subnet};
+use crate::facts::{Fact, Network, StatedVlan, Subject, Subnet};
 use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address;
+use crate::text::sanitize_names::sanitize_name;
 
 /// A shorter mask is a placeholder.
 pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
@@ -184,24 +186,27 @@ impl ImportTables {
             is_implied: entry.is_none(),
             ..Origin::derived(self.location(row), Authority::Holder)
         };
-        let (mut details, mut gateway) = (Details::default(), None);
+        let (mut details, mut gateway, mut domain) = (Details::default(), None, None);
         for (fact, (value, sources)) in facts {
             match fact {
                 PoolFact::Gateway => gateway = value.parse().ok(),
                 PoolFact::Name => entry = sources.own_entry,
                 PoolFact::Description => details.description = value,
                 PoolFact::Owner => details.owner = value,
+                PoolFact::VlanDomain => domain = sanitize_name(&value),
                 PoolFact::Label(key) => drop(details.labels.insert(key, value)),
             }
         }
         let names = entry
             .map(|at| self.block_names(&self.entries[at]))
             .unwrap_or_default();
+        let id = details.labels.get(vlan::KEY).and_then(|it| id_in_text(it));
         let subnet = Subnet {
             space: self.spaces[space as usize].clone(),
             block,
             names,
             gateway,
+            vlan: StatedVlan { id, domain },
             details,
         };
         Fact::new(origin, Subject::Network(Network::Subnet(Box::new(subnet))))

@@ -126,6 +126,9 @@ pub(crate) const POOL_COLUMNS: &[CsvColumn] = &[
     ("formerAddresses", &["status", "formerAddresses"]),
     ("takenFrom", &["status", "takenFrom"]),
     ("controllers", &["controllers"]),
+    ("vlan", &["vlan"]),
+    ("vlanDomain", &["vlanDomain"]),
+    ("vlanRanges", &["vlanRanges"]),
     EXPORTED_FROM_COLUMN,
     EXPORT_STAMP_COLUMN,
 ];
@@ -173,6 +176,9 @@ const USER_TEXT_COLUMNS: &[&str] = &[
     "carvedFor",
     "takenFrom",
     "controllers",
+    "vlanDomain",
+    // A spreadsheet would take `1-9` for a date.
+    "vlanRanges",
     EXPORTED_FROM,
 ];
 

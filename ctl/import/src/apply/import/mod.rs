@@ -16,7 +16,9 @@ use ctl_core::failure::CliError;
 
 use self::run::ImportRun;
 use crate::facts::Item;
+use crate::inventory::claims::Inventory;
 use crate::plan::step::ImportStep;
+use crate::plan::vlans::VlanPlan;
 
 impl ImportRun<'_> {
     /// Plans an item against the cluster as it is now, and sends its steps.
@@ -38,7 +40,17 @@ impl ImportRun<'_> {
 
     /// Creates the classes and pools of the items so far.
     pub(crate) async fn apply_networks(&mut self) -> Result<(), CliError> {
-        for step in self.planner.finish_networks(&mut self.loader.pools) {
+        let mut steps = self.planner.finish_networks(&mut self.loader.pools);
+        if self.vlans.is_none() && steps.iter().any(VlanPlan::concerns) {
+            let existing = Inventory::load_pools_only(&self.context.client, self.tenant).await?;
+            self.vlans = Some(VlanPlan::new(existing.pools.values()));
+        }
+        if let Some(vlans) = &mut self.vlans {
+            for warning in vlans.settle(&mut steps) {
+                self.progress.note(&warning);
+            }
+        }
+        for step in steps {
             self.apply_step(step).await?;
         }
         Ok(())
@@ -64,7 +76,7 @@ impl ImportRun<'_> {
             } => self.enqueue_claim(location, *claim, bytes).await,
             ImportStep::Pool { location, pool } => self.create_pool(&location, &pool).await,
             ImportStep::Class { location, class } => self.create_class(&location, &class).await,
-            ImportStep::PoolExists(location) => self.set_grace_period(&location).await,
+            ImportStep::PoolExists(location, _) => self.set_grace_period(&location).await,
             step => self.record_local_step(step),
         }
     }

@@ -22,6 +22,7 @@ use crate::inventory::support::ExportSupport;
 use crate::plan::import::Planner;
 use crate::plan::options::PlanOptions;
 use crate::plan::step::{ImportStep, RowRef};
+use crate::plan::vlans::VlanPlan;
 
 /// The number of rows that a dry run describes individually.
 const DRY_RUN_ROWS_SHOWN_MAX: u64 = 1_000;
@@ -54,6 +55,8 @@ pub(crate) struct ImportRun<'a> {
     pub(crate) loader: Loader<'a>,
     pub(super) support: ExportSupport<'a>,
     pub(super) planner: Planner<'a>,
+    /// Read once a row has a VLAN.
+    pub(super) vlans: Option<VlanPlan>,
     /// Pools that exist only in a dry run, so the node cannot be asked about them.
     pub(super) dry_run_pools: BTreeSet<String>,
     /// Classes that exist only in a dry run.
@@ -92,6 +95,7 @@ impl<'a> ImportRun<'a> {
             loader,
             support: ExportSupport::new(&context.client, &options.tenant, progress),
             planner: Planner::new(options),
+            vlans: None,
             dry_run_pools: BTreeSet::new(),
             dry_run_classes: BTreeSet::new(),
             draining: Vec::new(),
@@ -108,7 +112,7 @@ impl<'a> ImportRun<'a> {
     /// A step that needs no request.
     pub(super) fn record_local_step(&mut self, step: ImportStep) -> Result<(), CliError> {
         match step {
-            ImportStep::Exists(location) | ImportStep::PoolExists(location) => {
+            ImportStep::Exists(location) | ImportStep::PoolExists(location, _) => {
                 self.report.record_outcome(&location, RowOutcome::Unchanged);
             }
             ImportStep::Skipped {

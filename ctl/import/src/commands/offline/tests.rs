@@ -99,7 +99,7 @@ fn hand_written_sheet_yields_pools_and_claims() {
         &expect![[r#"
             stop: f, line 10: "10.1.2.300" is not an address, a network or a range FIRST-LAST. Correct or delete the row, or use skip-rows = [10] in a mapping
             4 pool {"annotations":{"writtenName":"Köln"},"cidrs":["10.1.0.0/16"],"name":"Koln"}
-            5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true}
+            5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true,"vlan":12}
             6 claim {"cidr":"10.1.2.1/32","labels":{"port":"1/0/1","vlan":"12"},"name":"Router"}
             7 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.5/32","labels":{"vlan":"12"},"name":"Drucker-10.1.2.5"}
             8 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.6/32","description":"Farbe","labels":{"vlan":"12"},"name":"Drucker-10.1.2.6"}
@@ -114,8 +114,8 @@ fn vlan_numbers_and_gateways_are_normalized() {
          10.3.0.0/24,Lab,fw-3,c\n10.4.0.0/24,,10.4.0.O1,d\n",
         &expect![[r#"
             stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row, or use --column 'Gateway=ignore', or use skip-rows = [5] in a mapping
-            2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
-            3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true,"vlan":30}
+            3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true,"vlan":31}
             4 pool {"cidrs":["10.3.0.0/24"],"description":"c","labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}"#]],
     );
 }
@@ -260,7 +260,7 @@ fn tables_with_german_or_unknown_headings_are_imported() {
     check_table_import(
         "Subnetz,VLAN-Nr.,IP-Adresse,Ger\u{e4}t,Notizen\n10.6.0.0/24,7,,,B\u{fc}ro\n,,10.6.0.3,Drucker S\u{fc}d,2. OG\n,,10.6.0.4,,\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.6.0.0/24"],"description":"Büro","labels":{"vlan":"7"},"name":"net-10.6.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.6.0.0/24"],"description":"Büro","labels":{"vlan":"7"},"name":"net-10.6.0.0-24","usableOnly":true,"vlan":7}
             3 claim {"annotations":{"writtenName":"Drucker Süd"},"cidr":"10.6.0.3/32","description":"2. OG","name":"Drucker-Sud"}
             4 skipped: it names no holder"#]],
     );
@@ -307,7 +307,7 @@ fn netbox_phpipam_infoblox_and_dhcp_exports_are_read() {
         &expect![[r#"
             f: the states in column Status are not stored
             2 pool {"cidrs":["10.0.0.0/8"],"description":"Private","name":"net-10.0.0.0-8","usableOnly":true}
-            3 pool {"cidrs":["10.2.0.0/24"],"description":"Shop","labels":{"tenant":"shop","vlan":"7"},"name":"net-10.2.0.0-24","space":"blue","usableOnly":true}"#]],
+            3 pool {"cidrs":["10.2.0.0/24"],"description":"Shop","labels":{"tenant":"shop","vlan":"7"},"name":"net-10.2.0.0-24","space":"blue","usableOnly":true,"vlan":7}"#]],
     );
     check_table_import(
         "IP Address,VRF,Status,DNS Name,Description\n10.2.0.9/24,blue,Active,web.example.org,\n12 IPs available,,,,\n",

@@ -12,6 +12,7 @@ use crate::facts::stated_blocks;
 use crate::inventory::claims::Inventory;
 use crate::inventory::dhcp_ranges::leased_ranges;
 use crate::plan::step::{ImportStep, RowRef};
+use crate::plan::vlans::requested_id;
 
 /// Puts the row that knows the most about a pool first: the newest export, then a state, then a table. It gains what the others
 /// reserve. Returns for each step whether it was merged into another.
@@ -84,6 +85,15 @@ fn add_reserved(pool: &mut PoolCreate, other: &PoolCreate) {
     pool.min_prefix_length = pool.min_prefix_length.or(other.min_prefix_length);
     pool.max_prefix_length = pool.max_prefix_length.or(other.max_prefix_length);
     pool.default_prefix_length = pool.default_prefix_length.or(other.default_prefix_length);
+    if requested_id(pool).is_none() && other.vlan.is_some() {
+        pool.vlan.clone_from(&other.vlan);
+    }
+    if pool.vlan_domain.is_none() {
+        pool.vlan_domain.clone_from(&other.vlan_domain);
+    }
+    if pool.vlan_ranges.is_empty() {
+        pool.vlan_ranges.clone_from(&other.vlan_ranges);
+    }
     pool.drain |= other.drain;
     for one in &other.exclude {
         if pool.exclude.iter().all(|it| it.addresses != one.addresses) {

@@ -33,6 +33,7 @@ use self::exports::is_of_other_cluster;
 use self::merge::Verdict;
 use super::options::PlanOptions;
 use super::step::ImportStep;
+use super::vlans::VlanPlan;
 use crate::args::RecoverFlags;
 use crate::facts::servers::ServerFacts;
 use crate::facts::{Fact, Item};
@@ -102,6 +103,8 @@ pub(crate) fn plan_recovery<'a>(
         flags,
     );
     (plan.replaced_pools, plan.coverage.doubts) = (replaced, doubts);
+    let mut vlans = VlanPlan::new(restored.inventory.pools.values());
+    plan.notes.extend(vlans.settle(&mut rows.steps));
     compare_steps(rows.steps.into_iter().zip(rows.verdicts), &mut plan);
     plan.finish();
     Ok(plan)
@@ -207,7 +210,8 @@ fn compare_steps(
             ImportStep::Class { .. } => {
                 skip("a class holds no addresses; create it first with 'ipamctl import'");
             }
-            ImportStep::Exists(_) | ImportStep::PoolExists(_) => plan.unchanged += 1,
+            ImportStep::Exists(_) => plan.unchanged += 1,
+            ImportStep::PoolExists(row, vlan) => plan.existing_networks.push((row, vlan)),
             ImportStep::Skipped { reason, .. } => skip(&reason),
             ImportStep::Refused {
                 location,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use api::fields::PoolRef;
 use api::host_labels::DNS_NAME_LABEL;
+use api::vlan::VlanRequest;
 use ctl_core::failure::CliError;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
@@ -22,6 +23,12 @@ pub(crate) fn prepare_steps(
     refuse_unordered_states(steps)?;
     for step in steps.iter_mut() {
         drop_own_tenant(named_pool(step), tenant);
+        // The backup may give the ID to a pool that has lost it since.
+        if let ImportStep::Pool { pool, .. } = step
+            && let Some(VlanRequest::Id(id)) = pool.vlan
+        {
+            pool.vlan = Some(VlanRequest::Shared(id));
+        }
     }
     rename_host_blocks(steps, inventory);
     follow_aliases(steps);

@@ -6,6 +6,7 @@ mod pools;
 mod sightings;
 mod terraform;
 mod unlisted;
+mod vlans;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,7 @@ use super::evidence::Evidence;
 use super::policy::Refusal;
 use super::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
 use crate::args::RecoverFlags;
+use crate::facts::StatedVlan;
 use crate::facts::findings::Findings;
 use crate::facts::origin::Authority;
 use crate::inventory::allocations::Allocations;
@@ -94,6 +96,8 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) edits: Vec<(usize, Name, Value)>,
     /// The exports of the backup's pools whose former addresses are restored exactly, by name.
     pub(crate) exact_pools: BTreeMap<Name, PoolCreate>,
+    /// The rows of sheets whose networks have a pool.
+    pub(crate) existing_networks: Vec<(RowRef, StatedVlan)>,
     /// The pools of which an export lists a claim.
     pools_with_exported_claims: BTreeSet<String>,
     /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
@@ -171,6 +175,7 @@ impl<'a> RecoveryDiff<'a> {
             edits: Vec::new(),
             exact_pools: BTreeMap::new(),
             pools_with_exported_claims: BTreeSet::new(),
+            existing_networks: Vec::new(),
             moves: Vec::new(),
             described_pools: BTreeSet::new(),
             without_gateway: BTreeSet::new(),
@@ -191,6 +196,7 @@ impl<'a> RecoveryDiff<'a> {
     pub(crate) fn finish(&mut self) {
         self.matched_claims.extend(&self.mentioned_claims);
         self.compare_seen_macs();
+        self.compare_sheet_vlans();
         self.notes
             .extend(std::mem::replace(&mut self.remarks, Findings::new()).into_messages());
         for (line, held) in std::mem::take(&mut self.moves) {

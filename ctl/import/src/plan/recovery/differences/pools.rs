@@ -10,6 +10,7 @@ use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use super::RecoveryDiff;
+use super::vlans::{patch_vlan, unknown_vlan_conflict};
 use crate::inventory::claims::ClaimSummary;
 use crate::plan::recovery::exports::is_of_other_cluster;
 use crate::plan::recovery::outdated::{
@@ -20,6 +21,7 @@ use crate::plan::recovery::report::{
 };
 use crate::plan::recovery::reserved;
 use crate::plan::step::RowRef;
+use crate::plan::vlans::requested_id;
 
 /// The annotation of a pool that was recovered from a row without a gateway.
 const GATEWAY_UNKNOWN_ANNOTATION: &str = "ipamd/gateway-unknown";
@@ -35,6 +37,9 @@ impl RecoveryDiff<'_> {
         if let Some(parent) = pool.parent.as_ref().filter(|_| location.origin.is_implied) {
             // A recovery does not move claims into new pools: their holders name the pool that they know.
             let parent = self.merged.get(&parent.name).unwrap_or(parent).clone();
+            if let Some(id) = requested_id(&pool) {
+                self.notes.push(format!("warning: {}: VLAN {id} is not recorded, since {} gets no pool without a row of its own", location.at(), location.cidr));
+            }
             self.merged.insert(pool.name, parent.clone());
             if let Some(gateway) = pool.gateway.and_then(|it| it.parse().ok()) {
                 let reservation = ClaimCreate {
@@ -76,7 +81,8 @@ impl RecoveryDiff<'_> {
                 detail,
             ));
         }
-        if let Some(detail) = self.terraform_pool_conflict(location, &pool) {
+        let conflict = self.terraform_pool_conflict(location, &pool);
+        if let Some(detail) = conflict.or_else(|| unknown_vlan_conflict(known, &pool)) {
             let line = pool_report_row(RecoveryChange::Conflict, &pool, &blocks, detail);
             return self.lines.push(line);
         }
@@ -202,6 +208,7 @@ impl RecoveryDiff<'_> {
             pool_settings_patch(known, row)
         };
         self.patch_controllers(&mut patch, location, known, row);
+        patch_vlan(&mut patch, location, known, row);
         // Ending the draining would open the pool before the result is checked.
         if !row.drain && patch.remove("drain").is_some() {
             self.no_longer_draining.insert(row.name.clone());

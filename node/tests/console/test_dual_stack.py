@@ -35,9 +35,9 @@ def test_a_host_is_recorded_edited_renamed_and_released_as_one(visit: Visit, ten
     shared = ("ops", {"dns-name": "web.example.org", "mac": MAC})
     assert {name: (it["owner"], it["labels"]) for name, it in claims().items()} == {"web": shared, "web-fd00:1::20": shared}
     follow(selection(page), "fd00:1::20")
-    expect(selection(page)).to_contain_text(f"Claimweb-fd00:1::20{both}")
+    expect(selection(page)).to_contain_text(f"Nameweb-fd00:1::20{both}")
     follow(selection(page), "10.1.0.2")
-    expect(selection(page)).to_contain_text(f"Claimweb{both}")
+    expect(selection(page)).to_contain_text(f"Nameweb{both}")
 
     press(page, "Edit")
     fill(dialog, Owner="")
@@ -118,7 +118,7 @@ def test_imported_hosts_show_both_addresses(visit: Visit, cluster: Cluster, tena
     dialog = page.get_by_role("dialog")
     expect(dialog).to_contain_text("The host gets fd00:1::2.")
     press(dialog, "Add address")
-    expect(selection(page)).to_contain_text("Claimdb2-fd00:1::2IPv4 address10.1.0.6")
+    expect(selection(page)).to_contain_text("Namedb2-fd00:1::2IPv4 address10.1.0.6")
 
 
 def test_the_router_is_recorded_from_the_gateways_row(visit: Visit, cluster: Cluster, tenant: str, claims: Claims) -> None:

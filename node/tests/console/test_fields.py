@@ -134,7 +134,7 @@ def test_fields_are_saved_and_reset(visit: Visit, cluster: Cluster, tenant: str,
             press(dialog, submit)
             expect(dialog).to_be_hidden()
         else:
-            with page.expect_response(lambda it: "dryRun" in it.url and values["description"] in (it.request.post_data or "")):
+            with page.expect_request(lambda it: "dryRun" in it.url and values["description"] in (it.post_data or "")):
                 dialog.locator('[name="description"]').dispatch_event("input")
             cluster.shell(dialog.locator(".command code").text_content())
         page.reload()

@@ -74,7 +74,7 @@ def test_a_subnet_is_the_same_at_the_top_level_and_in_a_site(console: Console) -
     console.add("site", Name="berlin", CIDR="10.1.0.0/16")
     console.add("subnet", "berlin", Name="inner", VLAN="10")
     console.begin("site", Name="outer", CIDR="10.2.0.0/24")
-    console.dialog.get_by_role("radio", name="Hosts").check()
+    console.dialog.get_by_role("radio", name="holds hosts").check()
     fill(console.dialog, VLAN="10")
     console.submit("Add subnet")
     wanted = {"vlan": 10, "gateway": "first", "graceSeconds": 86400, "returnByName": True, "usableOnly": True}

@@ -24,11 +24,11 @@ import { vlanRemedy } from "./vlan.js";
 /** @type {Field} */
 const HOLDS = {
   name: "holds",
-  label: "It will hold",
+  label: "Kind",
   type: "radio",
   options: [
-    ["subnets", "Subnets", "It is a site"],
-    ["hosts", "Hosts", "It is a subnet"],
+    ["subnets", "Site", "holds subnets"],
+    ["hosts", "Subnet", "holds hosts"],
   ],
 };
 /** @type {Field} */

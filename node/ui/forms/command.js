@@ -1,7 +1,8 @@
 // The `ipamctl` command that does the same as a form.
 
+import { h } from "../lib/dom.js";
 import { root } from "../state/api.js";
-import { session } from "../state/session.js";
+import { hasRole, session } from "../state/session.js";
 
 const DEFAULT_ENDPOINT = "http://127.0.0.1:7400";
 
@@ -29,9 +30,17 @@ export function ipamctl(tenant, words, flags = {}) {
 
 /** The flags with which a first command reaches a secured node. A browser knows no paths, so these are the usual file names. */
 export function credentialFlags() {
-  const { accessControl, actor = "" } = session.identity ?? {};
-  const holder = /^token:(.+)$/.exec(actor)?.[1] ?? "my";
+  const { accessControl } = session.identity ?? {};
+  const holder = hasRole("admin") ? "admin" : "my";
   return { "ca-file": root.protocol === "https:" && "ca.crt", "token-file": accessControl && `${holder}.token` };
+}
+
+/**
+ * A command for display. Each word stays on one line if it fits, so that it is not broken at a dash.
+ * @param {string} text
+ */
+export function unbroken(text) {
+  return text.split(/( )/).map((word) => (word.includes("-") && word.length < 32 ? h("span", {}, word) : word));
 }
 
 /** @param {string} word */

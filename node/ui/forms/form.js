@@ -11,6 +11,7 @@ import { sequence } from "../lib/tasks.js";
 import { ApiError, decode, isTemporary, open, problemOf } from "../state/api.js";
 import { changed } from "../state/live.js";
 import { button, toast } from "../widgets/parts.js";
+import { unbroken } from "./command.js";
 import { createField } from "./control.js";
 
 /** @typedef {import("./control.js").Field} Field */
@@ -148,17 +149,8 @@ export function createForm(spec, close) {
       return [request, ...(request.further ?? [])];
     } finally {
       // Input that cannot be parsed has no command.
-      if (isLatest()) showCommand(text);
+      if (isLatest()) patch(command, unbroken(text));
     }
-  }
-
-  /** @param {string} text */
-  function showCommand(text) {
-    // Each word stays on one line if it fits, so that it is not broken at a dash.
-    patch(
-      command,
-      text.split(/( )/).map((word) => (word.includes("-") && word.length < 32 ? h("span", {}, word) : word)),
-    );
   }
 
   /** @param {Problem} [problem] */

@@ -58,7 +58,7 @@ export function adaptPlacement(tenant, { values, entered, propose }, opened) {
   const parent = pools.byName.get(values().parent ?? "");
   propose("space", { hidden: Boolean(parent && (opened || entered().parent)) });
   const example = holds === "subnets" ? "such as 10.1.0.0/16" : "such as 10.1.10.0/24";
-  propose("cidr", { placeholder: parent ? `the next free block of ${parent.status.allocatedCIDRs[0]}` : example });
+  propose("cidr", { placeholder: parent ? "the next free block" : example });
   if (!parent) {
     propose("prefixLength", { options: [], hidden: true });
     return { parent, size: block };

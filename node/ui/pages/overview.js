@@ -4,7 +4,7 @@
 /** @import {Grid, Pool} from "../types.js" */
 
 import { addSite, addSubnet } from "../forms/add-pool.js";
-import { credentialFlags, ipamctl } from "../forms/command.js";
+import { credentialFlags, ipamctl, unbroken } from "../forms/command.js";
 import { openImportForm } from "../forms/import.js";
 import { createTenant } from "../forms/pool.js";
 import { h, patch } from "../lib/dom.js";
@@ -183,7 +183,7 @@ function firstSteps(tenant) {
       "div",
       { class: "command" },
       files ? `Or import from a terminal, with your paths for ${files}:` : "Or import from a terminal:",
-      h("code", {}, ipamctl(tenant, ["import", "plan.xlsx"], credentials)),
+      h("code", {}, unbroken(ipamctl(tenant, ["import", "plan.xlsx"], credentials))),
     ),
   );
 }

@@ -136,7 +136,9 @@ function createActions(tenant) {
     patch(buttons, offered);
     menu.update({
       "Edit pool": () => editPool(tenant, pool),
-      ...(isSite(pool) ? { "Add a site": () => addSite(tenant, pool) } : { "Add a subnet": () => addSubnet(tenant, pool) }),
+      ...(isSite(pool)
+        ? { "Add a site in it": () => addSite(tenant, pool) }
+        : { "Add a subnet in it": () => addSubnet(tenant, pool) }),
       ...(mayReshape(tenant, pool) && {
         Resize: () => resizePool(tenant, pool),
         Split: () => splitPool(tenant, pool),
@@ -162,7 +164,7 @@ function summary(pool) {
     [isOnlyDivided(pool) && percent(Number(pool.status.utilization)), "in subnets"],
     blocks ? [count(blocks.available), `/${blocks.prefixLength} blocks free`] : [count(capacity.available), "addresses free"],
     [largest !== undefined && `/${largest}`, "largest free block"],
-    [count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
+    [(claims.allocated > 0 || children === 0) && count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
     [children > 0 && count(children), children === 1 ? "subnet" : "subnets"],
     [cidrs.length === 1 && cidrs[0]?.gateway, "gateway"],
     [pool.status.vlan, "VLAN"],

@@ -114,7 +114,7 @@ export async function inspect(tenant, pool, selected, range) {
     isDivisible &&
       claimable &&
       hasRole("operator", tenant, innermost) &&
-      button("Make it a pool…", () => addSubnet(tenant, claimable, lookup.cidr)),
+      button("Make it a subnet…", () => addSubnet(tenant, claimable, lookup.cidr)),
   ];
   const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;
   // These come before the claim form, which fills a small screen.

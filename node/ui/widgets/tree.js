@@ -32,7 +32,7 @@ export function renderTree() {
     byId("tree"),
     spaces().map(([space, roots]) => [h("h2", {}, "VRF: ", h("span", {}, space)), branch(`/${space}`, roots, 0)]),
     pools.truncated && h("p", { class: "muted" }, `The first ${count(POOLS_MAX)} pools are listed. Search finds the others.`),
-    full.length > 0 && [h("h2", {}, "Fullest pools"), h("ul", { class: "fullest" }, full)],
+    full.length > 0 && [h("h2", {}, "Fullest"), h("ul", { class: "fullest" }, full)],
   );
 }
 

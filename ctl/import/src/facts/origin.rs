@@ -103,6 +103,8 @@ pub(crate) struct TerraformResource {
     pub(crate) created_at: Option<Time>,
     /// How its claim got a pool.
     pub(crate) node_block: Option<NodeBlock>,
+    /// A pool has this list if its provider knows VLANs.
+    pub(crate) vlan_ranges: Option<Vec<String>>,
 }
 
 impl Origin {

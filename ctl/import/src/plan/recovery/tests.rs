@@ -116,6 +116,7 @@ fn add_facts(File(path, kind, lines): &File, items: &mut Vec<Item>, servers: &mu
                     }));
                 } else {
                     origin.terraform = Some(Box::new(TerraformResource {
+                        vlan_ranges: None,
                         lineage: Some(path.clone()),
                         serial: Some(1),
                         created_at: None,

@@ -2,7 +2,7 @@
 //!
 //! 1. A pool gets the number that its row states, even if another pool has it: that one may have lost it since.
 //! 2. No ID is chosen.
-//! 3. Only an export of 0.6.0 or later removes a VLAN, a domain or ranges. Other files may predate these fields.
+//! 3. Only an export or a Terraform state of 0.6.0 or later removes a VLAN, a domain or ranges. Other files may predate these fields.
 
 use api::diff::Document;
 use api::requests::PoolCreate;
@@ -79,7 +79,8 @@ pub(super) fn unknown_vlan_conflict(known: Option<&Pool>, row: &PoolCreate) -> O
 
 /// Corrects the VLAN fields of the patch that gives a closed pool the settings of its row.
 pub(super) fn patch_vlan(patch: &mut Document, location: &RowRef, known: &Pool, row: &PoolCreate) {
-    if location.origin.stamp().is_none() {
+    let resource = location.origin.terraform.as_ref();
+    if location.origin.stamp().is_none() && resource.is_none_or(|it| it.vlan_ranges.is_none()) {
         patch.retain(|field, value| !value.is_null() || !VLAN_FIELDS.contains(&field.as_str()));
     }
     if row.vlan_domain.is_some()

@@ -54,7 +54,10 @@ const COLUMNS = [
 const NATIVE_COLUMNS = {
   cidr: (host) => host.status.allocatedCIDR,
   name: (host) => host.name,
+  "dns-name": (host) => host.dnsName,
+  mac: (host) => host.mac,
   pool: (host) => host.poolName,
+  vlan: (host) => host.status.vlan?.toString(),
   owner: (host) => host.owner,
   description: (host) => host.description,
   labels: ({ labels = {} }) => (Object.keys(labels).length > 0 ? JSON.stringify(labels) : undefined),

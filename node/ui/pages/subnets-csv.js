@@ -9,9 +9,10 @@ const REPLACED = ["apiVersion", "kind", "tenant", "status", "cidr", "prefixLengt
 
 /**
  * @param {Pool[]} rows
+ * @param {(pool: Pool) => {used: bigint, free: bigint}} usage
  * @returns {Record<string, (pool: Pool) => string | undefined>}
  */
-export function subnetColumns(rows) {
+export function subnetColumns(rows, usage) {
   const names = new Set(rows.map(({ name }) => name));
   const documents = new Map(rows.map((pool) => [pool.name, standalone(pool, names.has(parentOf(pool)?.name ?? ""))]));
   /** @type {(field: string) => (pool: Pool) => string | undefined} */
@@ -22,6 +23,9 @@ export function subnetColumns(rows) {
     vlan: setting("vlan"),
     gateway: setting("gateway"),
     dhcpRanges: setting("dhcpRanges"),
+    used: (/** @type {Pool} */ pool) => String(usage(pool).used),
+    free: (/** @type {Pool} */ pool) => String(usage(pool).free),
+    fullness: (/** @type {Pool} */ pool) => pool.status.fullness,
     description: setting("description"),
     parent: setting("parent"),
     space: setting("space"),

@@ -85,7 +85,10 @@ export function subnetsTable(tenant, site) {
         if (missing) throw refusal(missing);
         return [scope.file(params, "subnets-and-hosts"), siteSheet(rows, hosts)];
       },
-      "For ipamctl import": async (rows, params) => [scope.file(params, "subnets-ipamctl"), records(subnetColumns(rows), rows)],
+      "For ipamctl import": async (rows, params) => [
+        scope.file(params, "subnets-ipamctl"),
+        records(subnetColumns(rows, usage), rows),
+      ],
     },
   });
 }

@@ -125,7 +125,6 @@ pub static KIND: Kind = Kind {
             NAME_REF_SHAPE,
             "Its IPAllocation. A ScopeRange claim has none.",
         ),
-        SchemaField("vlan", FieldShape::Integer, "The VLAN ID of its pool."),
         CONDITIONS_FIELD,
     ],
     columns: &[
@@ -197,9 +196,6 @@ pub fn object(view: &ClaimView) -> Value {
     status["conditions"] = metadata::allocated_conditions(&message, view.allocated_at_ms);
     if view.block.is_single() {
         status["address"] = view.block.first().to_string().into();
-    }
-    if let Some(id) = view.vlan {
-        status["vlan"] = id.into();
     }
     let source = KubeMetadataFields {
         namespace: Some(identity.namespace),

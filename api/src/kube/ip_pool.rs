@@ -141,7 +141,7 @@ pub static KIND: Kind = Kind {
             FieldShape::Integer,
             "The prefix length of the largest free block. Absent if nothing is free.",
         ),
-        SchemaField("vlan", FieldShape::Integer, "Its own or inherited VLAN ID."),
+        SchemaField("vlan", FieldShape::Integer, "Its own VLAN ID."),
         CONDITIONS_FIELD,
     ],
     columns: &[
@@ -276,7 +276,8 @@ fn set_vlan_fields(spec: &mut Value, status: &mut Value, view: &PoolView, writte
     if !own.ranges.is_empty() {
         spec["vlanRanges"] = own.ranges.iter().map(ToString::to_string).collect();
     }
-    if let Some(id) = view.vlan.id {
+    // A watch would have no event for the change of an inherited ID.
+    if let Some(id) = view.spec.own_vlan() {
         status["vlan"] = id.into();
     }
 }

@@ -123,8 +123,7 @@ def keeping_vlans(kubectl: Kubectl) -> None:
 
     kubectl("create -f -", pool("vlans", "10.5.0.0/16", vlanDomain="berlin", vlanRanges=["100-199"]))
     kubectl("replace -f -", pool("vlans", "10.5.0.0/16"))
-    kubectl("create -f -", subnet("lower", vlan="next"), subnet("voice", vlan="next"), claim("phone", "voice", 32))
-    expect(kubectl.get("ipclaim phone")["status"]["vlan"], 101, "the VLAN of a claim")
+    kubectl("create -f -", subnet("lower", vlan="next"), subnet("voice", vlan="next"))
     for replacement in subnet("voice", vlan="next"), subnet("voice"):
         kubectl("replace -f -", replacement)
     saved = kubectl.get("ippool voice")

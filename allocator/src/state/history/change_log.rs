@@ -6,6 +6,7 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::iter;
 use core::ops::Range;
 
 use crate::record::{Event, TenantId};
@@ -45,10 +46,13 @@ impl State {
         'names: loop {
             let records: Vec<_> = self.records_of_claim(tenant, &name).collect();
             let generations: BTreeSet<u64> = records.iter().map(|it| it.generation()).collect();
-            let mut revisions = BTreeSet::new();
+            let (mut revisions, mut replanned) = (BTreeSet::new(), Vec::new());
             for record in records.iter().copied() {
                 self.add_revisions_of_claim(record, &range, limit, &mut revisions);
+                let plans = self.plan_revisions_of_claim(record, &range);
+                replanned.extend(plans.take(limit.saturating_add(1)).map(|it| (it, record)));
             }
+            revisions.extend(replanned.iter().map(|(it, _)| it));
             for (examined, revision) in revisions.into_iter().rev().enumerate() {
                 if builder.is_full() || examined >= limit {
                     return Ok(builder.into_page(true));
@@ -63,7 +67,10 @@ impl State {
                 let events = self
                     .events_of_revision(revision)
                     .filter(|it| generations.contains(&it.generation));
-                for change in events.rev().filter_map(|it| self.claim_change(it)) {
+                let transfers = replanned.iter().filter(|(it, _)| *it == revision);
+                let transfers = transfers.filter_map(|(_, it)| self.change_of_pool(*it, revision));
+                let changes = events.rev().filter_map(|it| self.claim_change(it));
+                for change in changes.chain(transfers) {
                     let is_first = name != *asked && begins_another_host(&change, &records);
                     let former = match &change.before {
                         WatchedObject::Claim(before) => before.spec.name.clone(),
@@ -247,6 +254,48 @@ impl State {
             .take(limit.saturating_add(1))
             .chain(others.into_iter().flatten());
         revisions.extend(all.filter(|it| range.contains(it)));
+    }
+
+    /// The revisions in a range at which a change of the plan affected the pool of an active claim, newest first.
+    fn plan_revisions_of_claim<'s>(
+        &'s self,
+        record: AllocationRecord<'s>,
+        range: &Range<u64>,
+    ) -> impl Iterator<Item = u64> + use<'s> {
+        let oldest = range.start.max(self.values_known_from().saturating_add(1));
+        let last_before = move |end: &u64| {
+            let latest = end.checked_sub(1)?.min(self.meta.revision);
+            let revision = self
+                .allocation_at(record, latest)?
+                .pool?
+                .1
+                .replanned_revision;
+            (oldest..*end).contains(&revision).then_some(revision)
+        };
+        let end = record.end().map_or(range.end, |(it, _)| it.min(range.end));
+        iter::successors(last_before(&end), last_before)
+    }
+
+    /// The entry for a change of the plan that gave a claim another pool. The claim has no event of it.
+    fn change_of_pool(&self, record: AllocationRecord<'_>, revision: u64) -> Option<ObjectChange> {
+        let view = |revision| self.past_claim_view(&self.allocation_at(record, revision)?);
+        let before = view(revision.checked_sub(1)?)?;
+        let after = view(revision).filter(|it| it.pool != before.pool)?;
+        let plan = self.audit_change_view(self.events_of_revision(revision).next()?);
+        let is_own = plan.tenant.as_ref() == Some(&after.spec.tenant);
+        Some(ObjectChange {
+            change: ChangeView {
+                kind: EventKind::ClaimChanged,
+                by: if is_own { plan.by } else { Asker::default() },
+                claim: Some((after.spec.name.clone(), after.block)),
+                generation: Some(after.generation),
+                part_of: None,
+                ..plan
+            },
+            before: WatchedObject::Claim(Box::new(before)),
+            after: WatchedObject::Claim(Box::new(after)),
+            values_unknown: false,
+        })
     }
 
     /// The entry for an event; `None` if another event of its revision stands for it.

@@ -1,10 +1,11 @@
 //! Point-in-time lookup: finds who held an address or block at a past time or revision, even if the pool is deleted.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{Allocation, Closure, Holder, PoolId, Replaced};
+use crate::record::{Allocation, Closure, EndedHolder, Holder, PoolId, Replaced};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::store::index::edits::ReplacedKey;
@@ -154,6 +155,35 @@ impl State {
 
     /// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
     fn allocations_around(&self, asked: PastQuery<'_>) -> Vec<PastAllocation<'_>> {
+        let records = self.records_around(asked);
+        let then = |it| self.allocation_at(it, asked.revision);
+        // A guest may since have moved its child pool below another of its own, where only the guest finds the allocation.
+        let holders = records
+            .iter()
+            .filter_map(|it| self.tenant_of_child_pool(*it));
+        let guests: BTreeSet<Name> = holders.filter(|it| it != asked.tenant).collect();
+        let of_guests = guests
+            .iter()
+            .flat_map(|tenant| self.records_around(PastQuery { tenant, ..asked }));
+        let moved = of_guests
+            .filter_map(then)
+            .filter(|it| it.pool_name.0 == *asked.tenant);
+        let existing = records.into_iter().filter_map(then).chain(moved);
+        let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
+        // If both have the same block, the child pool encloses the claim.
+        found.sort_by_key(|it| {
+            (
+                it.then.block.length(),
+                !it.is_of_child(),
+                it.then.generation,
+            )
+        });
+        found.dedup_by_key(|it| it.then.generation);
+        found
+    }
+
+    /// The records around the block that the tenant sees now, or whose end after the revision it has seen.
+    fn records_around(&self, asked: PastQuery<'_>) -> Vec<AllocationRecord<'_>> {
         let (tenant, revision) = (asked.tenant, asked.revision);
         let mut records = Vec::new();
         for space in self.later_spaces(asked) {
@@ -177,20 +207,15 @@ impl State {
                 );
             }
         }
-        let existing = records
-            .into_iter()
-            .filter_map(|it| self.allocation_at(it, revision));
-        let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
-        // If both have the same block, the child pool encloses the claim.
-        found.sort_by_key(|it| {
-            (
-                it.then.block.length(),
-                !it.is_of_child(),
-                it.then.generation,
-            )
-        });
-        found.dedup_by_key(|it| it.then.generation);
-        found
+        records
+    }
+
+    fn tenant_of_child_pool(&self, record: AllocationRecord<'_>) -> Option<Name> {
+        match record {
+            AllocationRecord::Live(it) => Some(self.tenant_and_pool_name(child_block(it)?.1).0),
+            AllocationRecord::Ended(it) => matches!(it.holder, EndedHolder::Child { .. })
+                .then(|| self.interned_name(it.tenant)),
+        }
     }
 
     /// Like [`State::containment_chain`], with the pools of that time and their sharing.

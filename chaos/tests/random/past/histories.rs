@@ -11,7 +11,7 @@ use allocator::settings::{SettingChange, SettingsEdit};
 use allocator::state::RestoreOptions;
 use allocator::view::{ClaimView, EventId, EventKind, LookupView, PoolView};
 use allocator::{State, rules};
-use api::requests::{ClaimPatch, PoolPatch};
+use api::requests::{ClaimPatch, PlanTarget, PoolCreate, PoolMove, PoolPatch, PoolSplit};
 use chaos::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, random_command, setup_commands};
 use raft_store::codec::EncodedCommand;
 use rand::rngs::StdRng;
@@ -56,7 +56,7 @@ impl std::fmt::Display for Read {
 }
 
 impl History {
-    /// Of every five seeds, one has an upgrade, one a short retention, and one a restore.
+    /// Of every five seeds, one has an upgrade, one a short retention, one a restore, and one a busy guest.
     pub(super) fn random(seed: u64) -> Self {
         let (mut history, mut random) = (Self::default(), StdRng::seed_from_u64(seed));
         let family = if seed % 4 == 3 {
@@ -88,6 +88,8 @@ impl History {
             }
             let command = if random.random_ratio(1, 5) {
                 history.random_edit(&mut random)
+            } else if seed % 5 == 4 && random.random_ratio(1, 6) {
+                history.random_guest_regrouping(&mut random)
             } else {
                 random_command(&mut random, family, &history.state)
             };
@@ -162,6 +164,34 @@ impl History {
             patches[..3].choose(random)?,
         );
         ClaimPatch::parse(patch.to_string().as_bytes(), &claim.tenant, &claim.name).ok()
+    }
+
+    /// The guest carves a child from a shared pool, splits it, or moves one part into another.
+    fn random_guest_regrouping(&self, random: &mut StdRng) -> Option<Command> {
+        let (pools, guest) = (self.pools(), Name::new(GUEST_TENANT).ok()?);
+        let is_carved = |it: &&PoolView| {
+            it.spec.tenant == guest
+                && matches!(&it.spec.source, PoolSource::Child { parent, .. } if parent.tenant.is_some())
+        };
+        let carved: Vec<&PoolView> = pools.iter().filter(is_carved).collect();
+        let Some(pool) = carved.choose(random) else {
+            let parent = pools.choose(random)?;
+            let reference = json!({"tenant": parent.spec.tenant, "name": parent.spec.name});
+            let body = json!({"name": format!("g{}", self.entries), "parent": reference, "prefixLength": parent.family.bits() - 4});
+            return PoolCreate::parse(body.to_string().as_bytes(), &guest).ok();
+        };
+        let (tenant, other) = (guest.clone(), &carved.choose(random)?.spec.name);
+        let target = PlanTarget {
+            tenant,
+            pool: pool.spec.name.clone(),
+            dry_run: false,
+        };
+        if *other == pool.spec.name {
+            let body = json!({"prefixLength": pool.cidrs[0].cidr.length() + 1});
+            return PoolSplit::parse(body.to_string().as_bytes(), target).ok();
+        }
+        let body = json!({"parent": other, "resizeParents": true});
+        PoolMove::parse(body.to_string().as_bytes(), target).ok()
     }
 
     fn apply(&mut self, command: Command) {

@@ -230,6 +230,7 @@ fn check_claim_log(history: &History, claim: &ClaimView) -> Result<()> {
         json!([
             it.block.to_string(),
             it.spec.name,
+            it.pool,
             it.spec.owner,
             it.spec.labels,
             it.spec.description,

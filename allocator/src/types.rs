@@ -3,7 +3,7 @@
 pub(crate) use ipam_types::{
     access::*, answer::*, cascade::*, class::*, command::*, count::*, edit::*, filter::*,
     history::*, lifecycle::*, name::*, network_config::*, owners::*, plan::*, prefix::*,
-    reconcile::*, recovery::*, settings::*, slice::*, view::*, watch::*,
+    reconcile::*, recovery::*, settings::*, slice::*, view::*, vlan::*, watch::*,
 };
 
 pub(crate) use crate::memory::*;

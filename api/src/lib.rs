@@ -36,6 +36,7 @@ mod selector;
 pub mod sign_in;
 mod validation;
 pub mod views;
+pub mod vlan;
 
 pub use parse::address_range;
 pub use problem::{Problem, Viewer};

@@ -137,6 +137,8 @@ pub enum PoolLimitCause {
     Sharing,
     /// Act on the tenant as a whole: on root pools, classes or owners.
     TenantWide,
+    /// Leave the VLAN domain or ranges of the listed pools. Added in version 7.
+    Vlans,
 }
 
 /// The `node` role, with which a host claims and releases only for itself.

@@ -19,6 +19,7 @@ use super::reconcile::Reconciled;
 use super::recovery::{HostReport, RecoveryView};
 use super::settings::Settings;
 use super::view::{AllocationView, ClaimView, PoolView, TenantView};
+use super::vlan::VlanRange;
 
 /// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -330,9 +331,12 @@ pub enum Rejection {
         largest_free_prefix_length: Option<u8>,
         /// Whether the claim was restricted to ranges. The figures are for the whole pool in either case.
         within: bool,
-        /// The first of the free network, broadcast and anycast addresses that the pool does not choose.
+        /// The first of the free addresses that the pool does not choose.
         #[serde(with = "crate::versioned::v5")]
         skipped: Vec<Address>,
+        /// A current or former DHCP range in the ranges that were searched.
+        #[serde(with = "crate::versioned::v7")]
+        dhcp_range: Option<Box<Range>>,
     },
     /// The live set's epoch is older than the last one accepted for its scope.
     EpochStale {
@@ -420,6 +424,22 @@ pub enum Rejection {
     },
     /// The caller's role is limited to pools, and does not allow the command.
     PoolLimit(Box<PoolLimitRefusal>),
+    /// Another pool of the domain has the VLAN ID. This variant and the next were added in version 7.
+    VlanTaken {
+        /// The ID.
+        vlan: u16,
+        /// The layer 2 domain.
+        domain: Name,
+        /// The pool that has the ID.
+        pool: Name,
+    },
+    /// No VLAN ID of the ranges is free.
+    VlansExhausted {
+        /// The layer 2 domain.
+        domain: Name,
+        /// The ranges.
+        ranges: Vec<VlanRange>,
+    },
 }
 
 impl From<ClassRefusal> for Rejection {

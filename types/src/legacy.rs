@@ -7,6 +7,7 @@
 //! 2. The keys stay among the labels and annotations, so responses and selectors see them.
 //! 3. The *marks* of moved blocks, taken-in hosts and former addresses are still written as text for released clients. From
 //!    state version 6 on, that text is read only at the activation and from old exports.
+//! 4. A pool's label or parameter [`vlan`](crate::vlan::VLAN_KEY) is its VLAN ID.
 
 use crate::command::{ClaimSpec, Exclusion, ExclusionKind, FormerUse, Manager, PoolSpec};
 use crate::name::Labels;

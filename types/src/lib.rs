@@ -56,4 +56,5 @@ pub mod slice;
 mod tenant;
 pub mod versioned;
 pub mod view;
+pub mod vlan;
 pub mod watch;

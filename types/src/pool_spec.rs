@@ -21,6 +21,7 @@ use super::pool::{
 };
 use super::prefix::{Address, Family, Prefix};
 use super::range::Range;
+use super::vlan::{VLAN_KEY, VlanChoice, VlanRange, VlanSettings, vlan_id_in_text};
 use crate::versioned::FIRST;
 
 /// The specification of a pool.
@@ -122,6 +123,9 @@ pub struct PoolSpec {
     /// The load balancer controllers that may claim from it and from its descendants.
     #[serde(with = "crate::versioned::v7")]
     pub controllers: Vec<Name>,
+    /// Its VLAN ID, domain and ranges.
+    #[serde(with = "crate::versioned::v7")]
+    pub vlan: VlanSettings,
 }
 
 impl PoolSpec {
@@ -166,7 +170,29 @@ impl PoolSpec {
             taken_from: BTreeSet::new(),
             former_addresses: None,
             controllers: Vec::new(),
+            vlan: VlanSettings::default(),
         }
+    }
+
+    /// The VLAN ID that a stored pool does not merely inherit.
+    pub fn own_vlan(&self) -> Option<u16> {
+        vlan_id_in_text(self.vlan_text()?)
+    }
+
+    /// Its own parameter `vlan`, or else that label. Both agree with the field, if that is set.
+    pub fn vlan_text(&self) -> Option<&str> {
+        self.vlan_parameter().or_else(|| self.vlan_label())
+    }
+
+    /// Its label `vlan`.
+    pub fn vlan_label(&self) -> Option<&str> {
+        self.labels.get(VLAN_KEY).map(|it| &**it)
+    }
+
+    /// Its own parameter `vlan`.
+    pub fn vlan_parameter(&self) -> Option<&str> {
+        let parameters = self.network_config.parameters.as_ref()?;
+        parameters.get(VLAN_KEY).map(|it| &**it)
     }
 
     /// The alias of that name.
@@ -238,6 +264,7 @@ impl PoolSpec {
             taken_from: _,
             former_addresses: _,
             controllers,
+            vlan: VlanSettings { id, domain, ranges },
         } = self;
         let (config, theirs) = (&other.network_config, &other.lifecycle);
         [
@@ -265,6 +292,8 @@ impl PoolSpec {
                 lifecycle.retain_allowed() == theirs.retain_allowed(),
             ),
             ("maxTtlSeconds", *max_ttl_seconds == theirs.max_ttl_seconds),
+            // Before the labels, which repeat it. No earlier state version can differ here.
+            ("vlan", *id == other.vlan.id),
             ("labels", *labels == other.labels),
             ("annotations", *annotations == other.annotations),
             ("description", *description == other.description),
@@ -295,6 +324,8 @@ impl PoolSpec {
                 "controllers",
                 same_name_set(controllers, &other.controllers),
             ),
+            ("vlanDomain", *domain == other.vlan.domain),
+            ("vlanRanges", *ranges == other.vlan.ranges),
         ]
         .into_iter()
     }
@@ -402,6 +433,12 @@ pub enum PoolChange {
     TakenFrom(BTreeSet<Name>),
     /// All its load balancer controllers.
     Controllers(Vec<Name>),
+    /// Its VLAN ID.
+    Vlan(Option<VlanChoice>),
+    /// Its layer 2 domain.
+    VlanDomain(Option<Name>),
+    /// All its VLAN ranges.
+    VlanRanges(Vec<VlanRange>),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -430,6 +467,9 @@ impl PoolChange {
             Self::FormerAddresses(former) => spec.former_addresses = Some(former.clone()),
             Self::TakenFrom(names) => spec.taken_from.clone_from(names),
             Self::Controllers(names) => spec.controllers.clone_from(names),
+            Self::Vlan(choice) => spec.vlan.id.clone_from(choice),
+            Self::VlanDomain(domain) => spec.vlan.domain.clone_from(domain),
+            Self::VlanRanges(ranges) => spec.vlan.ranges.clone_from(ranges),
             Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
             Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
             Self::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
@@ -477,7 +517,11 @@ impl PoolChange {
             | Self::Reservations(_)
             | Self::MaxRetentionSeconds(_) => 4,
             Self::AllAddresses(_) => 5,
-            Self::Controllers(_) | Self::Manager(Some(Manager::LoadBalancers)) => 7,
+            Self::Controllers(_)
+            | Self::Vlan(_)
+            | Self::VlanDomain(_)
+            | Self::VlanRanges(_)
+            | Self::Manager(Some(Manager::LoadBalancers)) => 7,
             Self::ReturnByName(_)
             | Self::Manager(_)
             | Self::DhcpRanges { .. }

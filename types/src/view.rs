@@ -20,6 +20,7 @@ use super::pool_spec::PoolSpec;
 use super::prefix::{Address, Family, Prefix};
 use super::range::Range;
 use super::tenant::TenantSpec;
+use super::vlan::VlanView;
 
 pub use super::event::{EventId, EventKind, Succession};
 pub use super::lifecycle::Phase;
@@ -217,6 +218,9 @@ pub struct PoolView {
     /// How close it is to refusing claims. Set from state version 6 on.
     #[serde(with = "crate::versioned::v6")]
     pub fullness: Option<Fullness>,
+    /// Its effective VLAN fields. Set from state version 7 on.
+    #[serde(with = "crate::versioned::v7")]
+    pub vlan: VlanView,
 }
 
 impl PoolView {
@@ -340,6 +344,9 @@ pub struct ClaimView {
     /// In a pool that has taken in claims: whether this is one of them.
     #[serde(with = "crate::versioned::v6")]
     pub taken_in: Option<bool>,
+    /// The effective VLAN ID of its pool. Set from state version 7 on.
+    #[serde(with = "crate::versioned::v7")]
+    pub vlan: Option<u16>,
 }
 
 /// One of the blocks that have a claim's name.

@@ -141,10 +141,12 @@ impl MemoryFootprint for Pool {
             items_footprint(self.next_hops.len(), 256),
             items_footprint(self.leased_ranges().count(), 192),
             self.slice.as_deref().map_or(0, slice_footprint),
+            items_footprint(spec.vlan.ranges.len(), 16),
             saturating_sum(
                 spec.taken_from
                     .iter()
                     .chain(&spec.controllers)
+                    .chain(&spec.vlan.domain)
                     .map(|it| list_string_footprint(it.as_str())),
             ),
             saturating_sum(
@@ -298,11 +300,13 @@ impl ViewBytes for PoolView {
             items_footprint(self.cidrs.len(), 256),
             items_footprint(spec.dhcp_ranges.len(), 192),
             items_footprint(self.leasable_ranges.len(), 128),
+            items_footprint(self.vlan.ranges.len(), 128),
             items_footprint(self.former_addresses.as_ref().map_or(0, Vec::len), 192),
             saturating_sum(
                 spec.taken_from
                     .iter()
                     .chain(&spec.controllers)
+                    .chain(&spec.vlan.domain)
                     .map(|it| list_string_footprint(it.as_str())),
             ),
             sharing_footprint(&spec.shared_with),

@@ -34,6 +34,14 @@ impl State {
         {
             self.activate_gateway_rules();
         }
+        if is_new(VersionedRule::NameServersAreSkipped) {
+            let with_dns = self
+                .tables
+                .pools
+                .iter()
+                .filter(|(_, it)| it.spec.network_config.dns.is_some());
+            self.refresh_exhaustion_below(with_dns.map(|(id, _)| id).collect());
+        }
         if is_new(VersionedRule::ReplacedValuesAreKept) {
             self.meta.keeps_replaced_after = Some(self.meta.revision);
         }

@@ -39,6 +39,7 @@
 //! 23. A pool's current and former DHCP ranges are disjoint, lie in the pool and in none of its children, and are among the
 //!     addresses that it excludes (invariant 15).
 //! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`crate::legacy`]) has it.
+//! 25. A pool's field `vlan` is a number, which its label and any parameter of that name repeat.
 
 mod access;
 mod activation;

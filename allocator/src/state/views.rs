@@ -1,7 +1,8 @@
 //! Converts stored records into the view types that queries and commands return.
 
 use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{
@@ -9,12 +10,17 @@ use crate::record::{
     InternedStringId, Pool, PoolBlock, PoolId, RequestedClaimFields, TenantId,
 };
 use crate::rules::VersionedRule;
+use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::pool::PoolIndex;
+use crate::state::store::index::vlans::{
+    effective_vlan, effective_vlan_domain, effective_vlan_ranges,
+};
 use crate::types::{
     Address, AllocationView, Blocks, Capacity, ClaimCounts, ClaimFrom, ClaimLifecycle, ClaimSpec,
     ClaimView, Count, ExclusionKind, ExportedMarks, FormerAddresses, FormerUse, Fullness,
     Inherited, Labels, Name, NetworkConfig, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix,
-    Range, ReservedAs, TenantSpec, TenantView, add_counts, len_to_u64, subtract_counts,
+    Range, ReservedAs, TenantSpec, TenantView, VLAN_KEY, VlanView, add_counts, len_to_u64,
+    subtract_counts,
 };
 
 use super::State;
@@ -76,8 +82,25 @@ impl State {
             fullness: self
                 .is_rule_active(VersionedRule::PoolsReportFullness)
                 .then(|| self.pool_fullness(id)),
+            vlan: self.vlan_view(pool),
             ..self.pool_view_without_usage(pool)
         }
+    }
+
+    fn vlan_view(&self, pool: &Pool) -> VlanView {
+        let lineage = || pool_and_ancestors(&self.tables, pool);
+        VlanView {
+            id: self.vlan_for_view(lineage()),
+            domain: effective_vlan_domain(lineage()).cloned(),
+            ranges: effective_vlan_ranges(lineage())
+                .unwrap_or_default()
+                .to_vec(),
+        }
+    }
+
+    /// Older nodes could not decode the ID in a result.
+    pub(super) fn vlan_for_view<'p>(&self, lineage: impl Iterator<Item = &'p Pool>) -> Option<u16> {
+        effective_vlan(lineage).filter(|_| self.is_rule_active(VersionedRule::PoolsHaveVlans))
     }
 
     /// How many more claims of this length the pool can serve.
@@ -157,6 +180,7 @@ impl State {
             claims: ClaimCounts::default(),
             leasable_ranges: Vec::new(),
             fullness: None,
+            vlan: VlanView::default(),
         }
     }
 
@@ -236,6 +260,7 @@ impl State {
         let link = holder_subnet_and_gateway(pool, allocation.block);
         let mut view = self.claim_view_without_pool(allocation, claim, &named, link);
         view.network_config = self.effective_network_config(pool);
+        view.vlan = self.vlan_for_view(pool_and_ancestors(&self.tables, pool));
         view.taken_in = (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in);
         view
     }
@@ -286,6 +311,7 @@ impl State {
                 .filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
                 .map(|it| it.moved),
             taken_in: None,
+            vlan: None,
             abridged: false,
             origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
         }
@@ -381,16 +407,7 @@ impl State {
     /// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
     /// it.
     pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
-        let mut network_config = pool.spec.network_config.clone();
-        let mut above = pool.parent;
-        while let Some((id, _)) = above
-            && !network_config.has_all_fields()
-        {
-            let pool = self.tables.pool(id);
-            network_config.inherit_unset_fields(&pool.spec.network_config);
-            above = pool.parent;
-        }
-        network_config
+        inherited_network_config(pool_and_ancestors(&self.tables, pool))
     }
 
     /// The number of holders that violate the pool's current policy.
@@ -398,6 +415,28 @@ impl State {
         self.pool_index(id)
             .policy_violation_count(self.tables.pool(id))
     }
+}
+
+/// The network configuration of the first pool of a lineage. The field `vlan` overrides that key of inherited parameters.
+pub(super) fn inherited_network_config<'p>(
+    lineage: impl Iterator<Item = &'p Pool>,
+) -> NetworkConfig {
+    let (mut config, mut vlan) = (NetworkConfig::default(), None);
+    for pool in lineage {
+        config.inherit_unset_fields(&pool.spec.network_config);
+        if config.has_all_fields() {
+            break;
+        }
+        if config.parameters.is_none() {
+            vlan = vlan.or(pool.spec.vlan.number());
+        }
+    }
+    if let Some((id, parameters)) = vlan.zip(config.parameters.as_mut())
+        && parameters.contains_key(VLAN_KEY)
+    {
+        Arc::make_mut(parameters).insert(VLAN_KEY.into(), id.to_string().into());
+    }
+    config
 }
 
 /// The names of a claim's tenant and pool.

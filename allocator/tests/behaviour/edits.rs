@@ -348,7 +348,8 @@ fn resized_cidr_keeps_its_reservations() {
             vec![exclusions_change(&[("10.0.0.9-10.0.0.9", "edge")])],
         );
         let view = harness.edit_pool("p", vec![cidrs_change(after)]);
-        let count = 2 + u128::from(after.contains(' '));
+        // The former broadcast address, or the second gateway.
+        let count = 2 + u128::from(!after.ends_with("/25"));
         assert_eq!(view.capacity.reserved.as_u128(), Some(count), "{after}");
         assert_eq!(harness.claim_block("c", "p", "32"), "10.0.0.2/32");
     }

@@ -46,6 +46,7 @@ fn pool_field_samples() -> ResourceFieldSamples {
         "reclaimPolicy": ["Delete", "Retain"], "allowRetain": [true],
         "dhcpRanges": [[], ["10.0.0.100-10.0.0.109"], ["10.0.0.104/29", "10.0.0.120/30"]],
         "controllers": [[], ["west", "east"], ["east"]],
+        "vlanDomain": ["a", "b"], "vlanRanges": [[], ["100-199", "5"]],
     });
     for (field, kind) in PoolCreate::field_types() {
         if kind.as_deref() == Some("boolean") && samples[&field].is_null() {
@@ -56,7 +57,8 @@ fn pool_field_samples() -> ResourceFieldSamples {
         fields: PoolCreate::FIELDS,
         base: json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "defaultPrefixLength": 32, "classes": ["a"] }),
         samples: with_metadata_samples(samples),
-        immutable: "space family parent prefixLength cidr owner keepEmptySeconds carvedFor",
+        // `vlan` also writes a label, which each client keeps out of its comparison.
+        immutable: "space family parent prefixLength cidr owner keepEmptySeconds carvedFor vlan",
         create: ApiHarness::pool_create,
         edit: ApiHarness::pool_edit,
     }

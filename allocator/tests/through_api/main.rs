@@ -6,10 +6,13 @@ mod dhcp;
 mod diff;
 mod edits;
 mod marks;
+mod past;
 mod requests;
 mod returns;
 mod routers;
 mod script;
+mod skipped;
+mod vlans;
 
 use allocator::State;
 use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};

@@ -3,6 +3,7 @@
 //! A body is JSON with single quotes. An expectation is a status, `POINTER=JSON`, or text that the response contains, or lacks
 //! after `!`. Without a status, the request must succeed. A request on a claim or block gets its current generation.
 
+use allocator::State;
 use allocator::command::Command;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -16,12 +17,12 @@ use super::ApiHarness;
 
 /// Runs a script in the tenants `acme` and `guest`. `acme` has the pool `lan`.
 #[track_caller]
-pub(super) fn check(script: &str) {
-    check_from_version(rules::NEWEST, script);
+pub(super) fn check(script: &str) -> State {
+    check_from_version(rules::NEWEST, script)
 }
 
 #[track_caller]
-pub(super) fn check_from_version(version: u32, script: &str) {
+pub(super) fn check_from_version(version: u32, script: &str) -> State {
     let mut api = ApiHarness::at_version(version);
     api.tenant_create(&json!({ "name": "guest" }));
     api.pool_create(&json!({ "name": "lan", "cidrs": ["10.3.0.0/24"], "gateway": "first" }));
@@ -51,7 +52,8 @@ pub(super) fn check_from_version(version: u32, script: &str) {
         }
         assert!(statuses.contains(&status), "{line}\n{status}: {response}");
     }
-    allocator::State::verify_snapshot(&api.state.snapshot()).unwrap();
+    State::verify_snapshot(&api.state.snapshot()).unwrap();
+    api.state
 }
 
 impl ApiHarness {

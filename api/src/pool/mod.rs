@@ -23,6 +23,7 @@ use crate::network_config::{Dns, Route, routes_for_response};
 use crate::parse;
 use crate::resource::resource;
 use crate::scalar::Cidr;
+use crate::vlan::VlanRequest;
 
 resource! {
     /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength`, `cidr` or `cidrs`.
@@ -121,7 +122,7 @@ resource! {
     /// The MTU of a holder's interface, in bytes: at least 68 in an IPv4 pool, 1280 in an IPv6 pool.
     #[schema(minimum = 68, maximum = 65535)]
     mtu: Option<u32>,
-    /// At most 16 key-value pairs for holders, such as `interface`, `gatewayMac` or `vlan`. The server does not interpret them.
+    /// At most 16 key-value pairs for holders, such as `interface` or `gatewayMac`. The server interprets only `vlan`.
     parameters: Option<Labels>,
     /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to 0.
     grace_seconds: Option<u32>,
@@ -166,6 +167,14 @@ resource! {
     /// The load balancer controllers that may claim from it and from its descendants; at most 1,000. After a restore, it stays
     /// closed until each of them has reported without conflicts.
     controllers: Vec<String>,
+    /// Its VLAN ID, unique in its `vlanDomain`. A request may also say `"next"` for the lowest free one, and `{"sameAs": POOL}` or
+    /// `{"shared": ID}` to share one. The label `vlan` repeats it. `status.vlan` has the effective ID.
+    vlan: Option<VlanRequest> as Option<u16>,
+    /// The layer 2 domain of the pool and its descendants, such as the name of a site. It is independent of the space.
+    #[schema(value_type = Option<String>)]
+    vlan_domain: Option<String> as Option<Name>,
+    /// The IDs from which `next` chooses, such as `100-199`; at most 64 ranges. Defaults to the parent's, or else to 1-4094.
+    vlan_ranges: Vec<String>,
 }
 
 impl Pool {
@@ -281,6 +290,9 @@ impl From<&PoolView> for Pool {
                 .collect(),
             return_by_name: spec.lifecycle.return_by_name,
             controllers: spec.controllers.iter().map(Name::to_string).collect(),
+            vlan: spec.vlan.number(),
+            vlan_domain: spec.vlan.domain.clone(),
+            vlan_ranges: spec.vlan.ranges.iter().map(ToString::to_string).collect(),
             status: PoolStatus::from(view),
         }
     }

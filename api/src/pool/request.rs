@@ -5,6 +5,7 @@ use ipam_types::edit::{DnsChange, PoolChange};
 use ipam_types::lifecycle::PoolLifecycle;
 use ipam_types::name::{self, Name};
 use ipam_types::network_config::NetworkConfig;
+use ipam_types::vlan::{VlanRange, VlanSettings};
 
 use super::lists::{
     parse_aliases, parse_exclusion, parse_former_addresses, parse_pool_cidrs, parse_sharing,
@@ -13,6 +14,7 @@ use crate::network_config::{self};
 use crate::parse;
 use crate::patch::PatchKeys;
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
+use crate::vlan;
 
 use super::PoolCreate;
 
@@ -60,6 +62,7 @@ impl PoolCreate {
             });
         let taken_from = check.parse_list_field("takenFrom", &self.taken_from, parse::name);
         let controllers = check.parse_list_field("controllers", &self.controllers, parse::name);
+        let vlan = self.parse_vlan(check);
         let former_addresses = self
             .former_addresses
             .as_deref()
@@ -119,6 +122,23 @@ impl PoolCreate {
             taken_from: taken_from?.into_iter().collect(),
             former_addresses: former_addresses.transpose()?,
             controllers: controllers?,
+            vlan: vlan?,
+        })
+    }
+
+    fn parse_vlan(&self, check: &mut RequestValidator) -> ValidationResult<VlanSettings> {
+        let id = self.vlan.as_ref().map(|it| it.to_choice(check));
+        let domain =
+            check.parse_optional_field("vlanDomain", self.vlan_domain.as_deref(), parse::name);
+        check.validate_list_length(
+            "vlanRanges",
+            self.vlan_ranges.len(),
+            VlanRange::PER_POOL_MAX,
+        )?;
+        Ok(VlanSettings {
+            ranges: check.parse_list_field("vlanRanges", &self.vlan_ranges, vlan::parse_range)?,
+            id: id.transpose()?,
+            domain: domain?,
         })
     }
 
@@ -215,6 +235,7 @@ impl PoolCreate {
             taken_from,
             former_addresses,
             controllers,
+            vlan: VlanSettings { id, domain, ranges },
         } = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels_change("parameters", set));
@@ -300,6 +321,9 @@ impl PoolCreate {
             ),
             ("takenFrom", PoolChange::TakenFrom(taken_from)),
             ("controllers", PoolChange::Controllers(controllers)),
+            ("vlan", PoolChange::Vlan(id)),
+            ("vlanDomain", PoolChange::VlanDomain(domain)),
+            ("vlanRanges", PoolChange::VlanRanges(ranges)),
             (
                 "maxRetentionSeconds",
                 PoolChange::MaxRetentionSeconds(max_retention_seconds),

@@ -14,6 +14,7 @@ use crate::fields::{Alias, Labels, PoolRef};
 use crate::network_config::{Dns, Route, routes_for_response};
 use crate::parse;
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
+use crate::vlan;
 
 /// The status of a pool: effective settings, capacity and conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -77,6 +78,23 @@ pub struct PoolStatus {
     /// Key-value pairs for the holder. The server does not interpret them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
+    /// The VLAN ID: that of its field, parameter or label `vlan`, or else its nearest ancestor's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vlan: Option<u16>,
+    /// Whether `vlan` is an ancestor's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub vlan_inherited: bool,
+    /// The effective layer 2 domain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub vlan_domain: Option<Name>,
+    /// The effective VLAN ranges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vlan_ranges: Vec<String>,
+    /// Its own parameter or label `vlan`, if that is no ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub invalid_vlan: Option<String>,
     /// The capacity in addresses.
     pub capacity: Capacity,
     /// The capacity in blocks of the default length.
@@ -245,6 +263,14 @@ pub struct ClaimCounts {
 
 impl From<&PoolView> for PoolStatus {
     fn from(view: &PoolView) -> Self {
+        let own_vlan = view.spec.vlan_text();
+        let vlan = match own_vlan {
+            Some(text) => vlan::id_in_text(text),
+            None => view
+                .vlan
+                .id
+                .or_else(|| vlan::id_in_parameters(&view.network_config)),
+        };
         Self {
             phase: PoolPhase::of(view.draining_since_ms, view.exhausted_since_ms),
             allocated_cidrs: view.cidrs.iter().map(|one| Cidr(one.cidr)).collect(),
@@ -275,6 +301,11 @@ impl From<&PoolView> for PoolStatus {
             dns: view.network_config.dns.as_deref().map(Dns::from),
             mtu: view.network_config.mtu,
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
+            vlan,
+            vlan_inherited: vlan.is_some() && own_vlan.is_none(),
+            vlan_domain: view.vlan.domain.clone(),
+            vlan_ranges: view.vlan.ranges.iter().map(ToString::to_string).collect(),
+            invalid_vlan: own_vlan.filter(|_| vlan.is_none()).map(str::to_owned),
             capacity: Capacity::from(&view.capacity),
             blocks: view.blocks.as_ref().map(Blocks::from),
             utilization: Ratio(view.utilization_e4),

@@ -101,6 +101,10 @@ catalogue! {
         "A pool can be deleted, or a CIDR removed from it, only if it has no allocations. `claims` and `children` count the pool's allocations, or `cidr` is the CIDR in use; `holders` lists the first ten. Release them first, or delete the pool with `cascade=true`.";
     ClassInUse "class_in_use" 409 false "The class is in use"
         "A class can be deleted only if it has no child classes, carved pools or claims; `classes`, `pools` and `claims` count them, including blocks that are kept after a release. Delete them first.";
+    VlanTaken "vlan_taken" 409 false "The VLAN is in use"
+        "`pool` has the ID `vlan` in the same `vlanDomain`. Choose another ID or `next`, or share it with `sameAs`.";
+    VlansExhausted "vlans_exhausted" 409 false "No VLAN is free"
+        "The pools of `vlanDomain` have all IDs of `vlanRanges`. Widen the ranges, or state an ID.";
     RangeHeld "range_held" 409 false "A claim holds the pool"
         "`claim` holds the whole `pool` (`target: ScopeRange`), so no other claim can, and only its release deletes the pool. Use that claim, or release it.";
     BlockRetained "block_retained" 409 false "A block is retained under the claim's name"

@@ -26,6 +26,11 @@ pub(super) fn pool_limit_problem(refusal: &PoolLimitRefusal) -> Problem {
             Some(pool),
         ),
         PoolLimitCause::Sharing => ("You cannot change sharedWith.".to_owned(), None),
+        PoolLimitCause::Vlans => (
+            "You can use only VLANs of the inherited vlanRanges, and narrow those in child pools. You cannot change a pool's VLAN domain."
+                .to_owned(),
+            None,
+        ),
         PoolLimitCause::TenantWide => (
             "Root pools, classes, reports of hosts, and releasing or reconciling owners need the role in the whole tenant."
                 .to_owned(),

@@ -192,7 +192,7 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
                 "field": field, "gateway": gateway.to_string(), "subnet": subnet.to_string())
         }
         Rejection::CidrOverlap { cidr, other, pool } => {
-            problem!(CidrOverlap, "{cidr} overlaps {other} of pool {pool}.";
+            problem!(CidrOverlap, "{cidr} overlaps {other} of pool {pool}. For a separate network with the same addresses, use another space (VRF).";
                 "cidr": cidr.to_string(), "other": other.to_string(), "pool": pool)
         }
         Rejection::AddressTaken { cidr, held } => {
@@ -261,13 +261,14 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             largest_free_prefix_length,
             within,
             skipped,
+            dhcp_range,
         } => {
             let rest = if skipped.is_empty() {
                 free_space_text(*free, *largest_free_prefix_length)
             } else {
                 let skipped: Vec<String> = skipped.iter().map(ToString::to_string).collect();
                 format!(
-                    "it skipped {}, because hosts cannot use a network, broadcast or anycast address. If yours can, set allAddresses in the pool",
+                    "it skipped {}, because hosts cannot use a network, broadcast or anycast address (if yours can, set allAddresses in the pool), and a name server must ask for its address",
                     skipped.join(", ")
                 )
             };
@@ -276,8 +277,11 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             } else {
                 ""
             };
+            let leased = dhcp_range.as_ref().map_or_else(String::new, |range| {
+                format!(" {range} is reserved for a DHCP range, in which ipamd chooses no address. A claim with cidr and inDhcpRange (--in-dhcp-range) records a fixed host there.")
+            });
             let detail = format!(
-                "The pool {pool} of tenant {tenant} has no free /{prefix_length}{place}: {rest}."
+                "The pool {pool} of tenant {tenant} has no free /{prefix_length}{place}: {rest}.{leased}"
             );
             problem!(PoolExhausted, detail;
                 "tenant": tenant, "pool": pool, "prefixLength": prefix_length, "free": free.to_string(), "largestFreePrefixLength": largest_free_prefix_length)
@@ -336,6 +340,16 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             is_new_name,
         } => pool_is_alias_problem(alias, pools, *is_new_name),
         Rejection::CredentialInvalid => Problem::unauthenticated("Your token was revoked."),
+        Rejection::VlanTaken { vlan, domain, pool } => {
+            problem!(VlanTaken, "The pool {pool} has VLAN {vlan} in the domain {domain}. Choose another one, or share it with sameAs (--vlan same-as:{pool}).";
+                "vlan": vlan, "vlanDomain": domain, "pool": pool)
+        }
+        Rejection::VlansExhausted { domain, ranges } => {
+            let ranges: Vec<String> = ranges.iter().map(ToString::to_string).collect();
+            let listed = ranges.join(", ");
+            problem!(VlansExhausted, "The domain {domain} has no free VLAN in {listed}. Widen vlanRanges, or state an ID.";
+                "vlanDomain": domain, "vlanRanges": ranges)
+        }
         Rejection::PoolLimit(refusal) => pool_limit_problem(refusal),
         Rejection::NotPermitted { role, tenant } => Problem::forbidden(*role, tenant.as_ref()),
     }
@@ -548,8 +562,13 @@ fn address_taken_detail(cidr: Prefix, held: &AllocationView, viewer: Viewer<'_>)
 }
 
 fn placement_advice(cidr: Prefix, held: &AllocationView) -> &'static str {
-    match held.reserved_as.filter(|_| cidr.is_single()) {
-        Some(ReservedAs::DhcpRange | ReservedAs::FormerDhcpRange) => {
+    match held.reserved_as {
+        Some(
+            ReservedAs::NetworkAddress | ReservedAs::BroadcastAddress | ReservedAs::AnycastAddress,
+        ) if !cidr.is_single() => {
+            " If that pool is to hold subnets instead of hosts, turn off its usableOnly."
+        }
+        Some(ReservedAs::DhcpRange | ReservedAs::FormerDhcpRange) if cidr.is_single() => {
             " If no other client leases it, a claim with inDhcpRange (--in-dhcp-range) records a fixed host there."
         }
         _ => "",

@@ -104,7 +104,7 @@ operations! {
         201 Pool "The pool was created."
         200 Pool "An identical pool already exists."
         fails QuotaExceeded TenantNotFound PoolNotFound ClassNotFound AlreadyExists CidrOverlap AddressTaken PlanBlocked PoolDraining PoolClosed TooMany
-            PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull;
+            PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull VlanTaken VlansExhausted;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Read takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."
         200 [Pool] "A page of the list."
@@ -120,7 +120,7 @@ operations! {
         "Edits a pool: its policy and its CIDRs. Existing claims keep their blocks."
         200 Pool "The pool after the edit."
         fails TenantNotFound PoolNotFound PoolIsAlias CidrOverlap PoolInUse PlanBlocked TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
-            NotPrivate MemoryFull;
+            NotPrivate MemoryFull VlanTaken VlansExhausted PoolClosed;
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
         200 PoolDeletion "The pool was deleted; the response shows its last state. With `cascade`: what was released and what is left."

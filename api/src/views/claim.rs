@@ -164,6 +164,9 @@ pub struct ClaimStatus {
     /// Key-value pairs for the holder. The server does not interpret them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
+    /// The VLAN ID of its pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vlan: Option<u16>,
     /// The pool that the block is from.
     pub pool: PoolRef,
     /// Identifies this allocation. Send it with the release as a fencing token.
@@ -289,6 +292,9 @@ impl From<&ClaimView> for ClaimStatus {
             dns: view.network_config.dns.as_deref().map(Dns::from),
             mtu: view.network_config.mtu,
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
+            vlan: view
+                .vlan
+                .or_else(|| crate::vlan::id_in_parameters(&view.network_config)),
             pool,
             generation: view.generation,
             grown_from: view.grown_from,

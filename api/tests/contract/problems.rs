@@ -78,6 +78,7 @@ fn ended_claim_view() -> ClaimView {
         origin: None,
         moved: None,
         taken_in: None,
+        vlan: None,
     }
 }
 
@@ -220,6 +221,7 @@ fn sample_rejections() -> Vec<Rejection> {
         },
         Rejection::PoolExhausted {
             skipped: Vec::new(),
+            dhcp_range: None,
             tenant: parse_name("acme"),
             pool: parse_name("p"),
             prefix_length: 24,
@@ -229,6 +231,7 @@ fn sample_rejections() -> Vec<Rejection> {
         },
         Rejection::PoolExhausted {
             skipped: Vec::new(),
+            dhcp_range: None,
             tenant: parse_name("acme"),
             pool: parse_name("p"),
             prefix_length: 32,
@@ -351,7 +354,7 @@ fn every_rejection_maps_to_its_status_code_detail_and_fields() {
             The pool p of tenant acme is draining: it accepts no new claims.
             {"pool":"p","tenant":"acme"}
         409 cidr_overlap
-            10.0.0.0/16 overlaps 10.0.0.0/8 of pool q.
+            10.0.0.0/16 overlaps 10.0.0.0/8 of pool q. For a separate network with the same addresses, use another space (VRF).
             {"cidr":"10.0.0.0/16","other":"10.0.0.0/8","pool":"q"}
         409 address_taken
             10.0.0.0/24 is held by claim c.
@@ -411,6 +414,7 @@ fn problem_round_trips_through_json() {
 fn full_pool_returns_507_with_its_usage() {
     let rejection = Rejection::PoolExhausted {
         skipped: Vec::new(),
+        dhcp_range: None,
         tenant: parse_name("acme"),
         pool: parse_name("p"),
         prefix_length: 30,

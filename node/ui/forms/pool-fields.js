@@ -6,7 +6,6 @@
 /** @import {Setting} from "./settings.js" */
 
 import { pairs } from "../lib/format.js";
-import { parseVlan } from "../lib/pool-defaults.js";
 import { exclusionsOf } from "../lib/range.js";
 import { hasRole, mayReshape } from "../state/session.js";
 import { labelsEdit, parseLabels } from "./fields.js";
@@ -200,7 +199,7 @@ export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
   }
   if (Object.values(body.reservations ?? {}).includes(null)) Object.assign(flags, EDITOR);
   if (body.dns) editDns(body, flags, pool?.dns, inherited?.dns);
-  editParameters(body, flags, { vlan, parameters }, pool, inherited?.parameters);
+  editParameters(body, flags, { text: parameters, hasNewVlan: Boolean(vlan) }, pool, inherited?.parameters);
   if (vlan !== undefined) await editVlan({ body, flags }, vlan, pool, parent);
   flags.inherit = ["routes", "dns", "mtu", "parameters"].filter((name) => body[name] === null);
   return { body, flags };
@@ -224,22 +223,18 @@ function editDns(body, flags, own, inherited) {
  * Like DNS settings, parameters are inherited as a whole, so the first edit copies the others.
  * @param {Record<string, any>} body
  * @param {Flags} flags
- * @param {{vlan?: string, parameters?: string}} edited
+ * @param {{text?: string, hasNewVlan: boolean}} edited
  * @param {Pool | undefined} pool
  * @param {Labels} [inherited]
  */
-function editParameters(body, flags, edited, pool, inherited) {
+function editParameters(body, flags, { text, hasNewVlan }, pool, inherited) {
   const own = pool?.parameters;
-  const overridesVlan = !own && inherited?.vlan && (edited.vlan || pool?.vlan);
-  if (edited.parameters === undefined && !(overridesVlan && edited.vlan)) return;
+  if (text === undefined) return;
   const shown = editable(pool && withoutVlanKeys(pool).parameters);
-  const patch = { ...(!own && inherited), ...labelsEdit(shown, edited.parameters ?? "", "parameters") };
-  // The claims of a pool with its own VLAN must not be configured with the parent's.
-  if (overridesVlan) {
-    const id = edited.vlan === undefined ? pool?.vlan : parseVlan(edited.vlan).value;
-    if (typeof id === "number") patch.vlan = String(id);
-    else delete patch.vlan;
-  }
+  const patch = { ...(!own && inherited), ...labelsEdit(shown, text, "parameters") };
+  // The inherited ID would contradict the pool's own.
+  if (patch.vlan && pool?.status.vlan) patch.vlan = String(pool.status.vlan);
+  if (hasNewVlan) delete patch.vlan;
   body.parameters = own && Object.values({ ...own, ...patch }).every((value) => value === null) ? null : patch;
   // No flag overrides the parent's parameters with none.
   if (body.parameters) Object.assign(flags, Object.keys(patch).length > 0 ? mapFlags("parameter", patch) : EDITOR);

@@ -98,6 +98,13 @@ impl State {
         limit.is_none_or(|limit| limit.contains(id, |id| self.tables.pools.get(id)))
     }
 
+    /// Fails if the current command has a pool limit.
+    pub(crate) fn refuse_limited_role(&self, cause: PoolLimitCause) -> Result<(), Rejection> {
+        self.pool_limit
+            .as_ref()
+            .map_or(Ok(()), |it| Err(it.refuse(cause)))
+    }
+
     /// Runs a command within the current pool limit, if there is one.
     pub(in crate::state) fn dispatch_within_pool_limit(
         &mut self,

@@ -86,6 +86,7 @@ impl State {
         view.reclaim_at_ms = Some(self.meta.clock.wall_ms());
         view.revision = self.meta.revision;
         view.network_config = NetworkConfig::default();
+        view.vlan = None;
     }
 
     /// Ends a claim's allocation, which starts a grace period or frees the block. `kind` is the reason.

@@ -12,7 +12,7 @@ use crate::record::{
 use crate::state::State;
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
 use crate::state::store::index::edits::ReplacedKey;
-use crate::state::views::ClaimAndPoolNames;
+use crate::state::views::{ClaimAndPoolNames, inherited_network_config};
 use crate::types::{
     AllocationView, ClaimView, FreedBy, Name, Owner, Phase, ReservedAs, Succession,
 };
@@ -276,8 +276,9 @@ impl State {
         let mut view = self.claim_view_without_pool(&past.then, claim, &named, link);
         (view.expires_at_ms, view.reclaim_at_ms) = self.past_deadlines(past);
         if let Some((id, pool)) = past.pool {
-            view.network_config =
-                self.network_config_at(pool, past.revision.max(self.values_known_from()));
+            let lineage = || self.pool_and_ancestors_at(pool, past.revision);
+            view.network_config = inherited_network_config(lineage());
+            view.vlan = self.vlan_for_view(lineage());
             // A later change of the plan may have rewritten the mark.
             let has_stayed = match past.record {
                 AllocationRecord::Live(it) => it.pool == id,

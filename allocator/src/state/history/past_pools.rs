@@ -2,10 +2,12 @@
 //!
 //! A pool's record at a revision is the first one that was replaced afterwards, or else the current one.
 
+use core::iter;
+
 use crate::record::{Pool, PoolId, Replaced};
 use crate::state::State;
 use crate::state::store::index::edits::ReplacedKey;
-use crate::types::{Name, NetworkConfig, Prefix};
+use crate::types::{Name, Prefix};
 
 /// A pool's id and record at some revision.
 pub(super) type PoolAt<'s> = (PoolId, &'s Pool);
@@ -100,15 +102,16 @@ impl State {
         self.pool_at(id, revision)
     }
 
-    /// Like [`State::effective_network_config`], with the ancestors of that time.
-    pub(super) fn network_config_at(&self, pool: &Pool, revision: u64) -> NetworkConfig {
-        let mut config = pool.spec.network_config.clone();
-        let mut above = pool.parent_id();
-        while let Some((_, pool)) = above.and_then(|id| self.pool_at(id, revision)) {
-            config.inherit_unset_fields(&pool.spec.network_config);
-            above = pool.parent_id();
-        }
-        config
+    /// A pool and its ancestors of that time, or else the oldest that are known.
+    pub(super) fn pool_and_ancestors_at<'s>(
+        &'s self,
+        pool: &'s Pool,
+        revision: u64,
+    ) -> impl Iterator<Item = &'s Pool> {
+        let known = revision.max(self.values_known_from());
+        iter::successors(Some(pool), move |it| {
+            Some(self.pool_at(it.parent_id()?, known)?.1)
+        })
     }
 }
 

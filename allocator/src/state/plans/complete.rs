@@ -178,6 +178,7 @@ impl State {
     ) -> Result<(), Rejection> {
         let former = self.former_address_exclusions(draft, spec, fields);
         spec.exclude.extend(former);
+        self.exclude_former_subnet_ends(&draft.sources, spec, &fields.blocks);
         for source in draft
             .sources
             .iter()

@@ -26,8 +26,10 @@ mod regroup;
 mod relocate;
 mod resize;
 mod take_in;
+mod vlans;
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
 
@@ -63,6 +65,7 @@ impl State {
             }
             PlanAction::Rename(name) => check(self.draft_pool_rename(pool()?, name)?),
         }?;
+        self.plan_vlans_check(&checked)?;
         let changed = PlanChanged {
             access: self.check_and_describe_plan_access(&checked)?,
             ..self.describe_validated_plan(&checked, change)?
@@ -71,7 +74,23 @@ impl State {
             return Ok(Outcome::PlanChanged(Box::new(changed)));
         }
         self.with_rollback_on_rejection(|state| {
+            let dns = |state: &Self, id| {
+                Some(
+                    state
+                        .effective_network_config(state.tables.pools.get(id)?)
+                        .dns,
+                )
+            };
+            let before: Vec<_> = checked
+                .pools
+                .keys()
+                .map(|id| (*id, dns(state, *id)))
+                .collect();
             state.plan_commit(actor, checked)?;
+            let with_new_dns = before
+                .into_iter()
+                .filter(|(id, was)| *was != dns(state, *id));
+            state.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
             Ok(Outcome::PlanChanged(Box::new(changed)))
         })
     }

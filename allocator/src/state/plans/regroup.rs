@@ -171,6 +171,7 @@ impl State {
                 ));
             }
             let (other, spec) = (self.tables.pool(other_id), &mut draft.spec);
+            self.merge_vlans(spec, kept, other)?;
             if other.parent_id() == Some(id)
                 && self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
             {

@@ -184,6 +184,7 @@ impl State {
             self.check_derived_gateways(None, &record)?;
             dhcp::check_no_new_exclusion_in_range(None, &record)?;
         }
+        self.resolve_new_pool_vlan(&mut record, origin)?;
         Ok(PoolCreateDecision::NewPool(Box::new(record), reserved))
     }
 
@@ -229,6 +230,7 @@ impl State {
         if asked.controllers.is_empty() {
             asked.controllers.clone_from(&pool.spec.controllers);
         }
+        self.normalize_repeated_vlan(pool, &mut asked);
         if let (PoolSource::Child { parent, .. }, Some(there)) =
             (&mut asked.source, pool.parent_id())
             && self.is_child_of_referenced_pool(pool, parent)

@@ -70,6 +70,7 @@ impl State {
         let metadata: Vec<MetadataChange<'_>> =
             edit.changes.iter().filter_map(metadata_change).collect();
         self.edit_metadata(&mut Metadata::of_pool(&mut spec), &metadata)?;
+        self.resolve_edited_vlan(id, &mut spec, &edit.changes)?;
         check_label_counts(&spec.labels, &spec.annotations)?;
         let former = self.former_address_edit(pool, &mut spec, &edit.changes)?;
         if spec != *pool.spec || former.is_imported || !former.reclaim.is_empty() {
@@ -221,6 +222,7 @@ impl State {
             if !former.is_imported {
                 let left_out = gateways::omitted_automatic_exclusions(pool, spec, fields);
                 spec.exclude.extend(left_out);
+                self.exclude_former_subnet_ends(&[id], spec, &fields.blocks);
             }
         }
         let used = current_and_former_gateways(pool)
@@ -403,6 +405,7 @@ impl State {
         let (tenant, text) = (self.tables.tenant(before.tenant).text, before.text);
         let (old, new) = (&before.spec, &after.spec);
         let is_rerouted = old.network_config.routes != new.network_config.routes;
+        let has_new_dns = old.network_config.dns != new.network_config.dns;
         let had_dhcp_clients = before.leased_ranges().next().is_some();
         let is_layout_changed = before.blocks != after.blocks
             || old.strategy != new.strategy
@@ -431,6 +434,9 @@ impl State {
             self.pass_on_next_hops(actor, id)?;
         }
         self.sync_gateway_reservations();
+        if has_new_dns {
+            self.refresh_exhaustion_below(Vec::from([id]));
+        }
         if had_dhcp_clients {
             self.former_gateways_expire(actor, id);
         }

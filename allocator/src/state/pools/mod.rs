@@ -21,5 +21,8 @@ pub(super) mod network_config;
 mod next_hops;
 mod reported_subnets;
 pub(super) mod reserved;
+mod skipped;
 pub(super) mod strategy;
 pub(super) mod taken_from;
+pub(super) mod vlan_label;
+mod vlans;

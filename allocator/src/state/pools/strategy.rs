@@ -3,16 +3,16 @@
 //! Each strategy queries the free-space tries of the pool's CIDRs (at most 256); none scans the allocations. A claim's
 //! `within` field narrows the search to at most 16 address ranges.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::free::{AddressSpan, CidrTrie, TrieNodeStore, Wanted};
 use crate::record::PoolId;
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::layout::unusable_addresses;
 use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::utilization::CidrsByUtilization;
-use crate::types::{Address, Count, Prefix, Rejection, Strategy, address_number, len_to_u64};
+use crate::types::{Address, Prefix, Range, Rejection, Strategy, address_number};
 
 /// Maximum number of skipped addresses that a rejection lists.
 const SKIPPED_ADDRESSES_SHOWN_MAX: usize = 8;
@@ -54,6 +54,7 @@ impl State {
                 largest_free_prefix_length: index.largest_free_length(),
                 within: spans != [AddressSpan::ALL],
                 skipped: Vec::new(),
+                dhcp_range: self.leased_range_in_spans(pool, spans).map(Box::new),
             }
         })
     }
@@ -97,43 +98,13 @@ impl State {
         })
     }
 
-    /// The free addresses that the pool does not choose for a host: the network, broadcast and anycast addresses of the subnets that
-    /// have a gateway.
-    pub(crate) fn skipped_special_addresses(&self, id: PoolId) -> impl Iterator<Item = Address> {
-        let pool = self.tables.pool(id);
-        let skips = self.is_rule_active(VersionedRule::UnusableAddressesAreSkipped)
-            && !pool.spec.all_addresses;
-        let blocks = pool
-            .blocks
-            .iter()
-            .filter(move |block| skips && block.gateway.is_some());
-        blocks.flat_map(move |block| {
-            let addresses = unusable_addresses(block.subnet).map(|(address, _)| address);
-            addresses.filter(move |address| {
-                let single = Prefix::single(*address);
-                let trie = self
-                    .pool_index(id)
-                    .trie_containing(single)
-                    .filter(|it| it.cidr() == block.cidr);
-                trie.is_some_and(|trie| {
-                    trie.covering_allocation(&self.index.nodes, single)
-                        .is_none()
-                })
-            })
-        })
-    }
-
-    /// Whether a pool of single addresses has free addresses, but skips all of them.
-    pub(crate) fn are_all_free_addresses_skipped(&self, id: PoolId) -> bool {
-        let (pool, free) = (
-            self.tables.pool(id),
-            self.pool_index(id).available_address_count(),
-        );
-        let size = |addresses: usize| Count::new(len_to_u64(addresses).into());
-        pool.defaults_to_single_address()
-            && free != Count::ZERO
-            && free <= size(pool.blocks.len().saturating_mul(2))
-            && free == size(self.skipped_special_addresses(id).count())
+    /// The first current or former DHCP range of a pool that overlaps one of the spans.
+    fn leased_range_in_spans(&self, pool: PoolId, spans: &[AddressSpan]) -> Option<Range> {
+        let found = self.tables.pool(pool).leased_ranges().find(|range| {
+            let (first, last) = (address_number(range.first), address_number(range.last));
+            spans.iter().any(|it| it.first <= last && first <= it.last)
+        });
+        found.filter(|_| self.is_rule_active(VersionedRule::ExhaustionNamesDhcpRange))
     }
 
     /// The preferred block if it is free, or else the next free one after it. The search wraps around.

@@ -146,19 +146,22 @@ impl State {
         self.refresh_pool_status(pool, Some(block));
     }
 
+    pub(crate) fn is_exhausted(&self, pool: PoolId) -> bool {
+        !self
+            .pool_index(pool)
+            .has_free_default_block(self.tables.pool(pool))
+            || self.are_all_free_addresses_skipped(pool)
+    }
+
     fn refresh_pool_status(&mut self, pool: PoolId, chosen: Option<Prefix>) {
         let revision = self.ensure_command_revision();
         let before = self.tables.pool_statuses.get(pool).copied();
         let wall_ms = self.meta.clock.wall_ms();
         let (record, index) = (self.tables.pool(pool), self.pool_index(pool));
-        let exhausted_since_ms =
-            if index.has_free_default_block(record) && !self.are_all_free_addresses_skipped(pool) {
-                None
-            } else {
-                before
-                    .and_then(|content| content.exhausted_since_ms)
-                    .or(Some(wall_ms))
-            };
+        let was_exhausted_ms = before.and_then(|content| content.exhausted_since_ms);
+        let exhausted_since_ms = self
+            .is_exhausted(pool)
+            .then(|| was_exhausted_ms.unwrap_or(wall_ms));
         let out_of_policy_since_ms = if index.policy_violation_count(record) == 0 {
             None
         } else {

@@ -8,6 +8,7 @@ mod marks;
 mod owners;
 mod plans;
 mod pools;
+mod vlans;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -89,6 +90,7 @@ impl State {
         self.verify_next_hops()?;
         self.verify_dhcp_ranges()?;
         self.verify_marks()?;
+        self.verify_vlans()?;
         self.verify_network_configs()?;
         self.verify_tenant_usage()?;
         self.verify_indexes()?;

@@ -3,6 +3,7 @@
 use allocator::access::{
     Bearer, CredentialSpec, Grant, PoolGrant, PresentedCredential, Role, TokenHash,
 };
+use allocator::vlan::{VlanChoice, VlanRange};
 
 use super::*;
 
@@ -275,4 +276,43 @@ fn the_pools_of_several_bindings_add_up() {
     };
     let command = move_command(&site, "ours", "10.0.0.9/32");
     assert_eq!(site.send(&both, command), "ok");
+}
+
+#[test]
+fn a_limited_operator_stays_within_its_vlan_ranges() {
+    let ranges = |first, last| PoolChange::VlanRanges(vec![VlanRange { first, last }]);
+    let (vlan, domain) = (
+        |it| PoolChange::Vlan(Some(it)),
+        |it| PoolChange::VlanDomain(Some(name(it))),
+    );
+    let mut site = Site::new();
+    site.admin(pool_edit_command("site", vec![domain("d"), ranges(10, 19)]));
+    site.admin(pool_edit_command("web", vec![vlan(VlanChoice::Id(10))]));
+    site.admin(child_pool_spec("part", "lab", "10.0.1.0/26"));
+    let operator = site.token(1, Role::Operator, "lab");
+    let label = PoolChange::Labels(allocator::edit::LabelsChange {
+        clear: false,
+        entries: vec![("vlan".into(), Some("20".into()))],
+    });
+    for (pool, change, expected) in [
+        ("part", label, "Vlans"),
+        ("lab", vlan(VlanChoice::Next), "ok"),
+        ("part", vlan(VlanChoice::Id(19)), "ok"),
+        ("part", vlan(VlanChoice::Id(20)), "Vlans"),
+        ("part", vlan(VlanChoice::Id(10)), "vlan_taken web"),
+        ("part", vlan(VlanChoice::Shared(10)), "Outside web"),
+        ("part", vlan(VlanChoice::SameAs(name("web"))), "Outside web"),
+        ("part", vlan(VlanChoice::SameAs(name("lab"))), "ok"),
+        ("part", domain("own"), "Vlans"),
+        ("part", ranges(15, 20), "Vlans"),
+        ("part", ranges(15, 19), "ok"),
+        ("lab", ranges(15, 19), "Vlans"),
+    ] {
+        let command = pool_edit_command(pool, vec![change.clone()]);
+        assert_eq!(
+            site.send(&operator, command),
+            expected,
+            "{pool}: {change:?}"
+        );
+    }
 }

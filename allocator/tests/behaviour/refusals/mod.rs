@@ -59,6 +59,8 @@ pub(crate) fn format_rejection(rejection: &Rejection) -> String {
         }
         Rejection::PoolIsAlias { alias, .. } => format!("pool_is_alias {alias}"),
         Rejection::PoolHasDhcpRange { range, .. } => format!("pool_has_dhcp_range {range}"),
+        Rejection::VlanTaken { pool, .. } => format!("vlan_taken {pool}"),
+        Rejection::VlansExhausted { domain, .. } => format!("vlans_exhausted {domain}"),
         Rejection::PoolLimit(refusal) => format!("pool_limit {:?}", refusal.cause),
         Rejection::NotTheHolder { claim } => format!("not_the_holder {claim}"),
         Rejection::NotReleased { held } => format!("not_released {} {:?}", held.cidr, held.phase),

@@ -96,6 +96,7 @@ fn claim_is_rendered_as_json() {
                 "dns": {"nameservers": ["10.0.0.53"], "search": ["example"]},
                 "mtu": 1450,
                 "parameters": {"vlan": "7"},
+                "vlan": 7,
                 "pool": "p",
                 "generation": 7,
                 "returned": false,

@@ -155,6 +155,7 @@ pub(crate) fn sample_root_pool() -> PoolView {
         updated_at_ms: 1_772_366_400_000,
         former_addresses: None,
         leasable_ranges: Vec::new(),
+        vlan: ipam_types::vlan::VlanView::default(),
         fullness: None,
     }
 }
@@ -216,6 +217,7 @@ pub(crate) fn sample_claim() -> ClaimView {
         origin: None,
         moved: None,
         taken_in: None,
+        vlan: None,
     }
 }
 

@@ -17,6 +17,7 @@ mod requests;
 mod single;
 mod slice_writes;
 mod user_text;
+mod vlans;
 
 use std::collections::BTreeSet;
 

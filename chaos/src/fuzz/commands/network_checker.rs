@@ -4,6 +4,7 @@
 //! 2. No such address is free, and only a claim that says so gets one.
 //! 3. A server may lease no address that a claim holds, and no gateway.
 //! 4. No change of the plan puts a gateway on an ordinary claim or on a leasable address.
+//! 5. From state version 7 on, no claim gets the address of a name server unless it names it, or returns to it.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use allocator::view::{ClaimView, PoolView};
 use super::gateway_checker::is_single_address_pool;
 use super::network_requests::pool_gateways;
 use super::requests::{GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
+use super::vlans::check_vlans;
 
 /// What clients can list.
 #[derive(Default)]
@@ -77,6 +79,35 @@ impl Listing {
         }
         if matches!(command, Command::PlanChange(_)) {
             self.check_plan_change(&after)?;
+        }
+        if matches!(command, Command::ClaimCreate(it) if it.preferred.is_none() && it.cidr.is_none())
+            && state.version() >= 7
+        {
+            self.check_no_name_server_chosen(&after)?;
+        }
+        check_vlans(&self.pools, command, &after.pools)
+    }
+
+    fn check_no_name_server_chosen(&self, after: &Self) -> Result<(), String> {
+        let is_new = |it: &&ClaimView| {
+            !it.returned
+                && self
+                    .claims
+                    .iter()
+                    .all(|old| old.generation != it.generation)
+        };
+        for claim in after.claims.iter().filter(is_new) {
+            let mut servers = claim
+                .network_config
+                .dns
+                .iter()
+                .flat_map(|it| &it.nameservers);
+            if servers.any(|it| Prefix::single(*it) == claim.block) {
+                return Err(format!(
+                    "claim {} got a name server's address",
+                    claim.spec.name
+                ));
+            }
         }
         Ok(())
     }

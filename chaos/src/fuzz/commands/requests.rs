@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::choices::FuzzChoices;
 use super::network_requests::random_network_request;
 use super::request::{RequestParts, TenantRequest};
+use super::vlans::add_random_vlan_fields;
 
 /// The tenant that has most of the pools.
 pub const OWNER_TENANT: &str = "a";
@@ -107,7 +108,7 @@ pub(super) fn next_random_request(
         is_for_export,
         tenant,
     };
-    let (method, path, body) = match (draw.choices.below(32), pool, from, claim) {
+    let (method, path, mut body) = match (draw.choices.below(32), pool, from, claim) {
         (0..4, _, Some(parent), _) => (
             "POST",
             "pools".to_owned(),
@@ -128,6 +129,18 @@ pub(super) fn next_random_request(
         ),
         _ => ("POST", "pools".to_owned(), draw.random_root_pool_body()),
     };
+    if state.version() >= 7
+        && (path == "pools" || (method == "PATCH" && path.starts_with("pools/")))
+    {
+        add_random_vlan_fields(choices, &pools, &mut body);
+        if choices.one_in(4) {
+            let servers = pools
+                .iter()
+                .take(4)
+                .map(|it| choices.random_address_in(it.cidrs[0].cidr));
+            body["dns"] = json!({ "nameservers": servers.collect::<Vec<_>>() });
+        }
+    }
     TenantRequest {
         method,
         tenant,

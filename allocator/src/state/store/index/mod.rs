@@ -20,6 +20,7 @@ pub(crate) mod suspects;
 mod swap;
 pub(crate) mod usage;
 pub(crate) mod utilization;
+pub(crate) mod vlans;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -74,6 +75,7 @@ pub(crate) struct StateIndexes {
     pub(crate) classes: ClassIndex,
     pub(crate) child_blocks: ChildBlockIndex,
     pub(crate) gateways: GatewayIndex,
+    pub(crate) vlans: vlans::VlanIndex,
     /// Blocks of root pools.
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
     /// Claims of all tenants.
@@ -164,6 +166,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Add);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Add);
         self.selectors.add(id, pool);
+        self.vlans.add_or_remove_pool(id, pool, AddOrRemove::Add);
         self.child_blocks.add_or_remove_pool(pool, AddOrRemove::Add);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Add);
         self.classes.pool_add(id, pool)?;
@@ -236,6 +239,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Remove);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Remove);
         self.selectors.remove(id, pool);
+        self.vlans.add_or_remove_pool(id, pool, AddOrRemove::Remove);
         self.child_blocks
             .add_or_remove_pool(pool, AddOrRemove::Remove);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Remove);
@@ -284,6 +288,9 @@ impl StateIndexes {
             self.selectors.remove(id, before);
             self.selectors.add(id, after);
         }
+        self.vlans
+            .add_or_remove_pool(id, before, AddOrRemove::Remove);
+        self.vlans.add_or_remove_pool(id, after, AddOrRemove::Add);
         self.classes.pool_remove(before);
         self.classes
             .pool_add(id, after)

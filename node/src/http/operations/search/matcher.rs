@@ -6,13 +6,12 @@ use allocator::prefix::{Address, InvalidPrefix, Prefix};
 use allocator::search::Seen;
 use api::host_labels::{MAC_LABEL, macs_in_label, parse_mac};
 use api::requests::path::block;
+use api::vlan::KEY as VLAN_KEY;
 use memchr::memmem::Finder;
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
 /// The longest possible prefix length.
 const PREFIX_LENGTH_MAX: u8 = 128;
-/// The parameter or label that holds a pool's VLAN. The console reads the first, and the import writes the second.
-const VLAN_KEY: &str = "vlan";
 
 #[derive(Clone)]
 pub(super) struct SearchMatcher {

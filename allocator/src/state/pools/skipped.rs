@@ -1,0 +1,151 @@
+//! The free addresses that a pool does not choose for a host. Nothing is reserved for them, so a claim can still name one.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::record::{Holder, Pool, PoolBlock, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::layout::unusable_addresses;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::types::{
+    Address, Count, DNS_ENTRIES_MAX, Exclusion, Family, PoolSpec, Prefix, Range, len_to_u64,
+};
+
+impl State {
+    /// The network, broadcast and anycast addresses of the subnets that have a gateway, and the pool's name servers; each once.
+    pub(crate) fn skipped_special_addresses(&self, id: PoolId) -> impl Iterator<Item = Address> {
+        let pool = self.tables.pool(id);
+        let ends = self.blocks_with_skipped_ends(pool).flat_map(|block| {
+            let addresses = unusable_addresses(block.subnet).map(|(address, _)| address);
+            addresses.filter(|it| block.cidr.contains_address(*it))
+        });
+        let dns = pool_and_ancestors(&self.tables, pool)
+            .find_map(|it| it.spec.network_config.dns.as_deref());
+        let dns = dns.filter(|_| self.is_rule_active(VersionedRule::NameServersAreSkipped));
+        let servers = dns.map_or(&[][..], |it| &it.nameservers);
+        let distinct = servers
+            .iter()
+            .enumerate()
+            .filter_map(move |(index, server)| {
+                let is_first = !servers.iter().take(index).any(|it| it == server);
+                (is_first && Family::of(*server) == pool.family).then_some(*server)
+            });
+        let all = ends.filter(|it| !servers.contains(it)).chain(distinct);
+        all.filter(move |address| {
+            let single = Prefix::single(*address);
+            let trie = self.pool_index(id).trie_containing(single);
+            trie.is_some_and(|it| it.covering_allocation(&self.index.nodes, single).is_none())
+        })
+    }
+
+    /// Whether a pool of single addresses has free addresses, but skips all of them.
+    pub(crate) fn are_all_free_addresses_skipped(&self, id: PoolId) -> bool {
+        let (pool, free) = (
+            self.tables.pool(id),
+            self.pool_index(id).available_address_count(),
+        );
+        let size = |addresses: usize| Count::new(len_to_u64(addresses).into());
+        let ends = pool.blocks.len().saturating_mul(2);
+        pool.defaults_to_single_address()
+            && free != Count::ZERO
+            && free <= size(ends.saturating_add(DNS_ENTRIES_MAX))
+            && free == size(self.skipped_special_addresses(id).count())
+    }
+
+    /// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
+    pub(crate) fn refresh_exhaustion_below(&mut self, mut pools: Vec<PoolId>) {
+        if !self.is_rule_active(VersionedRule::NameServersAreSkipped) {
+            return;
+        }
+        while let Some(id) = pools.pop() {
+            let status = self.tables.pool_statuses.get(id);
+            if status.is_some_and(|it| it.exhausted_since_ms.is_some() != self.is_exhausted(id)) {
+                self.mark_allocations_changed(id);
+            }
+            let children = self.pool_index(id).usage.child_pools.keys();
+            pools.extend(
+                children.filter(|it| self.tables.pool(**it).spec.network_config.dns.is_none()),
+            );
+        }
+    }
+
+    /// Excludes the skipped ends of the sources' subnets that lie inside a wider subnet of `blocks`. Hosts with the old mask
+    /// could not reach them.
+    pub(crate) fn exclude_former_subnet_ends(
+        &self,
+        sources: &[PoolId],
+        spec: &mut PoolSpec,
+        blocks: &[PoolBlock],
+    ) {
+        if !self.is_rule_active(VersionedRule::WidenedSubnetsKeepTheirEnds) || spec.all_addresses {
+            return;
+        }
+        // A site may have a gateway rule only for its subnets to inherit.
+        let is_subnet = |id: &&PoolId| {
+            self.has_hosts(**id)
+                || (self.tables.pool(**id).defaults_to_single_address()
+                    && self.pool_index(**id).usage.children.is_empty())
+        };
+        let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
+        let subnets = sources.iter().filter(is_subnet);
+        for old in subnets.flat_map(|id| self.blocks_with_skipped_ends(self.tables.pool(*id))) {
+            for (address, kind) in unusable_addresses(old.subnet) {
+                let becomes_usable = |new: &PoolBlock| {
+                    new.cidr.contains_address(address)
+                        && new.subnet.contains(old.subnet)
+                        && !sources
+                            .iter()
+                            .any(|id| self.had_subnet_at(*id, address, new.subnet))
+                        && new.gateway != Some(address)
+                        && unusable_addresses(new.subnet).all(|(end, _)| end != address)
+                };
+                if blocks.iter().any(becomes_usable)
+                    && !spec
+                        .exclude
+                        .iter()
+                        .any(|it| it.range().overlaps(Range::single(address)))
+                    && !self.is_held_in_any(sources, address)
+                {
+                    former.insert(address, self.former_address_exclusion(address, kind));
+                }
+            }
+        }
+        spec.exclude.extend(former.into_values());
+    }
+
+    fn blocks_with_skipped_ends<'p>(
+        &self,
+        pool: &'p Pool,
+    ) -> impl Iterator<Item = &'p PoolBlock> + use<'p> {
+        let skips = self.is_rule_active(VersionedRule::UnusableAddressesAreSkipped)
+            && !pool.spec.all_addresses;
+        pool.blocks
+            .iter()
+            .filter(move |it| skips && it.gateway.is_some())
+    }
+
+    /// Whether a claim in one of the pools has the address, or a child pool that is not among them.
+    fn is_held_in_any(&self, pools: &[PoolId], address: Address) -> bool {
+        let single = Prefix::single(address);
+        let tries = pools
+            .iter()
+            .filter_map(|id| self.pool_index(*id).trie_containing(single));
+        let mut held = tries.filter_map(|it| it.covering_allocation(&self.index.nodes, single));
+        held.any(|id| match &self.tables.allocation(id).holder {
+            Holder::Claim(_) => true,
+            Holder::Child { pool } => !pools.contains(pool),
+            Holder::Reservation { .. } => false,
+        })
+    }
+
+    /// Whether the pool itself had the address, in this subnet.
+    fn had_subnet_at(&self, id: PoolId, address: Address, subnet: Prefix) -> bool {
+        let block = self
+            .tables
+            .pool(id)
+            .block_containing(Prefix::single(address));
+        block.is_some_and(|it| it.subnet == subnet)
+            && self.child_pool_containing(id, address).is_none()
+    }
+}

@@ -1,0 +1,131 @@
+//! Keeps a pool's label and parameter `vlan` in agreement with its field (invariant 25). Selectors and released clients use them.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{
+    LabelsChange, PoolChange, PoolSpec, Rejection, VLAN_KEY, VlanChoice, vlan_id_in_text,
+};
+
+/// What a request says about one value.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Stated<T> {
+    #[default]
+    Nothing,
+    Remove,
+    Set(T),
+}
+
+/// What a request says about a pool's VLAN ID.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct StatedVlan<'r> {
+    pub(super) field: Stated<&'r VlanChoice>,
+    pub(super) label: Stated<&'r str>,
+    parameter: Stated<&'r str>,
+}
+
+impl<'r> StatedVlan<'r> {
+    pub(super) fn in_new_pool(spec: &'r PoolSpec) -> Self {
+        Self {
+            field: spec.vlan.id.as_ref().map_or(Stated::Nothing, Stated::Set),
+            label: spec.vlan_label().map_or(Stated::Nothing, Stated::Set),
+            parameter: spec.vlan_parameter().map_or(Stated::Nothing, Stated::Set),
+        }
+    }
+
+    pub(super) fn in_edit(changes: &'r [PoolChange]) -> Self {
+        let named = |change: &'r LabelsChange| {
+            let (_, value) = change.entries.iter().rfind(|(key, _)| &**key == VLAN_KEY)?;
+            Some(value.as_deref().map_or(Stated::Remove, Stated::Set))
+        };
+        let mut stated = Self::default();
+        for change in changes {
+            match change {
+                PoolChange::Vlan(it) => {
+                    stated.field = it.as_ref().map_or(Stated::Remove, Stated::Set)
+                }
+                PoolChange::Labels(it) => stated.label = named(it).unwrap_or(stated.label),
+                PoolChange::Parameters(Some(it)) => {
+                    stated.parameter = named(it).unwrap_or(stated.parameter)
+                }
+                _ => {}
+            }
+        }
+        stated
+    }
+
+    /// The ID in a label or parameter that the request changes.
+    pub(super) fn changed_id(self, before: Option<&PoolSpec>) -> Result<Option<u16>, Rejection> {
+        let old = before.map_or([None, None], |it| [it.vlan_label(), it.vlan_parameter()]);
+        for ((field, stated), old) in self.texts().into_iter().zip(old) {
+            if let Stated::Set(text) = stated
+                && Some(text) != old
+            {
+                let allowed = || String::from("1 to 4094");
+                let id = vlan_id_in_text(text).map(Some);
+                return id
+                    .ok_or_else(|| invalid_field_rejection(field, "is no VLAN ID", allowed()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Checks that no stated label or parameter names another ID.
+    pub(super) fn check_texts_agree(self, id: u16) -> Result<(), Rejection> {
+        for (field, stated) in self.texts() {
+            if matches!(stated, Stated::Set(text) if vlan_id_in_text(text) != Some(id)) {
+                let problem = format!("differs from the pool's VLAN {id}");
+                return Err(invalid_field_rejection(
+                    field,
+                    &problem,
+                    format!("{id} or absent"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the label and the parameter, unless the request sets them.
+    pub(super) fn remove_other_texts(self, spec: &mut PoolSpec) {
+        if self.label == Stated::Nothing {
+            spec.labels.remove(VLAN_KEY);
+        }
+        if let (Stated::Nothing, Some(all)) = (self.parameter, &mut spec.network_config.parameters)
+        {
+            Arc::make_mut(all).remove(VLAN_KEY);
+        }
+    }
+
+    fn texts(self) -> [(&'static str, Stated<&'r str>); 2] {
+        [
+            ("labels.vlan", self.label),
+            ("parameters.vlan", self.parameter),
+        ]
+    }
+}
+
+/// Writes an ID wherever the pool has one. A pool with the field also gets the label. `Servers (8)` stays as it is for 8.
+pub(crate) fn write_vlan_id(spec: &mut PoolSpec, id: u16) {
+    if let Some(field) = &mut spec.vlan.id {
+        *field = VlanChoice::Id(id);
+        spec.labels.entry(VLAN_KEY.into()).or_default();
+    }
+    let parameters = spec.network_config.parameters.as_mut().map(Arc::make_mut);
+    let both = parameters.into_iter().chain([&mut spec.labels]);
+    for text in both.filter_map(|it| it.get_mut(VLAN_KEY)) {
+        if vlan_id_in_text(text) != Some(id) {
+            *text = id.to_string().into();
+        }
+    }
+}
+
+/// Gives `spec` the label of `from`, unless it has one.
+pub(super) fn keep_vlan_label(from: &PoolSpec, spec: &mut PoolSpec) {
+    if let Some(text) = from.vlan_label() {
+        spec.labels
+            .entry(VLAN_KEY.into())
+            .or_insert_with(|| text.into());
+    }
+}

@@ -1,0 +1,438 @@
+//! Gives pools their VLAN IDs.
+//!
+//! 1. No write gives a pool an ID that another pool of its domain has, unless the request shares it, splits a pool, imports
+//!    one, or gives pools their first domain.
+//! 2. That holds for the label and the parameter too, so a new domain adopts them without a write.
+//! 3. Without the field and without a domain, the label and the parameter are not checked. No earlier state version has either.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::iter;
+
+use crate::record::{Pool, PoolId, TenantId};
+use crate::state::State;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::index::vlans::{
+    effective_vlan, effective_vlan_domain, effective_vlan_ranges,
+};
+use crate::state::validation::{check_label_counts, invalid_field_rejection};
+use crate::types::{
+    Name, PoolChange, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanRange, VlanSettings,
+};
+
+use super::closing::{PoolCreationOrigin, check_pool_open, pool_closed_rejection};
+use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
+
+/// The creation or edit of one pool.
+struct PoolWrite<'s> {
+    state: &'s State,
+    /// `None` for a new pool.
+    id: Option<PoolId>,
+    /// The pool with its new domain and ranges.
+    pool: &'s Pool,
+    stated: StatedVlan<'s>,
+    /// The request records what a pool had, or what its class gives it.
+    is_copy: bool,
+}
+
+/// Two pools that a change would bring into one domain with the same ID.
+pub(crate) struct VlanDuplicate<'s> {
+    pub(crate) vlan: u16,
+    pub(crate) domain: &'s Name,
+    pub(crate) arriving: &'s Name,
+    pub(crate) other: &'s Name,
+}
+
+impl State {
+    pub(super) fn resolve_new_pool_vlan(
+        &self,
+        pool: &mut Pool,
+        origin: PoolCreationOrigin,
+    ) -> Result<(), Rejection> {
+        let mut spec = PoolSpec::clone(&pool.spec);
+        let write = PoolWrite {
+            state: self,
+            id: None,
+            pool,
+            stated: StatedVlan::in_new_pool(&pool.spec),
+            is_copy: origin == PoolCreationOrigin::Recovery
+                || !spec.exported.is_empty()
+                || spec.carved_for.is_some(),
+        };
+        write.resolve(&mut spec)?;
+        pool.spec = Arc::new(spec);
+        Ok(())
+    }
+
+    /// Completes `spec`, to which the changes were applied.
+    pub(super) fn resolve_edited_vlan(
+        &self,
+        id: PoolId,
+        spec: &mut PoolSpec,
+        changes: &[PoolChange],
+    ) -> Result<(), Rejection> {
+        let before = self.tables.pool(id);
+        let pool = &Pool {
+            spec: Arc::new(spec.clone()),
+            ..before.clone()
+        };
+        let stated = StatedVlan::in_edit(changes);
+        let write = PoolWrite {
+            state: self,
+            id: Some(id),
+            pool,
+            stated,
+            is_copy: before.is_closed() && !matches!(stated.field, Stated::Set(_)),
+        };
+        write.resolve(spec)?;
+        if self
+            .vlan_domain_of(before)
+            .is_none_or(|it| Some(it) == write.domain_of(pool))
+        {
+            return Ok(());
+        }
+        let is_checked = write.is_shared()
+            || matches!(stated.field, Stated::Set(VlanChoice::SameAs(_)))
+            || spec.own_vlan() != before.spec.own_vlan();
+        let duplicates = self.new_vlan_duplicates(pool.tenant, |_, it| {
+            write
+                .domain_of(write.pool_after(it))
+                .filter(|_| it != id || !is_checked)
+        });
+        duplicates
+            .first()
+            .map_or(Ok(()), |it| Err(vlan_taken(it.vlan, it.domain, it.other)))
+    }
+
+    /// Gives a repeated request the pool's VLAN fields where it omits them, or asks for what the pool has.
+    pub(super) fn normalize_repeated_vlan(&self, pool: &Pool, asked: &mut PoolSpec) {
+        let (own, id) = (&pool.spec.vlan, pool.spec.own_vlan());
+        let is_match = match &asked.vlan.id {
+            None => own.id.is_some(),
+            Some(VlanChoice::Id(it) | VlanChoice::Shared(it)) => id == Some(*it),
+            Some(VlanChoice::Next) => id.is_some(),
+            Some(VlanChoice::SameAs(name)) => {
+                let other = self.pool_find(pool.tenant, name);
+                id.is_some() && other.is_none_or(|it| self.vlan_of(self.tables.pool(it)) == id)
+            }
+        };
+        if is_match {
+            asked.vlan.id.clone_from(&own.id);
+            keep_vlan_label(&pool.spec, asked);
+        }
+        if asked.vlan.domain.is_none() {
+            asked.vlan.domain.clone_from(&own.domain);
+        }
+        if asked.vlan.ranges.is_empty() {
+            asked.vlan.ranges.clone_from(&own.ranges);
+        }
+    }
+
+    /// The duplicates that would arise if each pool with an ID had the domain that `domain_after` gives it.
+    pub(crate) fn new_vlan_duplicates<'s>(
+        &'s self,
+        tenant: TenantId,
+        domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
+    ) -> Vec<VlanDuplicate<'s>> {
+        let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
+        for (vlan, id) in self.index.vlans.of_tenant(tenant) {
+            let Some(domain) = domain_after(vlan, id) else {
+                continue;
+            };
+            let pool = self.tables.pool(id);
+            let (name, from) = (&pool.spec.name, self.vlan_domain_of(pool));
+            let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
+            if from != first_from {
+                let (arriving, other) = if from == Some(domain) {
+                    (first, name)
+                } else {
+                    (name, first)
+                };
+                duplicates.push(VlanDuplicate {
+                    vlan,
+                    domain,
+                    arriving,
+                    other,
+                });
+            }
+        }
+        duplicates
+    }
+
+    pub(crate) fn vlan_of(&self, pool: &Pool) -> Option<u16> {
+        effective_vlan(pool_and_ancestors(&self.tables, pool))
+    }
+
+    pub(crate) fn vlan_domain_of<'s>(&'s self, pool: &'s Pool) -> Option<&'s Name> {
+        effective_vlan_domain(pool_and_ancestors(&self.tables, pool))
+    }
+}
+
+impl<'s> PoolWrite<'s> {
+    fn resolve(&self, spec: &mut PoolSpec) -> Result<(), Rejection> {
+        self.check_settings()?;
+        if let Some(id) = self.requested_id(spec)? {
+            self.stated.check_texts_agree(id)?;
+            write_vlan_id(spec, id);
+            check_label_counts(&spec.labels, &spec.annotations)?;
+        }
+        match spec.own_vlan() {
+            Some(id) if Some(id) != self.before().and_then(PoolSpec::own_vlan) => {
+                self.check_available(id)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The ID to write, if any. Applies the removals.
+    fn requested_id(&self, spec: &mut PoolSpec) -> Result<Option<u16>, Rejection> {
+        let (stated, before) = (self.stated, self.before());
+        let is_typed =
+            spec.vlan.id.is_some() || (self.domain_of(self.pool).is_some() && !self.is_copy);
+        if let Some(before) = before.filter(|_| is_typed && stated.label == Stated::Nothing) {
+            keep_vlan_label(before, spec);
+        }
+        match stated.field {
+            Stated::Set(VlanChoice::Id(id) | VlanChoice::Shared(id)) => return Ok(Some(*id)),
+            Stated::Set(VlanChoice::SameAs(name)) => return self.id_of_other_pool(name).map(Some),
+            Stated::Set(VlanChoice::Next) => {
+                let Some((before, id)) = before.zip(before.and_then(PoolSpec::own_vlan)) else {
+                    return self.next_free_id().map(Some);
+                };
+                if spec.own_vlan() == Some(id) && before.vlan.id.is_none() {
+                    spec.vlan.id = None;
+                }
+                return Ok(Some(id));
+            }
+            Stated::Remove => stated.remove_other_texts(spec),
+            Stated::Nothing if stated.label == Stated::Remove => spec.vlan.id = None,
+            Stated::Nothing => {}
+        }
+        if is_typed {
+            stated.changed_id(before)
+        } else {
+            Ok(None)
+        }
+    }
+
+    fn id_of_other_pool(&self, name: &Name) -> Result<u16, Rejection> {
+        let id = self
+            .state
+            .pool_find_or_reject(&self.pool.spec.tenant, name)?;
+        self.check_within_limit(id)?;
+        let other = self.state.tables.pool(id);
+        let vlan = self.state.vlan_of(other).ok_or_else(|| {
+            let problem = format!("names the pool {name}, which has no VLAN");
+            invalid_field_rejection("vlan", &problem, String::from("a pool that has one"))
+        })?;
+        let has_it_there = |own| {
+            let before = self.state.tables.pool(own);
+            before.spec.own_vlan() == Some(vlan)
+                && self.state.vlan_domain_of(before) == self.domain_of(self.pool)
+        };
+        // The same number in another domain is another VLAN, so the request does not mean to share this one.
+        if self.domain_of(self.pool_after(id)) != self.domain_of(self.pool)
+            && !self.id.is_some_and(has_it_there)
+        {
+            self.check_in_ranges_of_role(vlan)?;
+            self.check_not_taken(vlan)?;
+        }
+        Ok(vlan)
+    }
+
+    fn next_free_id(&self) -> Result<u16, Rejection> {
+        let domain = self.domain_of(self.pool).ok_or_else(|| {
+            let allowed = "a number, or next after you give this pool or its site a vlanDomain (--vlan-domain)";
+            invalid_field_rejection("vlan", "is next, but the pool is in no VLAN domain", allowed.into())
+        })?;
+        // The backup lacks the IDs that were assigned after it.
+        if self.state.is_recovering() {
+            if self.id.is_none() && self.pool.parent.is_none() {
+                return Err(pool_closed_rejection(self.pool));
+            }
+            let all = self
+                .state
+                .tables
+                .pools
+                .iter()
+                .map(|(id, _)| self.pool_after(id));
+            all.filter(|it| it.tenant == self.pool.tenant && self.domain_of(it) == Some(domain))
+                .chain(self.lineage(self.pool).nth(1).filter(|_| self.id.is_none()))
+                .try_for_each(check_pool_open)?;
+        }
+        let ranges = ranges_or_all(self.lineage(self.pool));
+        let free = ids_in(ranges).find(|id| self.other_holders(*id).next().is_none());
+        free.ok_or_else(|| Rejection::VlansExhausted {
+            domain: domain.clone(),
+            ranges: ranges.to_vec(),
+        })
+    }
+
+    /// Checks an ID that is new to the pool.
+    fn check_available(&self, vlan: u16) -> Result<(), Rejection> {
+        let is_inherited = || effective_vlan(self.lineage(self.pool).skip(1)) == Some(vlan);
+        match self.stated.field {
+            Stated::Set(VlanChoice::Next | VlanChoice::SameAs(_)) => return Ok(()),
+            // A released client cannot say `sameAs`.
+            Stated::Nothing if self.pool.spec.vlan.domain.is_none() && is_inherited() => {
+                return Ok(());
+            }
+            _ => self.check_in_ranges_of_role(vlan)?,
+        }
+        if self.is_shared() {
+            return self
+                .other_holders(vlan)
+                .try_for_each(|it| self.check_within_limit(it));
+        }
+        self.check_not_taken(vlan)
+    }
+
+    fn check_not_taken(&self, vlan: u16) -> Result<(), Rejection> {
+        match self
+            .domain_of(self.pool)
+            .zip(self.other_holders(vlan).next())
+        {
+            Some((domain, other)) => {
+                Err(vlan_taken(vlan, domain, &self.pool_after(other).spec.name))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks who may set the three fields.
+    fn check_settings(&self) -> Result<(), Rejection> {
+        let unset = VlanSettings::default();
+        let (old, new) = (
+            self.before().map_or(&unset, |it| &it.vlan),
+            &self.pool.spec.vlan,
+        );
+        check_vlan_settings(new)?;
+        if self
+            .lineage(self.pool)
+            .any(|it| it.tenant != self.pool.tenant)
+        {
+            let fields = [
+                ("vlan", new.id.is_some()),
+                ("vlanDomain", new.domain.is_some()),
+                ("vlanRanges", !new.ranges.is_empty()),
+            ];
+            if let Some((field, _)) = fields.into_iter().find(|(_, is_set)| *is_set) {
+                let problem = "is set below a pool of another tenant, whose VLAN is inherited";
+                return Err(invalid_field_rejection(
+                    field,
+                    problem,
+                    String::from("absent"),
+                ));
+            }
+        }
+        let is_narrowed = || {
+            let inherited = ranges_or_all(self.lineage(self.pool).skip(1));
+            self.pool
+                .parent_id()
+                .is_some_and(|it| self.state.is_within_pool_limit(it))
+                && ids_in(&new.ranges).all(|id| has_id(inherited, id))
+        };
+        if old.domain == new.domain && (old.ranges == new.ranges || is_narrowed()) {
+            return Ok(());
+        }
+        self.state.refuse_limited_role(PoolLimitCause::Vlans)
+    }
+
+    fn check_in_ranges_of_role(&self, vlan: u16) -> Result<(), Rejection> {
+        if has_id(ranges_or_all(self.lineage(self.pool)), vlan) {
+            return Ok(());
+        }
+        self.state.refuse_limited_role(PoolLimitCause::Vlans)
+    }
+
+    fn check_within_limit(&self, id: PoolId) -> Result<(), Rejection> {
+        if self.state.is_within_pool_limit(id) {
+            return Ok(());
+        }
+        let name = self.pool_after(id).spec.name.clone();
+        self.state
+            .refuse_limited_role(PoolLimitCause::Outside(Some(name)))
+    }
+
+    fn is_shared(&self) -> bool {
+        self.is_copy || matches!(self.stated.field, Stated::Set(VlanChoice::Shared(_)))
+    }
+
+    /// The other pools of the domain that have an ID.
+    fn other_holders(&self, vlan: u16) -> impl Iterator<Item = PoolId> {
+        self.domain_of(self.pool)
+            .into_iter()
+            .flat_map(move |domain| {
+                let all = self.state.index.vlans.pools_with(self.pool.tenant, vlan);
+                all.filter(move |it| {
+                    Some(*it) != self.id && self.domain_of(self.pool_after(*it)) == Some(domain)
+                })
+            })
+    }
+
+    fn before(&self) -> Option<&'s PoolSpec> {
+        self.id.map(|id| &*self.state.tables.pool(id).spec)
+    }
+
+    fn pool_after(&self, id: PoolId) -> &'s Pool {
+        if Some(id) == self.id {
+            self.pool
+        } else {
+            self.state.tables.pool(id)
+        }
+    }
+
+    fn lineage(&self, pool: &'s Pool) -> impl Iterator<Item = &'s Pool> {
+        iter::successors(Some(pool), |it| Some(self.pool_after(it.parent_id()?)))
+    }
+
+    fn domain_of(&self, pool: &'s Pool) -> Option<&'s Name> {
+        effective_vlan_domain(self.lineage(pool))
+    }
+}
+
+fn check_vlan_settings(settings: &VlanSettings) -> Result<(), Rejection> {
+    let is_id = |id| VlanRange::ALL.contains(id);
+    if let Some(id) = settings.number().filter(|it| !is_id(*it)) {
+        return Err(invalid_field_rejection(
+            "vlan",
+            &format!("is {id}"),
+            String::from("1 to 4094"),
+        ));
+    }
+    let is_range = |it: &VlanRange| is_id(it.first) && is_id(it.last) && it.first <= it.last;
+    let problem = match settings.ranges.iter().find(|it| !is_range(it)) {
+        Some(range) => format!("has {range}"),
+        None if settings.ranges.len() <= VlanRange::PER_POOL_MAX => return Ok(()),
+        None => format!("has {} entries", settings.ranges.len()),
+    };
+    let allowed = format!(
+        "at most {} ascending ranges within 1-4094",
+        VlanRange::PER_POOL_MAX
+    );
+    Err(invalid_field_rejection("vlanRanges", &problem, allowed))
+}
+
+fn ranges_or_all<'p>(lineage: impl Iterator<Item = &'p Pool>) -> &'p [VlanRange] {
+    effective_vlan_ranges(lineage).unwrap_or(&[VlanRange::ALL])
+}
+
+/// In ascending order, each once.
+fn ids_in(ranges: &[VlanRange]) -> impl Iterator<Item = u16> {
+    (VlanRange::ALL.first..=VlanRange::ALL.last).filter(|id| has_id(ranges, *id))
+}
+
+fn has_id(ranges: &[VlanRange], id: u16) -> bool {
+    ranges.iter().any(|it| it.contains(id))
+}
+
+fn vlan_taken(vlan: u16, domain: &Name, pool: &Name) -> Rejection {
+    Rejection::VlanTaken {
+        vlan,
+        domain: domain.clone(),
+        pool: pool.clone(),
+    }
+}

@@ -1,0 +1,105 @@
+//! Draws VLAN fields, and checks from outside that no ID gets a second pool in its domain unless a request means that.
+
+use std::collections::BTreeMap;
+
+use allocator::command::{Command, PoolSource, PoolSpec};
+use allocator::edit::PoolChange;
+use allocator::name::Name;
+use allocator::plan::PlanAction;
+use allocator::view::PoolView;
+use allocator::vlan::VlanChoice;
+use serde_json::{Value, json};
+
+use super::choices::FuzzChoices;
+
+/// Sometimes adds VLAN fields to the body of a new pool or of a patch.
+pub(super) fn add_random_vlan_fields(
+    choices: &mut FuzzChoices<'_>,
+    pools: &[PoolView],
+    body: &mut Value,
+) {
+    let id = 1 + choices.below(3);
+    match choices.below(16) {
+        0 | 1 => body["vlan"] = json!(id),
+        2 | 3 => body["vlan"] = json!("next"),
+        4 => {
+            body["vlan"] = json!(
+                choices
+                    .one_of(pools)
+                    .map(|it| json!({ "sameAs": it.spec.name }))
+            )
+        }
+        5 => body["vlan"] = json!(choices.one_in(2).then(|| json!({ "shared": id }))),
+        6 => body["labels"]["vlan"] = json!(choices.random_word(&["1", "2", "Lab (3)", "trunk"])),
+        7 => body["parameters"]["vlan"] = json!(id.to_string()),
+        8 => body["vlanRanges"] = json!([format!("{id}-3")]),
+        _ => {}
+    }
+    if choices.one_in(if body["cidrs"].is_array() { 2 } else { 4 }) {
+        body["vlanDomain"] = json!(choices.one_of(&[Some("d0"), Some("d0"), Some("d1"), None]));
+    }
+}
+
+pub(super) fn check_vlans(
+    before: &[PoolView],
+    command: &Command,
+    after: &[PoolView],
+) -> Result<(), String> {
+    let (was, is) = (holder_counts(before), holder_counts(after));
+    for (key @ (tenant, id, domain), count) in is.iter().filter(|(key, _)| key.2.is_some()) {
+        // Pools that share an ID may come together from another domain, or from none.
+        let others = was.iter().filter(|(it, _)| (it.0, it.1) == (*tenant, *id));
+        let arrived =
+            others.map(|(it, count)| count.saturating_sub(is.get(it).copied().unwrap_or(0)));
+        let allowed = was.get(key).copied().or_else(|| arrived.max()).unwrap_or(0);
+        if *count > allowed.max(1) && !may_share(command, before, *id) {
+            return Err(format!("VLAN {id} has {count} pools in {domain:?}"));
+        }
+    }
+    Ok(())
+}
+
+fn holder_counts(pools: &[PoolView]) -> BTreeMap<(&Name, u16, Option<&Name>), usize> {
+    let mut counts = BTreeMap::new();
+    for pool in pools {
+        if let Some(id) = pool.spec.own_vlan() {
+            *counts
+                .entry((&pool.spec.tenant, id, pool.vlan.domain.as_ref()))
+                .or_default() += 1;
+        }
+    }
+    counts
+}
+
+fn may_share(command: &Command, before: &[PoolView], id: u16) -> bool {
+    let find = |tenant: &Name, name: &Name| {
+        let is_it = |it: &&PoolView| {
+            it.spec.tenant == *tenant && (it.spec.name == *name || it.spec.alias(name).is_some())
+        };
+        before.iter().filter(is_it).collect::<Vec<_>>()
+    };
+    // A label may repeat the parent's ID.
+    let shares = |spec: &PoolSpec, choice: Option<&VlanChoice>| match (choice, &spec.source) {
+        (Some(choice), _) => matches!(choice, VlanChoice::SameAs(_) | VlanChoice::Shared(_)),
+        (None, PoolSource::Child { parent, .. }) => find(&spec.tenant, &parent.name)
+            .iter()
+            .any(|it| it.vlan.id == Some(id)),
+        (None, PoolSource::Root { .. }) => false,
+    };
+    match command {
+        Command::PoolRecover(_) => true,
+        Command::PlanChange(change) => matches!(change.action, PlanAction::Split { .. }),
+        Command::PoolCreate(spec) => {
+            !spec.exported.is_empty() || shares(spec, spec.vlan.id.as_ref())
+        }
+        Command::PoolEdit(edit) => find(&edit.tenant, &edit.pool).iter().any(|pool| {
+            let choice = edit.changes.iter().find_map(|it| match it {
+                PoolChange::Vlan(choice) => choice.as_ref(),
+                _ => None,
+            });
+            let is_recovery = pool.closed_since_ms.is_some() && choice.is_none();
+            pool.vlan.domain.is_none() || is_recovery || shares(&pool.spec, choice)
+        }),
+        _ => false,
+    }
+}

@@ -48,6 +48,7 @@ const CONSOLE_FILES: &[(&str, &str)] = files! {
     "forms/import-sheet.js"
     "forms/import-source.js"
     "forms/import.js"
+    "forms/insert-site.js"
     "forms/placement.js"
     "forms/plan.js"
     "forms/pool-fields.js"

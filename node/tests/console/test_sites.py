@@ -220,3 +220,39 @@ def test_the_welcome_page_has_a_heading(visit: Callable[..., Page]) -> None:
     page.route("**/v1/tenants?*", lambda route: route.fulfill(json={"items": [], "revision": 1}))
     page.goto(page.url.split("#")[0])
     expect(page.get_by_role("heading", level=1)).to_have_text("Welcome to ipamd")
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_site_is_added_around_its_subnets(console: Console, fails: bool) -> None:
+    console.create("office", cidrs=["10.1.0.0/24"], vlan=100)
+    console.begin("site", Name="london", CIDR="10.1.0.0/16")
+    press(console.dialog, "Add it around the existing subnets…")
+    expect(console.dialog).to_contain_text("london will hold 1 subnet.")
+    if fails:
+        console.page.route("**/pools/london", lambda route: route.abort())
+        press(console.dialog, "Add site")
+        expect(console.dialog).to_contain_text("london was added, but saving its settings failed")
+        console.page.unroute("**/pools/london")
+    console.submit("Save settings" if fails else "Add site")
+    expect(console.page.get_by_text("Added london.")).to_be_visible()
+    office = console.read("office")
+    assert (office["parent"], office["status"]["vlanDomain"]) == ("london", "london")
+
+
+def test_a_name_that_works_is_offered(console: Console) -> None:
+    console.create("servers", cidrs=["10.1.0.0/24"])
+    console.begin("site", Name="New York", CIDR="10.2.0.0/16")
+    press(console.dialog, "Name it New-York")
+    console.submit("Add site")
+    console.begin("subnet", "New-York", Name="servers")
+    press(console.dialog, "Name it New-York-servers")
+    console.submit("Add subnet")
+    assert console.read("New-York-servers")["status"]["vlanDomain"] == "New-York"
+
+
+def test_a_host_with_the_same_name_in_another_vrf_is_another_device(console: Console) -> None:
+    for name in ("red", "blue"):
+        console.create(name, cidrs=["10.0.0.0/24"], space=name, usableOnly=True)
+    console.create("web", "claims", pool="red")
+    console.begin("host", "blue", Name="web")
+    expect(console.dialog).to_contain_text("The name web is taken, so this host gets the name web-10.0.0.1.")

@@ -193,3 +193,22 @@ def test_a_dhcp_range_is_not_shown_as_empty(visit, cluster, tenant):
     page = visit(f"{tenant}/subnets?show=subnets", "viewer")
     expect(column(page, "Full")).to_have_text(["DHCP", "DHCP"])
     expect(column(page, "Used")).to_have_text(["0+ 199 DHCP", "0+ 253 DHCP"])
+
+
+def test_a_site_without_a_prefix_is_filtered_exported_and_extended(visit, cluster, tenant, tmp_path):
+    london = {"labels": {"site": "London"}, "vlanDomain": "London", "vlanRanges": ["20-29"]}
+    create(cluster, tenant, "pools", name="office", cidrs=["10.1.0.0/24"], vlan=20, **london)
+    for name, pool in [("pc", "office"), ("elsewhere", "lan")]:
+        create(cluster, tenant, "claims", name=name, pool=pool)
+    page = visit(f"{tenant}/hosts", "operator")
+    page.get_by_role("combobox", name="Site").select_option("London")
+    expect(column(page, "Name")).to_have_text(["pc"])
+    follow(page, "Subnets")
+    expect(column(page, "Name")).to_have_text(["office"])
+    rows = download(page, tmp_path, "Subnets with their hosts (CSV)")[1]
+    assert [(row["Site"], row["VLAN ranges"]) for row in rows] == [("London", "20-29"), ("London", "")]
+    press(page, "Add a subnet")
+    fill(page.get_by_role("dialog"), Name="voice", CIDR="10.1.1.0/24", VLAN="next")
+    press(page, "Add subnet")
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert cluster.request("GET", f"tenants/{tenant}/pools/voice")["labels"] == {"site": "London", "vlan": "21"}

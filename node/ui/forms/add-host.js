@@ -8,7 +8,7 @@ import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
-import { furtherName, hostName, isHost, matchingSubnet, otherFamily } from "../state/dual-stack.js";
+import { furtherName, hostName, isHost, matchingSubnet, otherFamily, poolOf } from "../state/dual-stack.js";
 import { descendants, pools } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { hasRole } from "../state/session.js";
@@ -99,6 +99,7 @@ function openHostForm(tenant, subnets, address, kind) {
   const editable = subnets.find((pool) => canEditPool(tenant, pool));
   const [title, what] = kind === "router" ? ["Record the router", "the router"] : ["Add a host", "a server or another device"];
   let typedName = "";
+  let isOtherDevice = false;
   openDialog(title, `Records ${what}${only ? ` in ${only.name}` : ""}.`, {
     fields: [
       NAME,
@@ -120,15 +121,19 @@ function openHostForm(tenant, subnets, address, kind) {
       propose("otherPool", { options: [], ...subnet, hidden: !subnet });
       propose("otherCidr", { label: "Second address", ...second, hidden: !second });
     },
-    request(values, _, form) {
+    async request(values, _, form) {
       const pool = chosen(values);
       if (!pool) throw refusal("pool", "Choose a subnet.", "required");
       typedName = values.name ?? "";
-      return hostRequest(tenant, pool, form);
+      const request = await hostRequest(tenant, pool, form);
+      isOtherDevice = request.isOtherDevice;
+      return request;
     },
     details(answer) {
       const { name } = answer.results?.[0].body ?? answer;
-      const text = `A host named ${typedName} exists. This adds an address to it, as ${name}. For another device, change the name.`;
+      const text = isOtherDevice
+        ? `The name ${typedName} is taken, so this host gets the name ${name}.`
+        : `A host named ${typedName} exists. This adds an address to it, as ${name}. For another device, change the name.`;
       return typedName && name !== typedName && h("p", { class: "callout warning" }, text);
     },
     ...outcome(tenant),
@@ -153,7 +158,13 @@ async function hostRequest(tenant, pool, form) {
   const two = await secondRequest(tenant, other, values);
   const operations = [one, two].map(({ body }) => ({ createClaim: body }));
   const command = `${one.command} && ${two.command}`;
-  return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
+  return {
+    isOtherDevice: one.isOtherDevice,
+    method: "POST",
+    path: tenantPath(tenant, "batch"),
+    body: { atomic: true, operations },
+    command,
+  };
 }
 
 /**
@@ -300,7 +311,7 @@ async function firstRequest(tenant, placement, values) {
   const request = claimRequest(tenant, placement.pool.name, values, placement.block);
   try {
     await dryRun(request);
-    return request;
+    return { ...request, isOtherDevice: false };
   } catch (error) {
     if (!NAME.codes?.includes(problemOf(error).code)) throw error;
     /** @type {Claim} */
@@ -311,7 +322,8 @@ async function firstRequest(tenant, placement, values) {
     const here = hits.find((hit) => hit.kind === "Claim" && hit.pool === placement.pool.name && hostName(hit.name) === name);
     if (here) throw refusal("name", `${name} already has ${ip.short(here.cidrs?.[0] ?? "")} in this subnet.`);
     if (existing.status.pool === placement.pool.name) throw error;
-    return furtherRequest(tenant, placement, values);
+    const isOtherDevice = poolOf(existing.status.pool)?.status.space !== placement.pool.status.space;
+    return { ...(await furtherRequest(tenant, placement, values)), isOtherDevice };
   }
 }
 

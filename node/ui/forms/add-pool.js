@@ -1,22 +1,24 @@
 // The form that adds a site or a subnet, at the top level or inside another pool.
 
-/** @import {Pool} from "../types.js" */
+/** @import {Pool, Problem} from "../types.js" */
 /** @import {Field, Form, Values} from "./form.js" */
 
 import { h } from "../lib/dom.js";
 import { duration, plural } from "../lib/format.js";
-import { parseVlan, siteDefaults, siteVlanDefaults, subnetDefaults, vlanText } from "../lib/pool-defaults.js";
+import { isSite, parseVlan, siteDefaults, siteVlanDefaults, subnetDefaults, vlanText } from "../lib/pool-defaults.js";
 import { ownVlan } from "../lib/vlan-domain.js";
+import { nameFrom } from "../sheet/words.js";
 import { tenantPath } from "../state/api.js";
 import { namesake } from "../state/dual-stack.js";
 import { ancestors, descendants, pools } from "../state/pools.js";
-import { go, poolHref } from "../state/route.js";
+import { currentRoute, go, poolHref } from "../state/route.js";
 import { hasRole, limitedRoles } from "../state/session.js";
 import { hasVlanField } from "../state/vlans.js";
-import { toast } from "../widgets/parts.js";
+import { button, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { NAME } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
+import { insertSite } from "./insert-site.js";
 import { adaptPlacement, placementFields, placementRemedy, readPlacement } from "./placement.js";
 import { poolEdit, poolFields, showInherited } from "./pool-fields.js";
 import { vlanRemedy } from "./vlan.js";
@@ -33,6 +35,8 @@ const HOLDS = {
 };
 /** @type {Field} */
 const OWNER = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
+
+const NAME_TAKEN = "A site or subnet with this name already exists.";
 
 /** A second click must not open a second form while the first waits for the node. */
 let isOpening = false;
@@ -74,16 +78,24 @@ async function addPool(tenant, holds, opened, cidr) {
   const hasDomains = hasRole("operator", tenant) && (await hasVlanField(tenant));
   isOpening = false;
   if (pools.tenant !== tenant) return;
+  /** @type {Values} */
+  let settings = {};
+  /** @type {HTMLDialogElement} */
   const dialog = openDialog("Add a site or subnet", undefined, {
     fields: [{ ...HOLDS, value: holds }, NAME, ...placementFields(tenant, cidr), ...poolFields(tenant), OWNER],
     submit: (values) => (values.holds === "subnets" ? "Add site" : "Add subnet"),
     adapt: (form) => proposeSettings(form, { ...adaptPlacement(tenant, form, opened), hasDomains }),
-    request: (values, edited) => createRequest(tenant, values, edited),
+    request(values, edited) {
+      settings = edited;
+      return createRequest(tenant, values, edited);
+    },
     remedy: (problem, form) =>
-      placementRemedy(tenant, problem, form) ?? vlanRemedy(tenant, problem, form, pools.byName.get(form.values().parent ?? "")),
+      nameRemedy(problem, form) ??
+      placementRemedy(tenant, problem, form, () => insertSite(tenant, form.values(), settings, () => dialog.close())) ??
+      vlanRemedy(tenant, problem, form, pools.byName.get(form.values().parent ?? "")),
     preview,
-    async warn(/** @type {Pool} */ { vlanDomain }) {
-      const other = vlanDomain && descendants().find((pool) => pool.vlanDomain === vlanDomain);
+    async warn(/** @type {Pool} */ added) {
+      const other = added.vlanDomain && isSite(added) && descendants().find((pool) => pool.vlanDomain === added.vlanDomain);
       return other ? `It shares its VLAN domain with ${other.name}.` : "";
     },
     done(/** @type {Pool} */ pool, warning) {
@@ -116,10 +128,33 @@ function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDom
   const twin = subnet && mayHaveDomain ? namesake(name, size.bits, parent?.status.space ?? (space || "default")) : undefined;
   const isTwin = twin && ownVlan(twin) && twin.status.vlanDomain === parent?.status.vlanDomain;
   propose("vlan", { value: isTwin ? vlanText({ sameAs: twin.name }) : "", hidden: !subnet });
-  const site = !subnet && mayHaveDomain ? siteVlanDefaults(name, parent) : undefined;
-  const hidden = !site && !(!parent && parseVlan(form.values().vlan ?? "").value === "next");
-  propose("vlanDomain", { value: site?.vlanDomain ?? "", hidden });
-  propose("vlanRanges", { value: site?.vlanRanges?.join() ?? "", hidden });
+  const site = !subnet && mayHaveDomain ? siteVlanDefaults(nameFrom(name), parent) : undefined;
+  // The subnets of a site without a prefix each have its domain, ranges and label.
+  const siblings = subnet && mayHaveDomain ? (pools.children.get(parent?.name ?? "") ?? []) : [];
+  const peers = siblings.filter((pool) => pool.vlanDomain && !isSite(pool));
+  const filtered = peers.find(({ labels }) => labels?.site && labels.site === currentRoute().params.site);
+  const hidden = !site && peers.length === 0 && !(!parent && parseVlan(form.values().vlan ?? "").value === "next");
+  propose("vlanDomain", { value: (site ?? filtered)?.vlanDomain ?? "", hidden });
+  const { vlanDomain } = form.values();
+  const peer = [filtered, ...peers].find((pool) => pool && pool.vlanDomain === vlanDomain);
+  propose("vlanRanges", { value: (site ?? peer)?.vlanRanges?.join() ?? "", hidden });
+  propose("labels", { value: peer?.labels?.site ? `site=${peer.labels.site}` : "" });
+}
+
+/**
+ * Offers a valid name that no pool has.
+ * @param {Problem} problem
+ * @param {Form} form
+ */
+function nameRemedy({ field, fields }, form) {
+  const { name = "", parent, vlanDomain, space } = form.values();
+  const valid = nameFrom(name);
+  if (!valid || (fields?.[0]?.field ?? field) !== "name") return undefined;
+  const qualified = [parent, vlanDomain, space].flatMap((place) =>
+    place && place !== valid ? nameFrom(`${place}-${valid}`) : [],
+  );
+  const free = [valid, ...qualified, `${valid}-2`].find((it) => !pools.byName.has(it));
+  return free !== name && free && button(`Name it ${free}`, () => form.enter("name", free));
 }
 
 /**
@@ -128,6 +163,7 @@ function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDom
  * @param {Values} edited
  */
 async function createRequest(tenant, values, edited) {
+  if (pools.byName.has(values.name ?? "")) throw refusal("name", NAME_TAKEN);
   const place = readPlacement(tenant, values);
   const { body, flags } = await poolEdit(edited, undefined, place.parent);
   const owner = values.owner || undefined;
@@ -144,7 +180,7 @@ async function createRequest(tenant, values, edited) {
  * @param {number} httpStatus
  */
 function preview({ name, status }, httpStatus) {
-  if (httpStatus === 200) throw refusal("name", "A site or subnet with this name already exists.");
+  if (httpStatus === 200) throw refusal("name", NAME_TAKEN);
   const { allocatedCIDRs, cidrs, space, vlan, capacity } = status;
   return [
     `${name} gets `,

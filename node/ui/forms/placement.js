@@ -102,10 +102,11 @@ export function readPlacement(tenant, values) {
  * @param {string} tenant
  * @param {Problem} problem
  * @param {Form} form
+ * @param {() => void} addAround
  * @returns {Content}
  */
-export function placementRemedy(tenant, { code, held, pool }, form) {
-  const { name = "", cidr = "", parent: parentName = "" } = form.values();
+export function placementRemedy(tenant, { code, held, pool }, form, addAround) {
+  const { name = "", cidr = "", parent: parentName = "", holds } = form.values();
   const parent = pools.byName.get(parentName);
   const isReserved = code === "pool_exhausted" ? parent?.usableOnly : UNUSABLE.includes(held?.reservedAs ?? "");
   if (parent && isReserved)
@@ -121,7 +122,11 @@ export function placementRemedy(tenant, { code, held, pool }, form) {
     form.enter("space", isUsed ? `${name}-${spaces().length}` : name);
   };
   const fits = isAround(other, ip.parse(cidr)) && hasRole("operator", tenant, other.name);
+  const blocks = words(cidr).flatMap((text) => ip.parse(text) ?? []);
+  const encloses = other.status.allocatedCIDRs.every((inner) => blocks.some((block) => ip.contains(block, ip.prefix(inner))));
+  const isRepeat = isSite(other) && other.status.allocatedCIDRs.includes(cidr);
   return [
+    holds === "subnets" && encloses && !isRepeat && button("Add it around the existing subnets…", addAround),
     fits && button(`Add it inside ${other.name}`, () => form.enter("parent", other.name)),
     hasRole("operator", tenant) && [
       button("Use another VRF", separate),

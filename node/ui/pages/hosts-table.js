@@ -11,8 +11,8 @@ import { h, patch } from "../lib/dom.js";
 import { pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
-import { HOST_LABELS, readHosts } from "../state/hosts.js";
-import { descendants, pools } from "../state/pools.js";
+import { HOST_LABELS, readHosts, vlanOfHost } from "../state/hosts.js";
+import { descendants, pools, poolsAt } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { NOTE, textColumn } from "../widgets/chosen-columns.js";
@@ -45,7 +45,7 @@ const COLUMNS = [
     key: (host) => host.poolName,
   },
   { ...textColumn("vrf", "VRF", spaceOf), isNeededBy: (host) => (spaceOf(host) ?? "default") !== "default" },
-  textColumn("vlan", "VLAN", (host) => host.status.vlan),
+  textColumn("vlan", "VLAN", vlanOfHost),
   textColumn("owner", "Owner", (host) => host.owner, "word"),
   NOTE,
 ];
@@ -57,7 +57,7 @@ const NATIVE_COLUMNS = {
   "dns-name": (host) => host.dnsName,
   mac: (host) => host.mac,
   pool: (host) => host.poolName,
-  vlan: (host) => host.status.vlan?.toString(),
+  vlan: (host) => vlanOfHost(host)?.toString(),
   owner: (host) => host.owner,
   description: (host) => host.description,
   labels: ({ labels = {} }) => (Object.keys(labels).length > 0 ? JSON.stringify(labels) : undefined),
@@ -108,8 +108,9 @@ export function hostsTable(tenant, site) {
   }
 
   /** @param {Params} params */
-  function subnets({ site: name = site?.name, vrf }) {
-    const offered = descendants(name).filter((pool) => !isSite(pool) && (!vrf || pool.status.space === vrf));
+  function subnets({ site: name, vrf }) {
+    const all = name ? poolsAt(name).flatMap((pool) => [pool, ...descendants(pool.name)]) : descendants(site?.name);
+    const offered = all.filter((pool) => !isSite(pool) && (!vrf || pool.status.space === vrf));
     return [["", "All subnets"], ...offered.map(poolOption)];
   }
 
@@ -160,7 +161,7 @@ function entry(host) {
 /** @param {Host} host */
 function searchable({ name, dnsName, mac, owner, description, poolName, others, block, status }) {
   const texts = [name, dnsName, owner, description, poolName, status.allocatedCIDR, ...pairs(others)];
-  return { blocks: [block], texts, mac, vlan: status.vlan };
+  return { blocks: [block], texts, mac, vlan: vlanOfHost({ poolName, status }) };
 }
 
 /** @param {Host} host */

@@ -8,8 +8,8 @@ import * as ip from "../lib/ip.js";
 import { labelKeys, withLabelColumns } from "../lib/labels.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { usageOf } from "../lib/usage.js";
-import { HOST_LABELS } from "../state/hosts.js";
-import { parentOf, pools } from "../state/pools.js";
+import { HOST_LABELS, vlanOfHost } from "../state/hosts.js";
+import { pools, siteOf } from "../state/pools.js";
 import { records } from "../widgets/export-menu.js";
 
 /** @type {Record<string, (pool: Pool) => string | number | undefined>} */
@@ -17,10 +17,11 @@ const SUBNET = {
   Subnet: ({ status }) => status.allocatedCIDRs.join(", "),
   Name: (pool) => pool.name,
   Holds: (pool) => (isSite(pool) ? "subnets" : "hosts"),
-  Site: (pool) => parentOf(pool)?.name,
+  Site: siteOf,
   VRF: ({ status }) => status.space,
   VLAN: ({ status }) => status.vlan,
   "VLAN domain": ({ status }) => status.vlanDomain,
+  "VLAN ranges": ({ status }) => status.vlanRanges?.join(", "),
   Gateway: (pool) => gateways(pool).join(", "),
   "Name servers": ({ status }) => status.dns?.nameservers?.join(", "),
   "DHCP range": (pool) => pool.dhcpRanges?.join(", "),
@@ -44,10 +45,10 @@ const HOST = {
   "Subnet name": (host) => host.poolName,
   Site(host) {
     const pool = pools.byName.get(host.poolName);
-    return pool && parentOf(pool)?.name;
+    return pool && siteOf(pool);
   },
   VRF: (host) => pools.byName.get(host.poolName)?.status.space,
-  VLAN: ({ status }) => status.vlan,
+  VLAN: vlanOfHost,
   Owner: (host) => host.owner,
   Note: (host) => host.description,
 };

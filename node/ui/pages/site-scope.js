@@ -8,7 +8,7 @@
 import { count } from "../lib/format.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { ApiError } from "../state/api.js";
-import { descendants, POOLS_MAX, pools, spaces } from "../state/pools.js";
+import { descendants, POOLS_MAX, pools, poolsAt, spaces } from "../state/pools.js";
 
 /**
  * @param {string} tenant
@@ -16,9 +16,10 @@ import { descendants, POOLS_MAX, pools, spaces } from "../state/pools.js";
  */
 export function siteScope(tenant, fixed) {
   const sites = () =>
-    descendants()
-      .filter(isSite)
-      .map(({ name }) => [name, name]);
+    [...new Set(descendants().flatMap((pool) => [isSite(pool) ? pool.name : [], pool.labels?.site || []].flat()))].map((name) => [
+      name,
+      name,
+    ]);
   const vrfs = () => (spaces().length > 1 ? spaces().map(([name]) => [name, name]) : []);
   return {
     /** @type {Filter[]} */
@@ -42,7 +43,8 @@ export function siteScope(tenant, fixed) {
      */
     resolve({ site, subnet, vrf }) {
       const names = subnet ? [subnet] : fixed ? (fixed.status.aliasOf ?? [fixed.name]) : site ? [site] : undefined;
-      const named = names?.map(findPool);
+      const atSite = site && !subnet && !fixed ? poolsAt(site) : [];
+      const named = atSite.length > 0 ? atSite : names?.map(findPool);
       const tops = vrf ? (named ?? pools.children.get("") ?? []).filter(({ status }) => status.space === vrf) : named;
       const members = tops?.flatMap((pool) => [pool, ...descendants(pool.name)]) ?? descendants();
       const missing = pools.truncated ? `Only ${count(POOLS_MAX)} pools are read. ipamctl export lists all.` : undefined;

@@ -10,7 +10,7 @@ import { count, pairs, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { readHosts } from "../state/hosts.js";
-import { isNearlyFull, parentOf } from "../state/pools.js";
+import { isNearlyFull, parentOf, siteOf } from "../state/pools.js";
 import { href } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { NOTE, textColumn } from "../widgets/chosen-columns.js";
@@ -25,7 +25,7 @@ import { subnetColumns } from "./subnets-csv.js";
 const COLUMNS = [
   { id: "name", heading: "Name", cell: nameCell, key: (pool) => pool.name },
   { id: "cidr", heading: "CIDR", ...addresses((pool) => pool.status.allocatedCIDRs) },
-  textColumn("site", "Site", (pool) => parentOf(pool)?.name, "word"),
+  textColumn("site", "Site", siteOf, "word"),
   { ...textColumn("vrf", "VRF", ({ status }) => status.space), isNeededBy: ({ status }) => status.space !== "default" },
   { id: "vlan", heading: "VLAN", cell: vlanCell, key: ({ status }) => status.vlan },
   { ...textColumn("domain", "VLAN domain", ({ status }) => status.vlanDomain), isNeededBy: () => false },

@@ -25,7 +25,7 @@ export function subnetsPage({ tenant }) {
 export function hostsPage({ tenant }) {
   return tablePage(tenant, "Hosts", hostsTable(tenant), (params) => {
     const site = pools.byName.get(params.site ?? "");
-    const subnets = hostSubnets(tenant, site);
+    const subnets = hostSubnets(tenant, params.subnet ? undefined : site);
     if (subnets.length === 0) return poolButtons(tenant, params);
     const subnet = subnets.find(({ name }) => name === params.subnet);
     return [

@@ -161,7 +161,10 @@ function titled({ index, heading, meaning }) {
  * @param {string[]} values
  */
 function fromHeading(heading, values) {
-  const meaning = meaningOf(heading);
+  // A plural above numbers, such as "Hosts", is a count.
+  const singulars = mostly(values, (cell) => /[^\d,]/.test(cell)) ? [/s$/i, /es$/i].map((end) => heading.replace(end, "")) : [];
+  const guess = singulars.map(meaningOf).find((it) => it !== "unused" && Object.hasOwn(MEANINGS, it));
+  const meaning = meaningOf(heading) || (guess ?? "");
   if (!Object.hasOwn(MEANINGS, meaning) && !meaning.startsWith("label:")) return "";
   if (values.length === 0) return meaning;
   if (plain(heading) === "dns") return mostly(values, isAddresses) ? "nameservers" : "label:dns-name";

@@ -37,7 +37,9 @@ export function readEntries(sheet) {
     if (String(cells) === String(headings)) return skipped("It repeats the headings.");
     if (grid.separator && headings && cells.findLastIndex(Boolean) >= headings.length)
       return unclear("It has more cells than headings. Put text that contains the separator in quotes.");
-    const filled = used.map((column) => ({ ...column, text: cells[column.index] ?? "" })).filter(({ text }) => hasValue(text));
+    const filled = used
+      .map((column) => ({ ...column, text: withoutBrackets(column.meaning, cells[column.index]) }))
+      .filter(({ text }) => hasValue(text));
     return findDamage(filled, grid.separator) ?? readRow(sheet, origin, filled);
   }
   return grid.rows.flatMap((row) => {
@@ -56,7 +58,7 @@ export function readEntries(sheet) {
  * @returns {Entry}
  */
 export function impliedSubnet({ origin, space, subnetName }, block, note) {
-  const empty = { subnetName: "", holds: "", owner: "", description: "", labels: {}, settings: {} };
+  const empty = { subnetName: "", holds: "", owner: "", description: "", labels: {}, settings: {}, columns: [] };
   return { ...empty, origin, space, kind: "pool", block, name: subnetName, isImplied: true, notes: [note] };
 }
 
@@ -193,6 +195,7 @@ function readDetails(sheet, origin, cells) {
       ...labels.map((cell) => [cell.meaning.slice("label:".length), cell.text]),
     ]),
     settings,
+    columns: sheet.columns,
     notes: mentions.length > 0 ? [`${mentions.join(", ")} is kept as text, and is not reserved.`] : [],
   };
 }
@@ -205,4 +208,13 @@ function texts(cells, meaning) {
 /** @param {string} text */
 function spaceFrom(text) {
   return nameFrom(text).replace(/^(global|default)$/i, "default");
+}
+
+/**
+ * Scripts write a list as `['10.0.0.1', '10.0.0.2']`.
+ * @param {string} meaning
+ */
+function withoutBrackets(meaning, cell = "") {
+  const isList = ["gateway", "nameservers"].includes(meaning) && /^\[.*\]$/s.test(cell);
+  return isList ? cell.slice(1, -1).replace(/['"]/g, "").trim() : cell;
 }

@@ -8,6 +8,7 @@ import { macsInLabel, parseDnsName, parseMac } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { between, covers, parseRange } from "../lib/range.js";
 import { blocksOf, isRange, spanText } from "./addresses.js";
+import { has } from "./columns.js";
 import { isAtSite, lineageOf, linkOf } from "./networks.js";
 import { rowName, settle } from "./outcome.js";
 import { readSettings, statedSettings } from "./pools.js";
@@ -77,13 +78,14 @@ export function qualifyName({ body, inside }) {
 }
 
 /** @type {(entry: Entry) => Row} */
-function describeHost({ origin, span, name: written, owner, description, labels, notes }) {
+function describeHost({ origin, span, name: written, owner, description, labels, notes, columns }) {
   /** @type {Record<string, string>} */
   const annotations = {};
   const isHost = !span || !isRange(span);
   const text = written || (labels["dns-name"] ?? "");
+  const dnsName = labels["dns-name"] ?? (has({ columns }, "label:dns-name") ? "" : written);
   for (const [key, annotation, parse, value] of /** @type {const} */ ([
-    ["dns-name", "writtenDnsName", parseDnsName, isHost && parseDnsName(labels["dns-name"] ?? written).value],
+    ["dns-name", "writtenDnsName", parseDnsName, isHost && parseDnsName(dnsName).value],
     ["mac", "writtenMac", parseMac, isHost && [...new Set(macsInLabel(labels.mac))].slice(0, MACS_MAX).join(", ")],
   ])) {
     const cell = labels[key];

@@ -52,6 +52,7 @@
  * @property {string} description
  * @property {Labels} labels
  * @property {Partial<Record<Setting, string>>} settings Those of the pool, or of a host's subnet.
+ * @property {Column[]} columns Those of its sheet. An empty cell can say that there is no value.
  * @property {string[]} notes
  */
 

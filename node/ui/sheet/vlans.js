@@ -5,9 +5,10 @@
 /** @import {Entry, Network, Options, Row} from "./types.js" */
 
 import { parseVlan, siteVlanDefaults } from "../lib/pool-defaults.js";
-import { lineageOf } from "./networks.js";
+import { has } from "./columns.js";
+import { isAtSite, lineageOf } from "./networks.js";
 import { settle } from "./outcome.js";
-import { nameFrom } from "./words.js";
+import { nameFrom, plain } from "./words.js";
 
 const ID_MAX = 4094;
 
@@ -30,7 +31,8 @@ export function assignVlans(added, networks, existing, options) {
       one.network.block.bits - other.network.block.bits || lineageOf(one.network).length - lineageOf(other.network).length,
   );
   for (const { network, entry, row } of rows) {
-    (options.hasVlanField ? setDomain : useLabel)(network, entry, row);
+    if (options.hasVlanField) setDomain(network, entry, row, networks);
+    else useLabel(network, entry, row);
     if (row.body.vlan === "next" && network.twin?.row?.body.vlan) row.body.vlan = { sameAs: network.twin.name };
   }
   const key = (/** @type {Network} */ { vlanDomain, vlan }) => `${vlanDomain} ${vlan}`;
@@ -78,15 +80,21 @@ export function readVlanRanges(text) {
   return text ? text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/) : undefined;
 }
 
-/** @type {(network: Network, entry: Entry, row: Row) => void} */
-function setDomain(network, { settings }, row) {
+/** @type {(network: Network, entry: Entry, row: Row, networks: Networks) => void} */
+function setDomain(network, { settings, columns }, row, networks) {
   const { parent, twin, isSite } = network;
   const { body } = row;
   const stated = settings["vlan-domain"] && (nameFrom(settings["vlan-domain"]) || settings["vlan-domain"]);
   if (isSite) Object.assign(body, siteVlanDefaults(twin?.vlanDomain ?? network.name));
-  if (parent?.vlanRanges?.length) body.vlanRanges = undefined;
+  // A site without a prefix has no pool from which its subnets could inherit.
+  const site = !isSite && settings.site && !isAtSite(parent, settings.site) && nameFrom(settings.site);
+  if (site) Object.assign(body, siteVlanDefaults(site));
+  if (parent?.vlanRanges?.length || (stated && has({ columns }, "vlan-ranges"))) body.vlanRanges = undefined;
+  const peer = site && !stated && networks.all.find(({ vlanDomain }) => vlanDomain && plain(vlanDomain) === plain(site));
+  if (peer) Object.assign(body, { vlanDomain: peer.vlanDomain, vlanRanges: peer.vlanRanges });
   if (stated) body.vlanDomain = stated === parent?.vlanDomain ? undefined : stated;
   body.vlanRanges = readVlanRanges(settings["vlan-ranges"]) ?? body.vlanRanges;
+  if (String(body.vlanRanges) === String(parent?.vlanRanges)) body.vlanRanges = undefined;
   // The name in "Servers (8)" would otherwise be lost.
   if (typeof body.vlan === "number" && settings.vlan?.endsWith(")")) body.labels.vlan = settings.vlan;
   network.vlanDomain = body.vlanDomain ?? parent?.vlanDomain;

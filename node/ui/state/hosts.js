@@ -7,6 +7,7 @@ import { count } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { get, tenantPath } from "./api.js";
+import { pools } from "./pools.js";
 
 /** @typedef {Claim & ReturnType<typeof splitLabels> & {block: Prefix, poolName: string}} Host */
 /** @typedef {{hosts: Host[], requests: number, missing?: string}} Reading `missing` says why it is incomplete. */
@@ -50,4 +51,12 @@ function toHost(claim) {
   const { pool, allocatedCIDR } = claim.status;
   const poolName = typeof pool === "string" ? pool : `${pool.tenant}/${pool.name}`;
   return { ...claim, ...splitLabels(claim.labels), block: ip.prefix(allocatedCIDR), poolName };
+}
+
+/**
+ * A host has no event when its subnet's VLAN changes, so its own status counts only in another tenant's pool.
+ * @param {Pick<Host, "poolName" | "status">} host
+ */
+export function vlanOfHost({ poolName, status }) {
+  return (pools.byName.get(poolName)?.status ?? status).vlan;
 }

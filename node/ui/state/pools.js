@@ -125,3 +125,20 @@ export function fullest(count) {
   const candidates = [...pools.byName.values()].filter((pool) => (fullness(pool) ?? 0) >= 0.5);
   return candidates.sort((one, other) => (fullness(other) ?? 0) - (fullness(one) ?? 0)).slice(0, count);
 }
+
+/**
+ * A site that has no prefix is only a label of its subnets.
+ * @param {Pool} pool
+ */
+export function siteOf(pool) {
+  return parentOf(pool)?.name ?? pool.labels?.site;
+}
+
+/**
+ * The outermost pools that have a site's name, or have it as their label.
+ * @param {string} site
+ */
+export function poolsAt(site) {
+  const matches = (/** @type {Pool} */ { name, labels }) => name === site || labels?.site === site;
+  return descendants().filter((pool) => matches(pool) && !ancestors(pool).some(matches));
+}

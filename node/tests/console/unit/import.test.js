@@ -148,3 +148,36 @@ test("too many rows or subnets are refused", async () => {
   await assert.rejects(check(lines(5001, (it) => `10.0.${it}`)), /at most 5,000 rows/);
   await assert.rejects(check(lines(501, (it) => `10.${it}.0/24`)), /at most 500 new sites and subnets/);
 });
+
+test("a site without a prefix is the VLAN domain of its subnets", async () => {
+  const bodies = await check(
+    "Name,Subnet,Site,VLAN\na,10.1.0.0/24,London,100\nb,10.1.1.0/24,london,next\nc,10.2.0.0/24,New York,next",
+    `subnet a 10.1.0.0/24 vlan 100 via 10.1.0.1 site=London
+     subnet b 10.1.1.0/24 vlan 101 via 10.1.1.1 site=london
+     subnet c 10.2.0.0/24 vlan 100 via 10.2.0.1 site=New York`,
+  );
+  assert.deepEqual(bodies.map((it) => `${it.vlanDomain} ${it.vlanRanges}`), ["London 100-999", "London 100-999", "New-York 100-999"]);
+});
+
+test("an export gains neither VLAN ranges nor DNS names", async () => {
+  const bodies = await check(
+    `Subnet,Address,Name,DNS name,Holds,VLAN domain,VLAN ranges
+10.1.0.0/16,,a,,subnets,a,20-29
+10.2.0.0/16,,b,,subnets,b,
+10.1.0.0/24,,lan,,hosts,a,20-29
+10.1.0.0/24,10.1.0.31,import-10.1.0.31-32,,,,`,
+    `site a 10.1.0.0/16
+     site b 10.2.0.0/16
+     subnet lan 10.1.0.0/24 in a via 10.1.0.1
+     host import-10.1.0.31-32 10.1.0.31 in lan`,
+  );
+  assert.deepEqual(bodies.map((it) => it.vlanRanges), [["20-29"], undefined, undefined, undefined]);
+});
+
+test("lists in brackets and plural headings are read, but a count stays a label", async () => {
+  const [{ dns }] = await check(
+    `Hosts,Names,Subnet,Gateways,DNS Server\n5,a,10.0.0.0/24,['10.0.0.254'],"['10.1.1.1', ""10.2.1.1""]"`,
+    "subnet a 10.0.0.0/24 via 10.0.0.254 hosts=5",
+  );
+  assert.deepEqual(dns.nameservers, ["10.1.1.1", "10.2.1.1"]);
+});

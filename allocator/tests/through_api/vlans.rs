@@ -129,12 +129,24 @@ fn no_change_of_the_plan_or_domain_joins_two_vlans() {
         pool p {'parent':'paris','prefixLength':24,'vlan':20}
         move p {'parent':'berlin','resizeParents':true} => 409; 20 (p and a-1)
         merge berlin {'pools':['paris']} => 409
-        edit paris {'vlanDomain':'berlin'} => 409; /pool='a-1'
+        edit paris {'vlanDomain':'berlin'} => 409; 20 (p and a-1)
         edit paris {'vlanDomain':'renamed'}
         edit p {'vlanDomain':'berlin','vlan':{'sameAs':'a-1'}}
         edit p {'vlanDomain':null,'vlan':22}
         move p {'parent':'berlin','resizeParents':true}
         edit b {'vlan':22} => 409",
+    );
+}
+
+#[test]
+fn a_moved_pool_keeps_its_domain_and_the_preview_names_a_new_vlan() {
+    check_in_site(
+        "pool a {IN,'vlan':'next'}
+        move a {'space':'red'} => !VLAN
+        show a => /vlanDomain='berlin'; /vlanRanges=['200','100-101']
+        pool b {IN,'vlan':'next'} => /vlan=101
+        pool part {'parent':'b','prefixLength':26}
+        move part {'space':'red'} => part (from 101 in the domain berlin to none in the domain berlin)",
     );
 }
 

@@ -201,7 +201,7 @@ impl State {
                 of_cni.push(&draft.spec.name);
             }
         }
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(self.vlan_change_note(plan));
         if !inheriting.is_empty() {
             notes.push(format!(
                 "The holders in and below {} inherit other DNS settings, another MTU or other parameters.",

@@ -82,11 +82,12 @@ impl State {
                 format_truncated_list(ids().map(|id| self.tenant_and_pool_name(id).1)),
             )));
         }
-        let draft = PoolDraft {
+        let mut draft = PoolDraft {
             parent,
             space,
             ..self.pool_draft_with_blocks(id, pool.blocks.clone())
         };
+        self.keep_vlan_domain(pool, &mut draft);
         let mut redraft = PlanDraft::for_one_pool(EventKind::PoolMoved, pool, id, draft);
         redraft.only_closed_pools = (ids().chain([id]).chain(pool.parent_id()).chain(parent))
             .all(|id| self.tables.pool(id).is_closed());

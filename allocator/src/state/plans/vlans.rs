@@ -1,19 +1,62 @@
 //! Checks that a change of the plan neither joins two VLANs nor gives a domain one ID twice.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
+use alloc::string::{String, ToString};
 
 use crate::record::{Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::pools::vlan_label::write_vlan_id;
-use crate::state::store::index::vlans::effective_vlan_domain;
+use crate::state::pools::vlans::check_no_duplicates;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::index::vlans::{
+    effective_vlan, effective_vlan_domain, effective_vlan_ranges,
+};
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings};
+use crate::types::{Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings};
 
-use super::draft::format_truncated_list;
+use super::draft::{PoolDraft, format_truncated_list};
 use super::placement::ValidatedPlan;
 
 impl State {
+    /// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.
+    pub(super) fn keep_vlan_domain(&self, pool: &Pool, draft: &mut PoolDraft) {
+        let above = || {
+            draft
+                .parent
+                .into_iter()
+                .flat_map(|it| pool_and_ancestors(&self.tables, self.tables.pool(it)))
+        };
+        let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
+        if let Some(domain) = self.vlan_domain_of(pool).filter(|_| stays) {
+            let ranges = effective_vlan_ranges(pool_and_ancestors(&self.tables, pool));
+            draft.spec.vlan.domain = Some(domain.clone());
+            draft.spec.vlan.ranges = ranges.unwrap_or_default().to_vec();
+        }
+    }
+
+    /// The sentence of a preview about the pools whose effective ID or domain changes.
+    pub(super) fn vlan_change_note(&self, plan: &ValidatedPlan) -> Option<String> {
+        let text = |id: Option<u16>, domain: Option<&Name>| {
+            let id = id.map_or_else(|| "none".into(), |it| it.to_string());
+            domain.map_or_else(|| id.clone(), |it| format!("{id} in the domain {it}"))
+        };
+        let mut changes = BTreeSet::new();
+        for (id, draft) in &plan.draft.pools {
+            let lineage = || self.lineage_after_plan(plan, *id);
+            let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
+            for source in draft.sources.iter().map(|it| self.tables.pool(*it)) {
+                let was = text(self.vlan_of(source), self.vlan_domain_of(source));
+                if was != is && source.tenant == plan.draft.tenant {
+                    changes.insert(format!("{} (from {was} to {is})", source.spec.name));
+                }
+            }
+        }
+        (self.is_rule_active(VersionedRule::PoolsHaveVlans) && !changes.is_empty())
+            .then(|| format!("The VLAN changes for {}.", format_truncated_list(changes)))
+    }
+
     /// Gives the draft of the pool that stays the VLAN of a sibling, if it has none.
     pub(super) fn merge_vlans(
         &self,
@@ -44,10 +87,7 @@ impl State {
     }
 
     pub(super) fn plan_vlans_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
-        let lineage = |id: PoolId| {
-            let ids = self.pool_and_ancestors_after_plan(&plan.draft, id);
-            ids.map(|id| self.pool_after_plan(plan, id))
-        };
+        let lineage = |id| self.lineage_after_plan(plan, id);
         let mut has_new_domain = false;
         for (id, draft) in &plan.draft.pools {
             if draft.spec.vlan != VlanSettings::default()
@@ -76,16 +116,15 @@ impl State {
                 && !self.tables.pools.get(kept).is_some_and(has_it);
             effective_vlan_domain(lineage(kept)).filter(|_| gains_it)
         });
-        let Some(first) = duplicates.first() else {
-            return Ok(());
-        };
-        let pairs = duplicates
-            .iter()
-            .map(|it| format!("{} ({} and {})", it.vlan, it.arriving, it.other));
-        Err(plan_blocked_rejection(format!(
-            "The VLAN domain {} would have these VLANs twice: {}. Change them first.",
-            first.domain,
-            format_truncated_list(pairs)
-        )))
+        check_no_duplicates(&duplicates)
+    }
+
+    fn lineage_after_plan<'a>(
+        &'a self,
+        plan: &'a ValidatedPlan,
+        id: PoolId,
+    ) -> impl Iterator<Item = &'a Pool> {
+        let ids = self.pool_and_ancestors_after_plan(&plan.draft, id);
+        ids.map(|id| self.pool_after_plan(plan, id))
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn check_pool_open_to_pods(pool: &Pool) -> Result<(), Rejection> {
     check_pool_open(pool)
 }
 
-pub(super) fn pool_closed_rejection(pool: &Pool) -> Rejection {
+fn pool_closed_rejection(pool: &Pool) -> Rejection {
     Rejection::PoolClosed {
         tenant: pool.spec.tenant.clone(),
         pool: pool.spec.name.clone(),

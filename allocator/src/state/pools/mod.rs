@@ -25,4 +25,4 @@ mod skipped;
 pub(super) mod strategy;
 pub(super) mod taken_from;
 pub(super) mod vlan_label;
-mod vlans;
+pub(super) mod vlans;

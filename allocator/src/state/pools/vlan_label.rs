@@ -44,11 +44,11 @@ impl<'r> StatedVlan<'r> {
         for change in changes {
             match change {
                 PoolChange::Vlan(it) => {
-                    stated.field = it.as_ref().map_or(Stated::Remove, Stated::Set)
+                    stated.field = it.as_ref().map_or(Stated::Remove, Stated::Set);
                 }
                 PoolChange::Labels(it) => stated.label = named(it).unwrap_or(stated.label),
                 PoolChange::Parameters(Some(it)) => {
-                    stated.parameter = named(it).unwrap_or(stated.parameter)
+                    stated.parameter = named(it).unwrap_or(stated.parameter);
                 }
                 _ => {}
             }

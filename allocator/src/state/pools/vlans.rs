@@ -18,12 +18,14 @@ use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
     effective_vlan, effective_vlan_domain, effective_vlan_ranges,
 };
-use crate::state::validation::{check_label_counts, invalid_field_rejection};
+use crate::state::validation::{
+    check_label_counts, invalid_field_rejection, plan_blocked_rejection,
+};
 use crate::types::{
     Name, PoolChange, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanRange, VlanSettings,
 };
 
-use super::closing::{PoolCreationOrigin, check_pool_open, pool_closed_rejection};
+use super::closing::{PoolCreationOrigin, check_pool_open};
 use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
 
 /// The creation or edit of one pool.
@@ -40,10 +42,10 @@ struct PoolWrite<'s> {
 
 /// Two pools that a change would bring into one domain with the same ID.
 pub(crate) struct VlanDuplicate<'s> {
-    pub(crate) vlan: u16,
-    pub(crate) domain: &'s Name,
-    pub(crate) arriving: &'s Name,
-    pub(crate) other: &'s Name,
+    vlan: u16,
+    domain: &'s Name,
+    arriving: &'s Name,
+    other: &'s Name,
 }
 
 impl State {
@@ -102,9 +104,7 @@ impl State {
                 .domain_of(write.pool_after(it))
                 .filter(|_| it != id || !is_checked)
         });
-        duplicates
-            .first()
-            .map_or(Ok(()), |it| Err(vlan_taken(it.vlan, it.domain, it.other)))
+        check_no_duplicates(&duplicates)
     }
 
     /// Gives a repeated request the pool's VLAN fields where it omits them, or asks for what the pool has.
@@ -251,7 +251,12 @@ impl<'s> PoolWrite<'s> {
         // The backup lacks the IDs that were assigned after it.
         if self.state.is_recovering() {
             if self.id.is_none() && self.pool.parent.is_none() {
-                return Err(pool_closed_rejection(self.pool));
+                let problem = "is next, but a new root pool starts closed until the recovery ends";
+                return Err(invalid_field_rejection(
+                    "vlan",
+                    problem,
+                    String::from("a number"),
+                ));
             }
             let all = self
                 .state
@@ -295,9 +300,11 @@ impl<'s> PoolWrite<'s> {
             .domain_of(self.pool)
             .zip(self.other_holders(vlan).next())
         {
-            Some((domain, other)) => {
-                Err(vlan_taken(vlan, domain, &self.pool_after(other).spec.name))
-            }
+            Some((domain, other)) => Err(Rejection::VlanTaken {
+                vlan,
+                domain: domain.clone(),
+                pool: self.pool_after(other).spec.name.clone(),
+            }),
             None => Ok(()),
         }
     }
@@ -394,6 +401,23 @@ impl<'s> PoolWrite<'s> {
     }
 }
 
+pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<(), Rejection> {
+    const SHOWN_MAX: usize = 16;
+    let Some(first) = duplicates.first() else {
+        return Ok(());
+    };
+    let shown = duplicates.iter().take(SHOWN_MAX);
+    let mut pairs: Vec<String> = shown
+        .map(|it| format!("{} ({} and {})", it.vlan, it.arriving, it.other))
+        .collect();
+    pairs.extend(duplicates.get(SHOWN_MAX).map(|_| String::from("…")));
+    Err(plan_blocked_rejection(format!(
+        "The VLAN domain {} would have these VLANs twice: {}. Change them first.",
+        first.domain,
+        pairs.join(", ")
+    )))
+}
+
 fn check_vlan_settings(settings: &VlanSettings) -> Result<(), Rejection> {
     let is_id = |id| VlanRange::ALL.contains(id);
     if let Some(id) = settings.number().filter(|it| !is_id(*it)) {
@@ -427,12 +451,4 @@ fn ids_in(ranges: &[VlanRange]) -> impl Iterator<Item = u16> {
 
 fn has_id(ranges: &[VlanRange], id: u16) -> bool {
     ranges.iter().any(|it| it.contains(id))
-}
-
-fn vlan_taken(vlan: u16, domain: &Name, pool: &Name) -> Rejection {
-    Rejection::VlanTaken {
-        vlan,
-        domain: domain.clone(),
-        pool: pool.clone(),
-    }
 }

@@ -5,7 +5,7 @@ use std::iter::successors;
 
 use api::diff::Document;
 use api::views::Pool;
-use api::vlan::KEY;
+use api::vlan::{KEY, id_in_text};
 use client::{Client, Consistency, Filter};
 use ipam_types::name::Name;
 use serde_json::Value;
@@ -45,13 +45,7 @@ pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
     let Some(domain) = &edited.status.vlan_domain else {
         return;
     };
-    let reader = &client.with_consistency(Consistency::Linearizable);
-    let page = |filter| async move { reader.pool_list(tenant, &filter).await };
-    let pools = match collect(Filter::new(), None, page).await {
-        Ok((pools, _)) => pools,
-        // The change itself has succeeded.
-        Err(failure) => return note(&format!("warning: VLANs were not checked: {failure}")),
-    };
+    let pools = list_pools_or_warn(client, tenant).await;
     let mut by_id = BTreeMap::<u16, Vec<&str>>::new();
     for pool in pools_in_domain_of(edited, &pools, tenant) {
         let name = pool.name.as_str();
@@ -63,12 +57,54 @@ pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
                 "warning: pool {name} has the VLAN {text:?}, which is not an ID; 'ipamctl pool edit {name} --vlan ID' corrects it"
             ));
         }
+        if let Some(id) = pool.labels.0.get(KEY).and_then(|it| id_in_text(it))
+            && pool.status.vlan != Some(id)
+        {
+            note(&format!(
+                "warning: the parameter vlan of pool {name} overrides its label, so VLAN {id} counts as free; 'ipamctl pool edit {name} --vlan ID' sets both"
+            ));
+        }
     }
     for (id, names) in by_id.iter().filter(|(_, names)| names.len() > 1) {
-        let names = names.join(", ");
-        note(&format!(
-            "warning: pools {names} share VLAN {id} in domain {domain}"
-        ));
+        warn_of_sharing(names, *id, domain);
+    }
+}
+
+/// Lists the shared IDs that have gained a pool since `before`.
+pub async fn warn_of_new_sharing(client: &Client, tenant: &Name, before: &BTreeMap<String, Pool>) {
+    let key = |pool: &Pool| own_vlan(pool).zip(pool.status.vlan_domain.clone());
+    let pools = list_pools_or_warn(client, tenant).await;
+    let mut by_id = BTreeMap::<_, Vec<&str>>::new();
+    for (key, pool) in pools.iter().filter_map(|it| Some((key(it)?, it))) {
+        by_id.entry(key).or_default().push(pool.name.as_str());
+    }
+    for (shared, names) in by_id.iter().filter(|(_, names)| names.len() > 1) {
+        if names
+            .iter()
+            .any(|it| before.get(*it).and_then(key).as_ref() != Some(shared))
+        {
+            warn_of_sharing(names, shared.0, &shared.1);
+        }
+    }
+}
+
+fn warn_of_sharing(names: &[&str], id: u16, domain: &Name) {
+    let names = names.join(", ");
+    note(&format!(
+        "warning: pools {names} share VLAN {id} in domain {domain}"
+    ));
+}
+
+/// The change itself has succeeded, so a failure here is only a warning.
+async fn list_pools_or_warn(client: &Client, tenant: &Name) -> Vec<Pool> {
+    let reader = &client.with_consistency(Consistency::Linearizable);
+    let page = |filter| async move { reader.pool_list(tenant, &filter).await };
+    match collect(Filter::new(), None, page).await {
+        Ok((pools, _)) => pools,
+        Err(failure) => {
+            note(&format!("warning: VLANs were not checked: {failure}"));
+            Vec::new()
+        }
     }
 }
 

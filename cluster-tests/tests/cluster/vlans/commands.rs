@@ -64,13 +64,14 @@ async fn flags_set_share_list_and_remove_vlans() -> Result<()> {
 async fn new_domain_lists_its_duplicates_and_invalid_values() -> Result<()> {
     let (_cluster, terminal) = start(&["tenant create t; pool create site --cidr 10.1.0.0/16;
         pool create a --parent site --length 24 --label vlan=20; pool create kid --parent a --length 26;
-        pool create b --parent site --length 24 --parameter vlan=20; pool create c --parent site --length 24 --label vlan=9999;
+        pool create b --parent site --length 24 --parameter vlan=20 --label vlan=21; pool create c --parent site --length 24 --label vlan=9999;
         pool create own --parent site --length 24 --vlan 20 --vlan-domain other; pool create six --cidr fd00::/64 --vlan 20 --vlan-domain berlin"]).await?;
     check_transcript(
         &terminal,
         r#"
         pool edit site --vlan-domain berlin --dry-run | 0 | pools a, b, six share VLAN 20 in domain berlin
         pool edit site --vlan-domain berlin --dry-run | 0 | pool c has the VLAN "9999"
+        pool edit site --vlan-domain berlin --dry-run | 0 | pool b overrides its label, so VLAN 21
         pool edit site --vlan-domain berlin | 0 | pools a, b, six share VLAN 20 in domain berlin"#,
     )?;
     terminal.check_export_round_trip("t", "csv").await?;

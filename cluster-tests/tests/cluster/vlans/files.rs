@@ -184,3 +184,19 @@ async fn sheets_and_states_recover_their_numbers_and_choose_none() -> Result<()>
     assert_eq!(vlans(&terminal)?, "a=40 b=55 c=7 new=100 tf=55");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_names_a_new_duplicate_and_a_vlan_that_an_open_pool_lacks() -> Result<()> {
+    let (_lost, mut terminal) = start(&[SITE, SUBNETS, BACKUP, "pool edit a --vlan 9"]).await?;
+    let files = terminal.export("t", "csv")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    terminal.write("s.csv", "Subnet,Name,VLAN\n10.1.1.0/24,b,7\n")?;
+    let transcript = format!(
+        "
+        cluster recover --keep-closed s.csv | 0 | pools b, c share VLAN 7
+        pool drain a --end | 0 | a
+        cluster recover --keep-closed {files} | 0 | pool edit a --vlan shared:9"
+    );
+    check_transcript(&terminal, &transcript)
+}

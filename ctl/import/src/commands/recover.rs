@@ -5,7 +5,7 @@ use client::{Client, Consistency};
 use ctl_core::args::{DryRun, Format};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
-use ctl_core::output;
+use ctl_core::{output, vlans};
 use ipam_types::name::Name;
 use serde_json::json;
 
@@ -92,6 +92,7 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
         .await?;
     } else {
         apply_recovery(&mut Live { client, tenant }, client, tenant, &mut plan).await?;
+        vlans::warn_of_new_sharing(client, tenant, &plan.inventory.pools).await;
     }
     print_recovery_report(context, &plan, import.dry_run)?;
     if let failed @ 1.. = plan.failed_count() {

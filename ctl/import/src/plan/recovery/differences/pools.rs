@@ -10,7 +10,7 @@ use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use super::RecoveryDiff;
-use super::vlans::{patch_vlan, unknown_vlan_conflict};
+use super::vlans::{open_pool_warning, patch_vlan, unknown_vlan_conflict};
 use crate::inventory::claims::ClaimSummary;
 use crate::plan::recovery::exports::is_of_other_cluster;
 use crate::plan::recovery::outdated::{
@@ -199,6 +199,7 @@ impl RecoveryDiff<'_> {
     /// being allocated.
     fn compare_existing_pool(&mut self, location: &RowRef, known: &Pool, row: &PoolCreate) {
         if !known.is_closed() {
+            self.notes.extend(open_pool_warning(location, known, row));
             self.unchanged += 1;
             return;
         }

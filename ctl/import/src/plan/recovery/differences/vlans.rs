@@ -69,6 +69,20 @@ impl RecoveryDiff<'_> {
     }
 }
 
+/// An open pool keeps its settings, even if its row has another VLAN.
+pub(super) fn open_pool_warning(
+    location: &RowRef,
+    known: &Pool,
+    row: &PoolCreate,
+) -> Option<String> {
+    let (id, name) = (requested_id(row), &known.name);
+    let is_stated = id.is_some() || location.origin.stamp().is_some();
+    (is_stated && id != own_vlan(known)).then(|| {
+        let flag = id.map_or_else(|| "none".to_owned(), |it| VlanRequest::Shared(it).to_string());
+        format!("warning: {}: pool {name} is open, so it does not get the row's VLAN; 'ipamctl pool edit {name} --vlan {flag}' applies it", location.at())
+    })
+}
+
 /// Why a row cannot be applied, if neither it nor the backup has the ID that its pool got.
 pub(super) fn unknown_vlan_conflict(known: Option<&Pool>, row: &PoolCreate) -> Option<String> {
     let request = row.vlan.as_ref()?;

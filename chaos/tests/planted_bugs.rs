@@ -26,7 +26,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
     (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
     (Bug::VoteNotSynced, 3, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),
-    (Bug::AppliedTwice, 15, "the same state at the same index"),
+    (Bug::AppliedTwice, 19, "the same state at the same index"),
     (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
     (
         Bug::EndedATickEarly,
@@ -39,7 +39,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
         "the log's clock is not ahead of time",
     ),
     (Bug::LeaseForgotten, 4, "the applying thread has stopped"),
-    (Bug::CheckpointSplit, 10, "the same state at the same index"),
+    (Bug::CheckpointSplit, 11, "the same state at the same index"),
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
     (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),

@@ -94,7 +94,7 @@ async fn run_subcommand(command: CliCommand) -> Result<()> {
         CliCommand::Renew(arguments) => certificate::renew_forever(&arguments).await,
         CliCommand::Setup(arguments) => setup::run_setup_hook(&arguments).await,
         CliCommand::Agent(arguments) => agent::run_route_agent(&arguments).await,
-        CliCommand::Controller(arguments) => controller::run_controller(&arguments).await,
+        CliCommand::Controller(arguments) => Box::pin(controller::run_controller(&arguments)).await,
         CliCommand::NodeCidrs(arguments) => node_cidrs::run_node_cidr_controller(&arguments).await,
         CliCommand::LoadBalancers(arguments) => {
             load_balancers::run_load_balancer_controller(&arguments).await

@@ -27,7 +27,7 @@ pub(super) fn add_random_vlan_fields(
                 choices
                     .one_of(pools)
                     .map(|it| json!({ "sameAs": it.spec.name }))
-            )
+            );
         }
         5 => body["vlan"] = json!(choices.one_in(2).then(|| json!({ "shared": id }))),
         6 => body["labels"]["vlan"] = json!(choices.random_word(&["1", "2", "Lab (3)", "trunk"])),

@@ -127,7 +127,7 @@ def keeping_vlans(kubectl: Kubectl) -> None:
     for replacement in subnet("voice", vlan="next"), subnet("voice"):
         kubectl("replace -f -", replacement)
     saved = kubectl.get("ippool voice")
-    kubectl("delete ipclaim/phone ippool/lower ippool/voice")
+    kubectl("delete ippool/lower ippool/voice")
     kubectl("create -f -", saved)
     expect(vlan("voice"), 101, "the VLAN of a saved copy")
 

@@ -146,7 +146,7 @@ fn a_moved_pool_keeps_its_domain_and_the_preview_names_a_new_vlan() {
         show a => /vlanDomain='berlin'; /vlanRanges=['200','100-101']
         pool b {IN,'vlan':'next'} => /vlan=101
         pool part {'parent':'b','prefixLength':26}
-        move part {'space':'red'} => part (from 101 in the domain berlin to none in the domain berlin)",
+        move part {'space':'blue'} => part (from 101 in the domain berlin to none in the domain berlin)",
     );
 }
 

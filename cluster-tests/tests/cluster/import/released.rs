@@ -109,6 +109,8 @@ fn import_result(
     for what in ["pools", "claims"] {
         for mut item in fixture.export(what)? {
             clear_varying_fields(&mut item["status"]);
+            // 0.5.0 writes a VLAN only as a label. That label and `status.vlan` are still compared.
+            item["vlan"].take();
             lines.insert(item.to_string());
         }
     }

@@ -51,14 +51,22 @@ async fn every_view_shows_the_values_of_its_time_also_after_a_crash_and_a_restor
         .collect();
     assert_eq!(
         json!(types),
-        json!(["handedOver", "moved", "renamed", "edited", "created"])
+        json!([
+            "edited",
+            "handedOver",
+            "moved",
+            "renamed",
+            "edited",
+            "created"
+        ])
     );
+    assert_eq!(log[0]["fields"][0]["field"], "pool");
     assert_eq!(
-        log[1]["fields"],
+        log[2]["fields"],
         json!([{"field": "cidr", "before": "10.3.0.9/32", "after": "10.3.0.10/32"}])
     );
     assert_eq!(
-        log[3]["fields"][0],
+        log[4]["fields"][0],
         json!({"field": "labels", "key": "dns-name", "before": "old.example.com", "after": "new.example.com"})
     );
 

@@ -24,6 +24,7 @@ const CHANGED_FILES: &[&str] = &[
     "mistyped-network.csv",
     "mistyped-wan.csv",
     "parent-column.csv",
+    "phpipam-subnets.csv",
     "placeholder.md",
     "plan.ods",
     "plan.xls",

@@ -233,8 +233,8 @@ def test_an_operator_of_one_site_adds_only_what_is_inside_it(page, cluster, tena
     page.evaluate("(token) => sessionStorage.setItem('ipamd.token', token)", token)
     navigate(page, f"{tenant}/pools/lan")
     page.reload()
-    rows = [["10.0.1.0/24", "lab", "next"], ["10.0.1.1", "core"], ["10.0.1.5", "web"], ["10.1.0.5", "far"]]
-    dialog = paste(page, [["IP", "Name", "VLAN"], *rows])
+    rows = [["10.0.1.0/24", "lab", "next", "annex"], ["10.0.1.1", "core"], ["10.0.1.5", "web"], ["10.1.0.5", "far"]]
+    dialog = paste(page, [["IP", "Name", "VLAN", "Site"], *rows])
     expect_rows(dialog, "To add", "To add", "To add", "Refused.*role")
     press(dialog, "Add 1 subnet and 2 hosts")
     expect_status(dialog, "3 added, 1 refused.")

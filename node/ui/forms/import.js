@@ -13,6 +13,7 @@ import { planImport, TooLarge } from "../sheet/plan.js";
 import { list, problemOf, tenantPath } from "../state/api.js";
 import { POOLS_MAX } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
+import { hasRole } from "../state/session.js";
 import { hasVlanField } from "../state/vlans.js";
 import { button } from "../widgets/parts.js";
 import { credentialFlags, ipamctl } from "./command.js";
@@ -143,7 +144,8 @@ export function openImportForm(pool) {
 async function readTenant(tenant) {
   const { items, nextPageToken } = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX);
   if (nextPageToken) throw refusal("", `The tenant has more than ${count(POOLS_MAX)} pools. Use ipamctl import.`);
-  return { pools: items, hasVlanField: await hasVlanField(tenant), findFree: findFree.bind(undefined, tenant) };
+  const isLimited = !hasRole("operator", tenant);
+  return { pools: items, isLimited, hasVlanField: await hasVlanField(tenant), findFree: findFree.bind(undefined, tenant) };
 }
 
 /** The choices that the preview offers if a row needs them. */

@@ -89,6 +89,7 @@
  * @property {Pool[]} pools The tenant's.
  * @property {Pool} [pool] The one on whose page the import began.
  * @property {boolean} hasVlanField False at state version 6.
+ * @property {boolean} [isLimited] The role is limited to pools, and so cannot start a VLAN domain.
  * @property {string} [gateway] "first", "last" or "none", for new subnets whose rows have none.
  * @property {number} [missingLength] The length of the IPv4 subnets to add around hosts that have none.
  * @property {boolean} [takesNextFree] Whether a host without an address gets one.

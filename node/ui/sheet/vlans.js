@@ -31,7 +31,7 @@ export function assignVlans(added, networks, existing, options) {
       one.network.block.bits - other.network.block.bits || lineageOf(one.network).length - lineageOf(other.network).length,
   );
   for (const { network, entry, row } of rows) {
-    if (options.hasVlanField) setDomain(network, entry, row, networks);
+    if (options.hasVlanField) setDomain(network, entry, row, networks, options);
     else useLabel(network, entry, row);
     if (row.body.vlan === "next" && network.twin?.row?.body.vlan) row.body.vlan = { sameAs: network.twin.name };
   }
@@ -80,14 +80,14 @@ export function readVlanRanges(text) {
   return text ? text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/) : undefined;
 }
 
-/** @type {(network: Network, entry: Entry, row: Row, networks: Networks) => void} */
-function setDomain(network, { settings, columns }, row, networks) {
+/** @type {(network: Network, entry: Entry, row: Row, networks: Networks, options: Options) => void} */
+function setDomain(network, { settings, columns }, row, networks, { isLimited }) {
   const { parent, twin, isSite } = network;
   const { body } = row;
   const stated = settings["vlan-domain"] && (nameFrom(settings["vlan-domain"]) || settings["vlan-domain"]);
-  if (isSite) Object.assign(body, siteVlanDefaults(twin?.vlanDomain ?? network.name));
+  if (isSite && !isLimited) Object.assign(body, siteVlanDefaults(twin?.vlanDomain ?? network.name));
   // A site without a prefix has no pool from which its subnets could inherit.
-  const site = !isSite && settings.site && !isAtSite(parent, settings.site) && nameFrom(settings.site);
+  const site = !isSite && !isLimited && settings.site && !isAtSite(parent, settings.site) && nameFrom(settings.site);
   if (site) Object.assign(body, siteVlanDefaults(site));
   if (parent?.vlanRanges?.length || (stated && has({ columns }, "vlan-ranges"))) body.vlanRanges = undefined;
   const peer = site && !stated && networks.all.find(({ vlanDomain }) => vlanDomain && plain(vlanDomain) === plain(site));

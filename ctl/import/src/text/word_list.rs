@@ -1,7 +1,7 @@
 //! The words that both the import and the web console know in a sheet.
 //!
 //! The file is in the console's directory, because the console has no build step. Its `proposals` are only for the console,
-//! where the user confirms each column.
+//! which asks for a confirmation of each column.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -56,6 +56,17 @@ test("a VLAN that is taken, exhausted or invalid adds neither the subnet nor its
   );
 });
 
+test("a role that is limited to pools gets no proposed VLAN domain, which the node would refuse", async () => {
+  const bodies = await check(
+    "Prefix,Name,Site,VLAN\n10.1.1.0/24,lab,annex,next\n10.1.16.0/20,wing,,\n10.1.16.0/24,lan,,next",
+    `subnet lab 10.1.1.0/24 in b vlan 1 via 10.1.1.1 site=annex
+     site wing 10.1.16.0/20 in b
+     subnet lan 10.1.16.0/24 in wing vlan 2 via 10.1.16.1`,
+    { pools: [pool("b", "10.1.0.0/16", undefined, { vlanDomain: "b" })], isLimited: true },
+  );
+  assert.ok(bodies.every((body) => !body.vlanDomain && !body.vlanRanges));
+});
+
 test("before state version 7, a VLAN is a label", async () => {
   const expected = "site b 10.1.0.0/16\nsubnet a 10.1.0.0/24 in b vlan 10 via 10.1.0.1 vlan=10";
   const bodies = await check("b 10.1.0.0/16\na 10.1.0.0/24 10", expected, { hasVlanField: false });

@@ -42,7 +42,7 @@ struct Arguments {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',')]
     only: Vec<Benchmark>,
-    /// Compare with another build: its `ipamd` with `--only claims`, its `ipamctl` with `--only import`
+    /// Compare with another build: its `ipamd` with `--only claims`, its `ipamctl` with `--only import` or `publish`
     #[arg(long, value_name = "BINARY")]
     against: Option<PathBuf>,
     /// Also write the results to this file, as JSON
@@ -88,8 +88,11 @@ async fn main() -> Result<()> {
     let arguments = Arguments::parse();
     ensure!(
         arguments.against.is_none()
-            || matches!(arguments.only[..], [Benchmark::Claims | Benchmark::Import]),
-        "--against requires --only claims or --only import"
+            || matches!(
+                arguments.only[..],
+                [Benchmark::Claims | Benchmark::Import | Benchmark::Publish]
+            ),
+        "--against requires --only claims, import or publish"
     );
     let mut report = BenchmarkReport::new(machine::describe_host()?);
     report.print_machine();
@@ -141,7 +144,10 @@ async fn main() -> Result<()> {
                         .await?,
                 ]
             }
-            Benchmark::Publish => vec![publish::benchmark_ipamctl_publish().await?],
+            Benchmark::Publish => vec![match &arguments.against {
+                Some(other) => publish::benchmark_against_build(rounds.count, other).await?,
+                None => publish::benchmark_ipamctl_publish().await?,
+            }],
             Benchmark::Backup => vec![backup::benchmark_continuous_backup().await?],
         };
         for table in tables {

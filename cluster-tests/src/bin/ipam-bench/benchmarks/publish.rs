@@ -1,5 +1,6 @@
 //! Benchmark of `ipamctl publish --follow`: the time until a change is in all files, and the CPU time of an idle follower.
 
+use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -17,6 +18,8 @@ use crate::report::{BudgetTable, Table};
 use crate::rounds::median_duration;
 
 const HOST_COUNT: u32 = 100_000;
+/// So many hosts have a static CNAME record and a further name.
+const ALIASED_HOST_COUNT: u32 = 1_000;
 const ROUND_COUNT: u32 = 3;
 const PUBLISH_LATENCY_BUDGET: Duration = Duration::from_secs(5);
 const PUBLISH_TIMEOUT: Duration = Duration::from_mins(3);
@@ -32,7 +35,7 @@ const PUBLISH_CONFIG_TOML: &str = r#"
 tenant = "bench"
 check = []
 zones = [
-  { name = "example.org", static_file = "static", file = "forward" },
+  { name = "example.org", static_file = "aliases", file = "forward" },
   { name = "10.0.0.0/8", static_file = "static", file = "reverse" },
 ]
 
@@ -56,7 +59,7 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     fill::create_claims_in_batches(&cluster, &tenant, 0..HOST_COUNT, host_claim_body).await?;
     let home = TempDir::with_prefix("ipam-publish-")?;
     let started = Instant::now();
-    let follower = spawn_publish_follow(&cluster, home.path())?;
+    let follower = spawn_publish_follow(&binary::ipamctl_path()?, &cluster, home.path())?;
     wait_for_published_hosts(&follower, HOST_COUNT).await?;
     let mut verdicts = BudgetTable::new("publish");
     let first = format!("{:.1} s", started.elapsed().as_secs_f64());
@@ -98,10 +101,56 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     Ok(verdicts.into_table())
 }
 
-fn spawn_publish_follow(cluster: &TestCluster, home: &Path) -> Result<Process> {
+/// The followers of two builds publish the same new hosts at the same time. Each uses one core.
+pub(crate) async fn benchmark_against_build(rounds: u32, other: &Path) -> Result<Table> {
+    let cluster = TestCluster::three_nodes().await?;
+    let tenant = fill::create_tenant_with_pool(&cluster).await?;
+    fill::create_claims_in_batches(&cluster, &tenant, 0..HOST_COUNT, host_claim_body).await?;
+    let homes = [
+        TempDir::with_prefix("ipam-publish-")?,
+        TempDir::with_prefix("ipam-publish-")?,
+    ];
+    let this = spawn_publish_follow(&binary::ipamctl_path()?, &cluster, homes[0].path())?;
+    let other = spawn_publish_follow(other, &cluster, homes[1].path())?;
+    let wait_for_both = async |count| {
+        let started = Instant::now();
+        let delay = async |follower| {
+            wait_for_published_hosts(follower, count)
+                .await
+                .map(|()| started.elapsed())
+        };
+        tokio::try_join!(delay(&this), delay(&other))
+    };
+    wait_for_both(HOST_COUNT).await?;
+    let mut delays = (Vec::new(), Vec::new());
+    for host in HOST_COUNT..HOST_COUNT + rounds {
+        sleep(SETTLE_TIME).await;
+        tenant
+            .claim(&mut cluster.connection(1), &host_claim_body(host))
+            .await?
+            .expect(201)?;
+        delays.extend([wait_for_both(host + 1).await?]);
+    }
+    let mut table = Table::new("publish", &["build", "a new host"]);
+    for (build, delays) in [("this", delays.0), ("other", delays.1)] {
+        table.add_row([build.to_owned(), format!("{:.2?}", median_duration(delays))]);
+    }
+    Ok(table)
+}
+
+fn spawn_publish_follow(ipamctl: &Path, cluster: &TestCluster, home: &Path) -> Result<Process> {
     std::fs::write(home.join("publish.toml"), PUBLISH_CONFIG_TOML)?;
     std::fs::write(home.join("static"), STATIC_RECORDS)?;
-    let mut command = Command::new(binary::ipamctl_path()?);
+    let mut aliases = STATIC_RECORDS.to_owned();
+    for host in 0..ALIASED_HOST_COUNT {
+        writeln!(
+            aliases,
+            "www-{host} CNAME host-{host}\nalias-{host} A {}",
+            host_address(host)
+        )?;
+    }
+    std::fs::write(home.join("aliases"), aliases)?;
+    let mut command = Command::new(ipamctl);
     command.env(
         "IPAMCTL_ENDPOINTS",
         format!("http://{}", cluster.address(1)),

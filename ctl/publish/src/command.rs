@@ -1,8 +1,9 @@
 //! Runs the operator's check and reload commands, without a shell. Their arguments come only from the configuration file.
 
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use tokio::process::Command;
@@ -39,17 +40,40 @@ pub(crate) struct HookTargetFile<'a> {
     pub(crate) candidate: &'a Path,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidHook {
+    #[error("only a [[dns]] output has a {{zone}}")]
+    NoZone,
+    #[error("a placeholder must be a whole argument, unlike in {0:?}")]
+    PartialPlaceholder(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HookError {
+    #[error("cannot run {0}: {1}")]
+    NotStarted(PathBuf, io::Error),
+    #[error("{0} did not finish within {COMMAND_TIMEOUT:?}")]
+    TimedOut(PathBuf),
+    /// `output` has its last lines, each after a line break.
+    #[error("{program} ended with {status}{output}")]
+    Failed {
+        program: PathBuf,
+        status: ExitStatus,
+        output: String,
+    },
+}
+
 impl HookCommand {
     /// A command that runs in `directory`.
     pub(crate) fn parse(
         words: Vec<String>,
         directory: &Path,
         has_zones: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, InvalidHook> {
         const ARGUMENT_PLACEHOLDERS: [&str; 4] = ["{zone}", "{file}", "{candidate}", "{changes}"];
         let parse_word = |word: String| match word.as_str() {
             "{zone}" if has_zones => Ok(HookArgument::Zone),
-            "{zone}" => Err("only a [[dns]] output has a {zone}".to_owned()),
+            "{zone}" => Err(InvalidHook::NoZone),
             "{file}" => Ok(HookArgument::File),
             "{candidate}" => Ok(HookArgument::Candidate),
             "{changes}" => Ok(HookArgument::Changes),
@@ -57,9 +81,7 @@ impl HookCommand {
                 .iter()
                 .any(|known| word.contains(known)) =>
             {
-                Err(format!(
-                    "a placeholder must be a whole argument, unlike in {word:?}"
-                ))
+                Err(InvalidHook::PartialPlaceholder(word))
             }
             _ => Ok(HookArgument::Text(word)),
         };
@@ -88,8 +110,8 @@ impl HookCommand {
         files.chunks(if is_per_file { 1 } else { files.len().max(1) })
     }
 
-    /// Runs the command for one batch. Returns its lines that start with `warning: `. An error has the end of its output.
-    pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<Vec<String>, String> {
+    /// Runs the command for one batch. Returns its lines that start with `warning: `.
+    pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<Vec<String>, HookError> {
         let mut words: Vec<OsString> = Vec::new();
         for word in &self.words {
             let subjects = batch.iter();
@@ -111,11 +133,10 @@ impl HookCommand {
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.directory);
         command.stdin(Stdio::null()).kill_on_drop(true);
-        let program = program.display();
         let output = timeout(COMMAND_TIMEOUT, command.output()).await;
         let output = output
-            .map_err(|_| format!("{program} did not finish within {COMMAND_TIMEOUT:?}"))?
-            .map_err(|error| format!("cannot run {program}: {error}"))?;
+            .map_err(|_| HookError::TimedOut(program.into()))?
+            .map_err(|error| HookError::NotStarted(program.into(), error))?;
         let printed = [output.stdout, output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed);
         if output.status.success() {
@@ -125,8 +146,11 @@ impl HookCommand {
             return Ok(warnings.map(str::to_owned).collect());
         }
         let skipped = printed.lines().count().saturating_sub(SHOWN_LINES_MAX);
-        let heading = format!("{program} ended with {}", output.status);
         let lines = printed.lines().skip(skipped);
-        Err(lines.fold(heading, |text, line| text + "\n  " + line))
+        Err(HookError::Failed {
+            program: program.into(),
+            status: output.status,
+            output: lines.flat_map(|line| ["\n  ", line]).collect(),
+        })
     }
 }

@@ -11,7 +11,7 @@ use ctl_servers::names::parse_zone_name;
 use ipam_types::name::Name;
 use serde::Deserialize;
 
-use crate::command::HookCommand;
+use crate::command::{HookCommand, InvalidHook};
 
 const DNS_PORT: u16 = 53;
 const TTL_SECONDS_DEFAULT: u32 = 300;
@@ -123,6 +123,42 @@ struct RawOutputConfig {
     lease_seconds: Option<u32>,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum ConfigError {
+    #[error(transparent)]
+    Syntax(#[from] toml::de::Error),
+    #[error("{0}: {1}")]
+    Output(String, InvalidOutput),
+    #[error("there is no [[dns]], [[kea]] or [[dnsmasq]] table")]
+    NoOutput,
+    #[error("{0} is written twice, or is also a static_file or an original_file")]
+    WrittenTwice(PathBuf),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum InvalidOutput {
+    #[error("{0} is missing")]
+    Missing(&'static str),
+    #[error("[[{kind}]] has no key {key}")]
+    ForeignKey { kind: String, key: &'static str },
+    #[error("{0} must be at most {1}")]
+    TooLarge(&'static str, u32),
+    #[error("lease_seconds must be at least {LEASE_SECONDS_MIN}")]
+    ShortLease,
+    #[error("{key}: {reason}")]
+    Value { key: &'static str, reason: String },
+    #[error("{0}: {1}")]
+    Hook(&'static str, InvalidHook),
+    #[error("server: {0:?} is not an IP address with an optional port")]
+    Server(String),
+    #[error("zone {name:?}: {reason}")]
+    ZoneName { name: String, reason: String },
+    #[error("zone {0} is listed twice")]
+    ZoneTwice(String),
+    #[error("zones is missing or empty")]
+    NoZones,
+}
+
 /// The outputs of the file at an absolute path.
 pub(crate) fn load_publish_config(path: &Path) -> Result<Vec<OutputConfig>, CliError> {
     let text = std::fs::read_to_string(path).map_err(|source| CliError::Local {
@@ -133,19 +169,18 @@ pub(crate) fn load_publish_config(path: &Path) -> Result<Vec<OutputConfig>, CliE
         .map_err(|reason| CliError::File(format!("{}: {reason}", path.display())))
 }
 
-fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig>, String> {
-    let ConfigFile { dns, kea, dnsmasq } =
-        toml::from_str(text).map_err(|error| error.to_string())?;
+fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig>, ConfigError> {
+    let ConfigFile { dns, kea, dnsmasq } = toml::from_str(text)?;
     let mut outputs = Vec::new();
     for (kind, tables) in [("dns", dns), ("kea", kea), ("dnsmasq", dnsmasq)] {
         for (index, table) in tables.into_iter().enumerate() {
             let title = format!("{kind} output {}", index + 1);
             let output = table.into_output(kind, &title, directory);
-            outputs.push(output.map_err(|reason| format!("{title}: {reason}"))?);
+            outputs.push(output.map_err(|reason| ConfigError::Output(title, reason))?);
         }
     }
     if outputs.is_empty() {
-        return Err("there is no [[dns]], [[kea]] or [[dnsmasq]] table".to_owned());
+        return Err(ConfigError::NoOutput);
     }
     let formats = || outputs.iter().map(|output| &output.format);
     let mut paths: BTreeSet<&Path> = formats().flat_map(ServerFormat::static_files).collect();
@@ -154,10 +189,7 @@ fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig
         .flat_map(ServerFormat::generated_files)
         .find(|path| !paths.insert(path))
     {
-        let path = path.display();
-        return Err(format!(
-            "{path} is written twice, or is also a static_file or an original_file"
-        ));
+        return Err(ConfigError::WrittenTwice(path.to_owned()));
     }
     Ok(outputs)
 }
@@ -168,7 +200,7 @@ impl RawOutputConfig {
         kind: &str,
         title: &str,
         directory: &Path,
-    ) -> Result<OutputConfig, String> {
+    ) -> Result<OutputConfig, InvalidOutput> {
         let server = match kind {
             "dns" => self
                 .server
@@ -187,30 +219,30 @@ impl RawOutputConfig {
             .max_removed_percent
             .unwrap_or(REMOVED_PERCENT_MAX_DEFAULT);
         if removed_percent_max > 100 {
-            return Err("max_removed_percent must be at most 100".to_owned());
+            return Err(InvalidOutput::TooLarge("max_removed_percent", 100));
         }
-        let of = |key: &'static str| move |reason: String| format!("{key}: {reason}");
+        let of = |key: &'static str| move |reason| InvalidOutput::Value { key, reason };
         let has_zones = matches!(format, ServerFormat::Dns(_));
         Ok(OutputConfig {
             title: title.to_owned(),
             tenant: args::name(&self.tenant).map_err(of("tenant"))?,
             space: args::name(self.space.as_deref().unwrap_or("default")).map_err(of("space"))?,
             pools: args::pool_selector(&self.pools.unwrap_or_default()).map_err(of("pools"))?,
-            check: HookCommand::parse(self.check, directory, has_zones).map_err(of("check"))?,
-            reload: HookCommand::parse(self.reload, directory, has_zones).map_err(of("reload"))?,
+            check: HookCommand::parse(self.check, directory, has_zones)
+                .map_err(|it| InvalidOutput::Hook("check", it))?,
+            reload: HookCommand::parse(self.reload, directory, has_zones)
+                .map_err(|it| InvalidOutput::Hook("reload", it))?,
             removed_percent_max,
             format,
             server,
         })
     }
 
-    fn take_format(&mut self, kind: &str, directory: &Path) -> Result<ServerFormat, String> {
+    fn take_format(&mut self, kind: &str, directory: &Path) -> Result<ServerFormat, InvalidOutput> {
         let optional = |path: &mut Option<PathBuf>| path.take().map(|path| directory.join(path));
-        let required = |path, key: &str| optional(path).ok_or_else(|| format!("{key} is missing"));
+        let required = |path, key| optional(path).ok_or(InvalidOutput::Missing(key));
         let mut take_lease = || match self.lease_seconds.take() {
-            Some(..LEASE_SECONDS_MIN) => Err(format!(
-                "lease_seconds must be at least {LEASE_SECONDS_MIN}"
-            )),
+            Some(..LEASE_SECONDS_MIN) => Err(InvalidOutput::ShortLease),
             seconds => Ok(seconds),
         };
         let format = match kind {
@@ -245,46 +277,51 @@ impl RawOutputConfig {
             ("host_tags", self.host_tags.is_some()),
         ];
         match left_over.iter().find(|(_, is_set)| *is_set) {
-            Some((key, _)) => Err(format!("[[{kind}]] has no key {key}")),
+            Some((key, _)) => Err(InvalidOutput::ForeignKey {
+                kind: kind.to_owned(),
+                key,
+            }),
             None => Ok(format),
         }
     }
 }
 
-fn parse_dns_server(text: &str) -> Result<ServerEndpoint, String> {
+fn parse_dns_server(text: &str) -> Result<ServerEndpoint, InvalidOutput> {
     let address = text
         .parse()
         .or_else(|_| text.parse().map(|it| SocketAddr::new(it, DNS_PORT)));
     address
         .map(ServerEndpoint::Dns)
-        .map_err(|_| format!("server: {text:?} is not an IP address with an optional port"))
+        .map_err(|_| InvalidOutput::Server(text.to_owned()))
 }
 
 fn parse_zones(
     tables: Vec<RawZoneConfig>,
     ttl_seconds: u32,
     directory: &Path,
-) -> Result<Vec<ZoneConfig>, String> {
+) -> Result<Vec<ZoneConfig>, InvalidOutput> {
     let mut zones: Vec<ZoneConfig> = Vec::new();
     for table in tables {
         let zone = ZoneConfig {
-            name: parse_zone_name(&table.name)
-                .map_err(|reason| format!("zone {:?}: {reason}", table.name))?,
+            name: parse_zone_name(&table.name).map_err(|reason| InvalidOutput::ZoneName {
+                name: table.name,
+                reason,
+            })?,
             static_file: directory.join(table.static_file),
             file: directory.join(table.file),
             original_file: table.original_file.map(|path| directory.join(path)),
             ttl_seconds: table.ttl_seconds.unwrap_or(ttl_seconds),
         };
         if zone.ttl_seconds > TTL_SECONDS_MAX {
-            return Err(format!("ttl_seconds must be at most {TTL_SECONDS_MAX}"));
+            return Err(InvalidOutput::TooLarge("ttl_seconds", TTL_SECONDS_MAX));
         }
         if zones.iter().any(|it| it.name == zone.name) {
-            return Err(format!("zone {} is listed twice", zone.name));
+            return Err(InvalidOutput::ZoneTwice(zone.name));
         }
         zones.push(zone);
     }
     if zones.is_empty() {
-        return Err("zones is missing or empty".to_owned());
+        return Err(InvalidOutput::NoZones);
     }
     Ok(zones)
 }

@@ -11,8 +11,10 @@ use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Prefix};
 
 use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
+use crate::left_out::LeftOut;
 use crate::pool_options::{PoolOptions, as_ipv4};
 use crate::served::{ServedDhcp, rightful_holder};
+use crate::warning::Warnings;
 
 /// No two overlap.
 pub(crate) type DhcpSubnets<'a> = BTreeMap<Prefix, DhcpSubnet<'a>>;
@@ -24,6 +26,8 @@ type DynamicRange<'a> = (Range, Rc<PoolOptions<'a>>);
 pub(crate) struct DhcpSubnet<'a> {
     /// The options of the first dynamic range, or else of the widest pool.
     pub(crate) options: Rc<PoolOptions<'a>>,
+    /// Those, and the options of its ranges and hosts.
+    pub(crate) all_options: Vec<Rc<PoolOptions<'a>>>,
     /// The addresses that may be leased.
     ranges: Vec<DynamicRange<'a>>,
     /// The pools' DHCP ranges, including the claims in them.
@@ -47,7 +51,7 @@ pub(crate) fn build_dhcp_subnets<'a>(
     selection: &InventorySelection<'a>,
     served: &ServedDhcp,
     declared: &BTreeSet<Prefix>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Warnings,
 ) -> DhcpSubnets<'a> {
     let pools = selection.pools.iter();
     let mut cidrs: Vec<_> = pools
@@ -94,15 +98,24 @@ pub(crate) fn build_dhcp_subnets<'a>(
             subnet.options = Rc::clone(options);
         }
         subnet.remove_duplicate_macs(*prefix, served, warnings);
-        let shortfalls: BTreeSet<&String> =
-            subnet.all_options().flat_map(|it| &it.warnings).collect();
+        let of_ranges = subnet.ranges.iter().map(|(_, it)| it);
+        let all = of_ranges.chain(subnet.hosts.iter().map(|host| &host.options));
+        subnet.all_options = all.chain([&subnet.options]).cloned().collect();
+        subnet
+            .all_options
+            .dedup_by(|one, other| Rc::ptr_eq(one, other));
+        let shortfalls: BTreeSet<&String> = subnet
+            .all_options
+            .iter()
+            .flat_map(|it| &it.warnings)
+            .collect();
         warnings.extend(shortfalls.into_iter().cloned());
     }
     subnets
 }
 
 /// A server finds a client's subnet by one address, so only one of two nested subnets can work. The side with more hosts stays.
-fn remove_nested_subnets(subnets: &mut DhcpSubnets<'_>, warnings: &mut Vec<String>) {
+fn remove_nested_subnets(subnets: &mut DhcpSubnets<'_>, warnings: &mut Warnings) {
     let mut weights: Vec<(Prefix, usize)> = (subnets.iter())
         .map(|(prefix, subnet)| (*prefix, subnet.hosts.len() + subnet.ranges.len()))
         .collect();
@@ -133,6 +146,7 @@ impl<'a> DhcpSubnet<'a> {
     fn new(options: &Rc<PoolOptions<'a>>) -> Self {
         Self {
             options: Rc::clone(options),
+            all_options: Vec::new(),
             ranges: Vec::new(),
             whole_ranges: Vec::new(),
             hosts: Vec::new(),
@@ -143,14 +157,14 @@ impl<'a> DhcpSubnet<'a> {
         self.hosts.is_empty() && self.ranges.is_empty()
     }
 
-    /// Its own options, and those of each range and host.
-    pub(crate) fn all_options(&self) -> impl Iterator<Item = &Rc<PoolOptions<'a>>> {
-        let of_hosts = self.hosts.iter().map(|host| &host.options);
-        self.ranges
-            .iter()
-            .map(|(_, it)| it)
-            .chain(of_hosts)
-            .chain([&self.options])
+    /// Its ranges, including the claims in them.
+    pub(crate) fn dynamic_addresses(&self) -> Vec<Range> {
+        Range::coalesce(
+            self.whole_ranges
+                .iter()
+                .chain(&self.ranges)
+                .map(|(range, _)| *range),
+        )
     }
 
     /// The fewest ranges, in order. They are not split at the `reserved` addresses, which the server leases to no other client.
@@ -199,15 +213,21 @@ impl<'a> DhcpSubnet<'a> {
         claim: &'a InventoryHost,
         cidr: &ResolvedCidr,
         options: &Rc<PoolOptions<'a>>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) {
         if !cidr.subnet.0.contains(claim.block) {
-            warnings.push(claim.unpublished_warning("its block is not in its pool's subnet"));
+            claim.leave_out(&LeftOut::OutsideSubnet, warnings);
         } else if claim.has_range_label && claim.is_reservation {
+            // ipamd does not know that this reservation is leased, so it lets a gateway into it.
+            if let Some(gateway) = cidr.gateway.filter(|it| claim.block.contains_address(*it)) {
+                warnings.push(format!(
+                    "pool {}: its gateway {gateway} is in the {DHCP_RANGE_LABEL} reservation {}, so a client may have leased it; choose another gateway, or end that lease and replace the reservation with a DHCP range",
+                    options.pool.name, claim.claim
+                ));
+            }
             self.add_range(claim.block.into(), cidr, options, warnings);
         } else if claim.has_range_label {
-            let reason = format!("only a reservation can be a {DHCP_RANGE_LABEL}");
-            warnings.push(claim.unpublished_warning(&reason));
+            claim.leave_out(&LeftOut::NotReservation, warnings);
         } else if let Some(mac) = claim.valid_label(claim.mac.as_ref(), warnings) {
             if let Some(Err(reason)) = &claim.name {
                 warnings.push(format!("claim {} gets no host name: {reason}", claim.claim));
@@ -228,7 +248,7 @@ impl<'a> DhcpSubnet<'a> {
         range: Range,
         cidr: &ResolvedCidr,
         options: &Rc<PoolOptions<'a>>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) {
         let (subnet, pool) = (cidr.subnet.0, options.pool);
         if !range.first.is_ipv4() || !range.without([subnet.into()]).is_empty() {
@@ -252,7 +272,7 @@ impl<'a> DhcpSubnet<'a> {
         &mut self,
         prefix: Prefix,
         served: &ServedDhcp,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) {
         let served = LazyCell::new(|| {
             let hosts = served.hosts.range(prefix.first()..=prefix.last());
@@ -271,11 +291,8 @@ impl<'a> DhcpSubnet<'a> {
         self.hosts.retain(|FixedHost { mac, claim, .. }| {
             let is_holder = holders[mac].claim == claim.claim;
             if !is_holder {
-                let reason = format!(
-                    "{} has the MAC address {mac}",
-                    holders[mac].describe_for(claim)
-                );
-                warnings.push(claim.unpublished_warning(&reason));
+                let holder = holders[mac].describe_for(claim);
+                claim.leave_out(&LeftOut::MacTaken { holder, mac }, warnings);
             }
             is_holder
         });

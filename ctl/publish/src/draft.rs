@@ -6,16 +6,31 @@ use std::path::{Path, PathBuf};
 use ctl_core::clock;
 use ctl_servers::source::{GENERATED_MARKER, read_file};
 use ctl_servers::zone::parse_soa_serial;
-use ipam_types::prefix::Address;
+
+use crate::drift::{Baseline, StaticEffect};
+use crate::error::FileError;
+use crate::hold::Holds;
+use crate::inventory::InventorySelection;
+use crate::warning::Warnings;
+
+/// What an output is drafted from, besides its static files.
+#[derive(Debug)]
+pub(crate) struct DraftRequest<'a> {
+    pub(crate) selection: &'a InventorySelection<'a>,
+    pub(crate) baseline: Option<&'a Baseline>,
+    /// Whether the server may lose what ipamd still has.
+    pub(crate) is_forced: bool,
+    /// The subnets whose changes the check refuses.
+    pub(crate) refused: Holds,
+}
 
 /// The files of an output.
 #[derive(Debug)]
 pub(crate) struct OutputDraft<'a> {
     pub(crate) files: Vec<FileDraft<'a>>,
-    /// What the files on disk serve and ipamd still has, but the new files lack.
-    pub(crate) vanishing: Vec<String>,
-    /// The addresses of its static records and reservations.
-    pub(crate) static_addresses: Vec<Address>,
+    /// The subnets for which the files have what is on disk.
+    pub(crate) holds: Holds,
+    pub(crate) effects: Vec<StaticEffect>,
     /// The files that its static files include.
     pub(crate) includes: Vec<PathBuf>,
 }
@@ -43,12 +58,33 @@ pub(crate) struct ZoneTextAroundSerial<'a> {
     pub(crate) after_serial: String,
 }
 
+impl<'a> DraftRequest<'a> {
+    /// For a migration, which starts from the original files and not from published ones.
+    pub(crate) fn for_migration(selection: &'a InventorySelection<'a>) -> Self {
+        Self {
+            selection,
+            baseline: None,
+            is_forced: true,
+            refused: Holds::default(),
+        }
+    }
+}
+
+impl OutputDraft<'_> {
+    /// Whether each of its files is on disk from an earlier run.
+    pub(crate) fn was_published(&self) -> bool {
+        self.files
+            .iter()
+            .all(|it| generated_text(&it.previous).is_some())
+    }
+}
+
 impl<'a> FileDraft<'a> {
     /// A file without records.
     pub(crate) fn new(
         file: &'a Path,
         zone: Option<ZoneTextAroundSerial<'a>>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, FileError> {
         let comment = if zone.is_some() { ';' } else { '#' };
         Ok(Self {
             file,
@@ -62,6 +98,12 @@ impl<'a> FileDraft<'a> {
 
     pub(crate) fn push(&mut self, text: Arguments<'_>) {
         self.body.write_fmt(text).expect("writing to memory");
+    }
+
+    /// Removes its records.
+    pub(crate) fn clear(&mut self) {
+        let records = generated_text(&self.body).map_or(0, str::len);
+        self.body.truncate(self.body.len() - records);
     }
 
     /// Replaces the comment sign before the marker.
@@ -93,7 +135,7 @@ impl<'a> FileDraft<'a> {
     pub(crate) fn text_if_changed(
         &self,
         served: Option<u32>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) -> Option<String> {
         let Some(zone) = &self.zone else {
             return (self.body != self.previous).then(|| self.body.clone());
@@ -123,21 +165,18 @@ impl<'a> FileDraft<'a> {
 }
 
 /// The file's content; empty if it does not exist.
-pub(crate) fn read_file_or_empty(path: &Path) -> Result<String, String> {
+pub(crate) fn read_file_or_empty(path: &Path) -> Result<String, FileError> {
     match path.try_exists() {
         Ok(false) => Ok(String::new()),
-        _ => read_file(path),
+        _ => read_file(path).map_err(FileError::Unreadable),
     }
 }
 
 /// The content of a static or original file.
-pub(crate) fn read_operator_file(path: &Path) -> Result<String, String> {
-    let text = read_file(path)?;
+pub(crate) fn read_operator_file(path: &Path) -> Result<String, FileError> {
+    let text = read_file(path).map_err(FileError::Unreadable)?;
     match generated_text(&text) {
-        Some(_) => Err(format!(
-            "{} is a published file, not a static or original one",
-            path.display()
-        )),
+        Some(_) => Err(FileError::Published(path.to_owned())),
         None => Ok(text),
     }
 }

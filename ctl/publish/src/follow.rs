@@ -14,10 +14,11 @@ use ipam_types::name::Name;
 use tokio::time::{Instant, sleep};
 
 use crate::config::{self, OutputConfig};
+use crate::error::PublishError;
 use crate::inventory::InventorySelection;
-use crate::migrate;
+use crate::migrate::{self, MigrationError};
 use crate::mirror::InventoryMirror;
-use crate::publisher::Publisher;
+use crate::publisher::{Policy, Publisher, note_error};
 
 /// How often a follower asks the cluster for its revision, looks for edited files, and repeats what has failed.
 const POLL_AND_RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,12 +27,10 @@ const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 const FORBIDDEN_EXIT_CODE: i32 = 3;
 
 /// How `ipamctl publish` runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mode {
     /// Publishes the present state.
-    Once,
-    /// Like `Once`, but removes anything, and replaces files that something else wrote.
-    Forced,
+    Once(Policy),
     /// Publishes every change, and waits out outages.
     Follow,
     /// Writes the static files from the original files.
@@ -47,18 +46,19 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
         source,
     })?;
     let outputs = config::load_publish_config(&config)?;
-    match mode {
+    let policy = match &mode {
         Mode::WriteStatic => {
             return run_migration(context, &outputs, migrate::write_static_files).await;
         }
         Mode::Compare => {
             return run_migration(context, &outputs, migrate::compare_with_originals).await;
         }
-        Mode::Once | Mode::Forced | Mode::Follow => {}
-    }
+        Mode::Once(policy) => policy,
+        Mode::Follow => &Policy::default(),
+    };
     let mut tenants: BTreeMap<&Name, Vec<Publisher<'_>>> = BTreeMap::new();
     for output in &outputs {
-        let publisher = Publisher::new(output, &config, mode == Mode::Forced);
+        let publisher = Publisher::new(output, &config, policy, &note);
         tenants.entry(&output.tenant).or_default().push(publisher);
     }
     if mode == Mode::Follow {
@@ -76,6 +76,16 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
     }
     let failed = tenants.values().flatten().filter(|it| it.has_failed());
     check_none_failed(failed.count(), &outputs)?;
+    let accepted = || tenants.values().flatten().flat_map(|it| &it.accepted);
+    if let Some(text) = policy
+        .accept
+        .iter()
+        .find(|text| !accepted().any(|it| it.contains(*text)))
+    {
+        return Err(CliError::Partial(format!(
+            "the outputs are published, but --accept found no warning with {text:?}"
+        )));
+    }
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for output in &outputs {
         *counts.entry(output.success_word()).or_default() += 1;
@@ -90,7 +100,7 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
 async fn run_migration(
     context: &Context,
     outputs: &[OutputConfig],
-    step: fn(&OutputConfig, &InventorySelection<'_>) -> Result<(), String>,
+    step: fn(&OutputConfig, &InventorySelection<'_>) -> Result<(), MigrationError>,
 ) -> Result<(), CliError> {
     let has_original =
         |output: &OutputConfig| output.format.original_files().iter().any(Option::is_some);
@@ -107,11 +117,15 @@ async fn run_migration(
         }
         let mut mirror = InventoryMirror::new(context.client.clone(), output.tenant.clone());
         mirror.refresh().await?;
-        let selection = mirror.inventory().select(&output.space, &output.pools);
-        if let Err(reason) = selection.and_then(|selection| step(output, &selection)) {
-            format!("error: {}: {reason}", output.title)
-                .lines()
-                .for_each(note);
+        let attempt = || {
+            let selection = mirror.inventory().select(&output.space, &output.pools)?;
+            match selection.closed_pool() {
+                Some(pool) => Err(PublishError::Closed(pool.name.clone()).into()),
+                None => step(output, &selection),
+            }
+        };
+        if let Err(reason) = attempt() {
+            note_error(&output.title, &reason.to_string(), &note);
             failed += 1;
         }
     }

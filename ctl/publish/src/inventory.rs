@@ -1,6 +1,7 @@
 //! The pools and hosts of a tenant, reduced to parsed values, and the part of them that an output selects.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::iter::successors;
 
 use api::address_range;
@@ -14,6 +15,11 @@ use ipam_types::command::Range;
 use ipam_types::lifecycle::ReclaimPolicy;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
+use serde::{Deserialize, Serialize};
+
+use crate::error::PublishError;
+use crate::left_out::LeftOut;
+use crate::warning::Warnings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
@@ -40,7 +46,7 @@ pub(crate) struct InventoryPool {
     /// Its parent, if that is in the same tenant.
     parent: Option<String>,
     labels: BTreeMap<String, String>,
-    is_closed: bool,
+    pub(crate) is_closed: bool,
     grace_seconds: u32,
     reclaim_policy: ReclaimPolicy,
     retention_seconds_max: u32,
@@ -72,6 +78,8 @@ pub(crate) type HostWithPool<'a> = (&'a InventoryHost, &'a InventoryPool);
 /// The pools that an output covers, and their hosts in the order of addresses.
 #[derive(Debug)]
 pub(crate) struct InventorySelection<'a> {
+    pub(crate) inventory: &'a Inventory,
+    pub(crate) space: &'a Name,
     pub(crate) pools: Vec<&'a InventoryPool>,
     pub(crate) hosts: Vec<HostWithPool<'a>>,
     /// The other pools of the space.
@@ -79,26 +87,43 @@ pub(crate) struct InventorySelection<'a> {
     pub(crate) unselected_hosts: Vec<HostWithPool<'a>>,
 }
 
+/// Who has an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum AddressUse {
+    Claimed(Holder),
+    /// A pool could give it to a new claim.
+    Free,
+    Unavailable,
+}
+
+/// What is known to identify a host.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Holder {
+    pub(crate) claim: Option<Name>,
+    pub(crate) name: Option<String>,
+    pub(crate) mac: Option<String>,
+}
+
 impl Inventory {
-    /// Fails if the result could lack hosts that exist.
-    pub(crate) fn select(
-        &self,
-        space: &Name,
+    /// Fails if no open pool is selected.
+    pub(crate) fn select<'a>(
+        &'a self,
+        space: &'a Name,
         selector: &PoolSelector,
-    ) -> Result<InventorySelection<'_>, String> {
+    ) -> Result<InventorySelection<'a>, PublishError> {
         let in_space = self.pools.values().filter(|pool| pool.space == *space);
         let (pools, unselected_pools): (Vec<_>, Vec<_>) =
             in_space.partition(|pool| self.pool_matches_selector(pool, selector));
         if pools.is_empty() {
-            return Err(format!("no pool of the space {space} is selected"));
+            return Err(PublishError::NothingSelected(space.clone()));
         }
-        if let Some(pool) = pools.iter().find(|pool| pool.is_closed) {
-            return Err(format!(
-                "pool {} is closed until its recovery ends",
-                pool.name
-            ));
+        if pools.iter().all(|pool| pool.is_closed) {
+            return Err(PublishError::Closed(pools[0].name.clone()));
         }
         Ok(InventorySelection {
+            inventory: self,
+            space,
             hosts: self.hosts_in(&pools),
             unselected_hosts: self.hosts_in(&unselected_pools),
             pools,
@@ -147,37 +172,47 @@ impl Inventory {
         pool.is_some_and(|pool| pool.dhcp_ranges.iter().any(|it| it.overlaps(block)))
     }
 
-    /// Those of the addresses that a pool of the space could give to a new claim.
-    pub(crate) fn unclaimed(&self, space: &Name, addresses: &[Address]) -> BTreeSet<Address> {
-        let all: BTreeSet<Address> = addresses.iter().copied().collect();
+    /// Who has each of the addresses in a space.
+    pub(crate) fn address_uses(
+        &self,
+        space: &Name,
+        addresses: &BTreeSet<Address>,
+    ) -> BTreeMap<Address, AddressUse> {
+        let mut uses: BTreeMap<_, _> = addresses
+            .iter()
+            .map(|it| (*it, AddressUse::Unavailable))
+            .collect();
         let pools = self.pools.values().filter(|pool| pool.space == *space);
         let cidrs = pools.clone().flat_map(|pool| &pool.cidrs);
-        let inside = cidrs
+        let free = cidrs
             .clone()
-            .flat_map(|it| all.range(it.cidr.0.first()..=it.cidr.0.last()));
-        let mut free: BTreeSet<Address> = inside.copied().collect();
+            .map(|it| (Range::from(it.cidr.0), AddressUse::Free));
         let special = cidrs.flat_map(|it| {
             [it.subnet.0.first(), it.subnet.0.last()]
                 .into_iter()
                 .chain(it.gateway)
         });
-        let reserved = pools.flat_map(|pool| &pool.never_leased);
-        let claimed = self
-            .claimed
-            .values()
-            .filter(|(pool, _)| self.pools.get(pool).is_some_and(|it| it.space == *space));
-        for held in special
+        let reserved = special
             .map(Range::single)
-            .chain(reserved.copied())
-            .chain(claimed.map(|(_, block)| (*block).into()))
-        {
-            if free.is_empty() {
-                break;
+            .chain(pools.flat_map(|pool| &pool.never_leased).copied());
+        for (range, usage) in free.chain(reserved.map(|it| (it, AddressUse::Unavailable))) {
+            for (_, it) in uses.range_mut(range.first..=range.last) {
+                *it = usage.clone();
             }
-            free.extract_if(held.first..=held.last, |_| true)
-                .for_each(drop);
         }
-        free
+        for (claim, (pool, block)) in self.claimed.iter().take_while(|_| !addresses.is_empty()) {
+            for (_, usage) in uses.range_mut(block.first()..=block.last()) {
+                if self.pools.get(pool).is_some_and(|it| it.space == *space) {
+                    let host = self.hosts.get(claim);
+                    *usage = AddressUse::Claimed(Holder {
+                        claim: Some(claim.clone()),
+                        name: host.and_then(|it| it.name.clone()?.ok()),
+                        mac: host.and_then(|it| it.mac.clone()?.ok()),
+                    });
+                }
+            }
+        }
+        uses
     }
 
     pub(crate) fn note_claimed(&mut self, claim: &Claim) {
@@ -205,6 +240,40 @@ impl Inventory {
             let pool = self.pools.get(&host.pool);
             pool.is_some_and(|pool| pool.cidr_containing(host.block).is_some())
         })
+    }
+}
+
+impl InventorySelection<'_> {
+    /// While there is one, a recovery has not ended, and hosts or pools may be missing.
+    pub(crate) fn closed_pool(&self) -> Option<&InventoryPool> {
+        self.pools.iter().copied().find(|pool| pool.is_closed)
+    }
+}
+
+impl AddressUse {
+    pub(crate) fn holder(&self) -> Option<&Holder> {
+        match self {
+            Self::Claimed(holder) => Some(holder),
+            Self::Free | Self::Unavailable => None,
+        }
+    }
+}
+
+impl Holder {
+    /// An edit can change each of the three, so one that agrees is enough.
+    pub(crate) fn is_same_host(&self, other: &Self) -> bool {
+        (self.claim.is_some() && self.claim == other.claim)
+            || (self.name.is_some() && self.name == other.name)
+            || (self.mac.is_some() && self.mac == other.mac)
+    }
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.claim, self.name.as_deref().or(self.mac.as_deref())) {
+            (Some(claim), _) => write!(f, "claim {claim}"),
+            (None, label) => f.write_str(label.unwrap_or("a host")),
+        }
     }
 }
 
@@ -291,20 +360,23 @@ impl InventoryHost {
     pub(crate) fn valid_label<'a>(
         &self,
         label: Option<&'a Result<String, String>>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) -> Option<&'a str> {
         let reason = match label? {
             Ok(value) if self.block.is_single() => return Some(value),
-            Ok(_) => "its block is not a single address",
-            Err(reason) => reason,
+            Ok(_) => LeftOut::NotSingle,
+            Err(reason) => LeftOut::InvalidLabel(reason),
         };
-        warnings.push(self.unpublished_warning(reason));
+        self.leave_out(&reason, warnings);
         None
     }
 
-    /// The warning that it is not published.
-    pub(crate) fn unpublished_warning(&self, reason: &str) -> String {
-        format!("claim {} is left out: {reason}", self.claim)
+    /// Warns that it is not published.
+    pub(crate) fn leave_out(&self, reason: &LeftOut<'_>, warnings: &mut Warnings) {
+        warnings.push_at(
+            reason.location(),
+            format!("claim {} is left out: {reason}", self.claim),
+        );
     }
 }
 

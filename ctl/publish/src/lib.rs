@@ -5,27 +5,40 @@
 //! 2. Users' text reaches a file only as a parsed address, MAC address or host name (`inventory`, `pool_options`), and never reaches a command.
 //! 3. A claim that a server would refuse is left out with a warning, so that it cannot block the other hosts (`dns`, `dhcp`).
 //! 4. A file is replaced by a rename, after its check has passed. A reload that is due survives a crash (`install`).
-//! 5. If the data is in doubt, the last good files stay (`publisher`).
+//! 5. If a subnet's data is in doubt, it stays as it is served (`hold`). If the doubt is about all, the files stay (`publisher`).
 //! 6. A client gets what its claim says, or a warning says why not (`pool_options`, `kea`, `dnsmasq`).
 //! 7. Published records take precedence (`served`). An output is up to date only if its server says so (`verify`).
+//! 8. If an edit changes what a static entry does, a warning names the entry until it is corrected or accepted (`drift`).
 
+mod candidate;
 mod command;
 mod config;
 mod dhcp;
+mod differences;
 mod dns;
 mod dnsmasq;
 mod draft;
+mod drift;
+mod error;
 mod follow;
+mod hold;
 mod install;
 mod inventory;
+mod isolate;
 mod kea;
+mod left_out;
 mod migrate;
 mod mirror;
 mod pool_options;
 mod publisher;
+mod removals;
 mod render;
 mod served;
-mod static_zone;
 mod verify;
+mod warning;
 
 pub use follow::{Mode, run};
+pub use publisher::Policy;
+
+#[cfg(test)]
+mod tests;

@@ -132,3 +132,7 @@ pub(crate) fn as_ipv4(address: Address) -> Option<Ipv4Addr> {
         Address::V6(_) => None,
     }
 }
+
+pub(crate) fn netmask(prefix: Prefix) -> Ipv4Addr {
+    Ipv4Addr::from_bits(!u32::MAX.unbounded_shr(prefix.length().into()))
+}

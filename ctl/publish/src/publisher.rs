@@ -1,73 +1,87 @@
-//! Publishes one output: drafts its files, refuses a doubtful removal, verifies the result, and reports each problem once.
+//! Publishes one output: drafts and reviews its files, installs them, verifies the result, and reports each problem once.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use api::plural::counted;
-use ctl_core::output::note;
 use ipam_types::prefix::Address;
 use tokio::time::{Instant, sleep};
 
+use crate::candidate::CandidateFile;
+use crate::command::HookError;
 use crate::config::OutputConfig;
-use crate::draft::{FileDraft, generated_record_keys};
-use crate::install::{self, CandidateFile};
-use crate::inventory::Inventory;
-use crate::render::render_output;
+use crate::draft::{DraftRequest, FileDraft, OutputDraft, generated_record_keys};
+use crate::drift::{Baseline, Effect, review};
+use crate::error::PublishError;
+use crate::hold::Holds;
+use crate::install;
+use crate::inventory::{AddressUse, Inventory};
+use crate::isolate::find_refused_subnets;
+use crate::removals::RemovalGuard;
+use crate::render::{changed_subnets, render_output};
+use crate::warning::Warnings;
 
-/// This many records may always go, or the last hosts of a small zone could not be released.
-const REMOVALS_ALWAYS_ALLOWED: usize = 3;
-/// A follower sees a mass removal in small steps, so it compares with the most records that a file had in this time.
-const PEAK_COUNT_WINDOW: Duration = Duration::from_mins(1);
-/// The most new warnings that are printed at once.
+/// The most new warnings that are printed at once. Those about static entries do not count.
 const WARNINGS_SHOWN_MAX: usize = 50;
-const VANISHING_SHOWN_MAX: usize = 10;
 /// How long a server may take to load new files.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a repeated attempt, which must not hold up the other outputs.
 const REPEATED_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-#[derive(Debug)]
+/// The operator's decisions for one run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// Remove anything, and replace files that something else wrote.
+    pub is_forced: bool,
+    /// Keep the files of an output that has a warning, and fail.
+    pub is_strict: bool,
+    /// The warnings that contain one of these texts are intended, and are not repeated.
+    pub accept: Vec<String>,
+}
+
 pub(crate) struct Publisher<'a> {
     output: &'a OutputConfig,
     config: &'a Path,
-    /// Whether to replace files that it did not write, and to remove anything.
-    is_forced: bool,
-    peaks: BTreeMap<PathBuf, PeakRecordCount>,
+    policy: &'a Policy,
+    /// Prints a line.
+    note: &'a dyn Fn(&str),
+    removals: RemovalGuard,
     /// The files that its static files include.
     includes: Vec<PathBuf>,
-    static_addresses: Vec<Address>,
-    /// Those of them that no claim had at the last attempt.
-    unclaimed: BTreeSet<Address>,
-    /// The modification times of its files and static files at the last attempt.
+    /// Who had the addresses in its static files at the last attempt.
+    static_addresses: BTreeMap<Address, AddressUse>,
+    /// The modification times of the files that it read at the last attempt.
     modified_times: Vec<Option<SystemTime>>,
     warnings: BTreeSet<String>,
+    /// The warnings that the policy has accepted.
+    pub(crate) accepted: Vec<String>,
     /// Why the last attempt failed.
-    error: Option<String>,
+    error: Option<PublishError>,
 }
 
-/// The most records that a file has had recently.
-#[derive(Debug, Clone, Copy)]
-struct PeakRecordCount {
-    count: usize,
-    at: Instant,
-    /// The counts that the file can have after the last attempt. With another, someone has forced a removal.
-    expected_counts: [usize; 2],
-}
+/// The indexes of the files that the server must load, and how long that may take.
+type DueFiles = (Vec<usize>, Duration);
 
 impl<'a> Publisher<'a> {
-    pub(crate) fn new(output: &'a OutputConfig, config: &'a Path, is_forced: bool) -> Self {
+    pub(crate) fn new(
+        output: &'a OutputConfig,
+        config: &'a Path,
+        policy: &'a Policy,
+        note: &'a dyn Fn(&str),
+    ) -> Self {
         Self {
             output,
             config,
-            is_forced,
-            peaks: BTreeMap::new(),
+            policy,
+            note,
+            removals: RemovalGuard::new(output.removed_percent_max),
             includes: Vec::new(),
-            static_addresses: Vec::new(),
-            unclaimed: BTreeSet::new(),
+            static_addresses: BTreeMap::new(),
             modified_times: Vec::new(),
             warnings: BTreeSet::new(),
+            accepted: Vec::new(),
             error: None,
         }
     }
@@ -78,61 +92,113 @@ impl<'a> Publisher<'a> {
 
     /// Whether to publish although the pools and hosts are unchanged.
     pub(crate) fn needs_republish(&self, inventory: &Inventory) -> bool {
+        let addresses = self.static_addresses.keys().copied().collect();
         self.has_failed()
             || self.modified_times != self.read_modified_times()
-            || self.unclaimed != inventory.unclaimed(&self.output.space, &self.static_addresses)
+            || self.static_addresses != inventory.address_uses(&self.output.space, &addresses)
     }
 
     /// Brings the files up to date, or prints why it cannot.
     pub(crate) async fn publish(&mut self, inventory: &Inventory) {
         // Taken first, so that an edit during the attempt is noticed. Its own writes cost one more comparison.
         self.modified_times = self.read_modified_times();
-        let (title, mut warnings) = (&self.output.title, Vec::new());
+        let (title, mut warnings) = (&self.output.title, Warnings::default());
         let error = self.try_publish(inventory, &mut warnings).await.err();
-        self.print_new_warnings(warnings);
-        match &error {
-            _ if error == self.error => {}
-            Some(reason) => format!("error: {title}: {reason}").lines().for_each(note),
-            None => note(&format!("{title} is {} again", self.output.success_word())),
+        self.print_new_warnings(&warnings);
+        match [&self.error, &error].map(|it| it.as_ref().map(ToString::to_string)) {
+            [old, new] if old == new => {}
+            [_, Some(reason)] => note_error(title, &reason, self.note),
+            [_, None] => (self.note)(&format!("{title} is {} again", self.output.success_word())),
         }
+        self.removals.is_failing = !matches!(error, None | Some(PublishError::Held(_)));
         self.error = error;
     }
 
     async fn try_publish(
         &mut self,
         inventory: &Inventory,
-        warnings: &mut Vec<String>,
-    ) -> Result<(), String> {
+        warnings: &mut Warnings,
+    ) -> Result<(), PublishError> {
         let output = self.output;
-        let selection = inventory.select(&output.space, &output.pools);
-        let selection = selection.map_err(|reason| format!("{reason}, so the files stay"))?;
+        let selection = &inventory.select(&output.space, &output.pools)?;
         let _lock = install::lock_publish_config(self.config).await?;
-        let draft = render_output(output, &selection, warnings)?;
-        (self.includes, self.static_addresses) = (draft.includes, draft.static_addresses);
-        self.unclaimed = inventory.unclaimed(&output.space, &self.static_addresses);
-        warnings.extend(self.unclaimed.iter().map(|it| {
-            format!("a static file uses {it}, but no claim has it, so another host can get it")
-        }));
-        if !self.is_forced && !draft.vanishing.is_empty() {
-            return Err(describe_vanishing(&draft.vanishing));
+        let baseline_path = Baseline::path(&output.format.generated_files());
+        let baseline = Baseline::read(&baseline_path)?;
+        let mut request = DraftRequest {
+            selection,
+            baseline: baseline.as_ref(),
+            is_forced: self.policy.is_forced,
+            refused: Holds::default(),
+        };
+        let mut found = Warnings::default();
+        let mut draft = render_output(output, &request, &mut found)?;
+        self.watch_inputs(&draft, inventory);
+        let mut review = review(
+            request.baseline,
+            &draft.effects,
+            found,
+            &self.policy.accept,
+            inventory,
+        );
+        *warnings = review.warnings;
+        if self.policy.is_strict && !warnings.0.is_empty() {
+            return Err(PublishError::Warnings(warnings.0.len()));
         }
-        let (mut changes, mut reports, mut unverified) = (Vec::new(), Vec::new(), Vec::new());
-        for file in &draft.files {
+
+        let mut due = self.install(&draft, warnings).await;
+        if let Err(PublishError::Check(HookError::Failed { .. })) = due
+            && let Some(refused) =
+                find_refused_subnets(output, &request, &changed_subnets(output, &draft)).await?
+        {
+            request.refused = refused;
+            draft = render_output(output, &request, &mut Warnings::default())?;
+            due = self.install(&draft, warnings).await;
+        }
+        let (due, timeout) = due?;
+        if let Some(earlier) = request.baseline.filter(|_| !draft.holds.is_empty()) {
+            review.baseline.keep(earlier);
+        }
+        if review.baseline != baseline.unwrap_or_default() {
+            review.baseline.write(&baseline_path, draft.files[0].file)?;
+        }
+        for warning in review.accepted {
+            (self.note)(&format!("accepted: {}: {warning}", output.title));
+            self.accepted.push(warning.to_string());
+        }
+
+        install::reload_replaced_files(&draft.files, output).await?;
+        let deadline = Instant::now() + timeout;
+        for index in due {
+            self.wait_until_served(&draft.files[index], deadline)
+                .await?;
+        }
+        if draft.holds.is_empty() {
+            Ok(())
+        } else {
+            Err(PublishError::Held(draft.holds))
+        }
+    }
+
+    /// Replaces the changed files, if all of them pass the check.
+    async fn install(
+        &mut self,
+        draft: &OutputDraft<'_>,
+        warnings: &mut Warnings,
+    ) -> Result<DueFiles, PublishError> {
+        let output = self.output;
+        let (mut changes, mut due) = (Vec::new(), Vec::new());
+        for (index, file) in draft.files.iter().enumerate() {
             let serial = match &output.server {
                 Some(server) => server.serial(file).await,
                 None => None,
             };
             if let Some(text) = file.text_if_changed(serial, warnings) {
-                self.check_safe_to_replace(file, &text)?;
+                if !self.policy.is_forced {
+                    self.removals.check(file, &text)?;
+                }
                 changes.push((
                     file,
                     CandidateFile::write(file.file, &text, file.access_from)?,
-                ));
-                let count = generated_record_keys(&text).map_or(0, Iterator::count);
-                reports.push(format!(
-                    "wrote {}: {}",
-                    file.file.display(),
-                    counted(count, "record")
                 ));
             } else if let Some(server) = &output.server
                 && server.verify(file).await.is_err()
@@ -141,96 +207,77 @@ impl<'a> Publisher<'a> {
             } else {
                 continue;
             }
-            unverified.push(file);
+            due.push(index);
         }
-        install::check_and_replace_files(&changes, &output.check, warnings).await?;
-        for report in reports {
-            note(&report);
+        warnings.extend(
+            install::check_files(&changes, &output.check)
+                .await
+                .map_err(PublishError::Check)?,
+        );
+        install::replace_files(&changes)?;
+        for (file, _) in &changes {
+            let count = generated_record_keys(file.body()).map_or(0, Iterator::count);
+            (self.note)(&format!(
+                "wrote {}: {}",
+                file.file.display(),
+                counted(count, "record")
+            ));
         }
-        install::reload_replaced_files(&draft.files, output).await?;
-        let is_repeated = changes.is_empty() || self.has_failed();
-        let timeout = if is_repeated {
-            REPEATED_LOAD_TIMEOUT
-        } else {
-            LOAD_TIMEOUT
-        };
-        self.wait_until_served(&unverified, Instant::now() + timeout)
-            .await
+        let is_repeated = changes.is_empty() || self.removals.is_failing;
+        Ok((
+            due,
+            if is_repeated {
+                REPEATED_LOAD_TIMEOUT
+            } else {
+                LOAD_TIMEOUT
+            },
+        ))
     }
 
     async fn wait_until_served(
         &self,
-        files: &[&FileDraft<'_>],
+        file: &FileDraft<'_>,
         deadline: Instant,
-    ) -> Result<(), String> {
-        for file in files {
-            while let Some(server) = &self.output.server
-                && let Err(reason) = server.verify(file).await
-            {
-                if Instant::now() >= deadline {
-                    return Err(format!(
-                        "{} is written, but not served: {reason}",
-                        file.file.display()
-                    ));
+    ) -> Result<(), PublishError> {
+        while let Some(server) = &self.output.server
+            && let Err(cause) = server.verify(file).await
+        {
+            if Instant::now() >= deadline {
+                return Err(PublishError::NotServed {
+                    file: file.file.to_owned(),
+                    cause,
+                });
+            }
+            sleep(LOAD_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Notes what `needs_republish` must look at. A claim without labels is no host, but a static entry can have its address.
+    fn watch_inputs(&mut self, draft: &OutputDraft<'_>, inventory: &Inventory) {
+        let addresses = draft.effects.iter().filter_map(|it| match it.effect {
+            Effect::Address { address, .. } => Some(address),
+            _ => None,
+        });
+        self.static_addresses = inventory.address_uses(&self.output.space, &addresses.collect());
+        self.includes.clone_from(&draft.includes);
+    }
+
+    fn print_new_warnings(&mut self, warnings: &Warnings) {
+        let (title, earlier) = (&self.output.title, std::mem::take(&mut self.warnings));
+        let mut count = 0_usize;
+        for warning in &warnings.0 {
+            let line = format!("warning: {title}: {warning}");
+            if self.warnings.insert(line.clone()) && !earlier.contains(&line) {
+                count += usize::from(warning.at.is_none());
+                if warning.at.is_some() || count <= WARNINGS_SHOWN_MAX {
+                    (self.note)(&line);
                 }
-                sleep(LOAD_POLL_INTERVAL).await;
             }
         }
-        Ok(())
-    }
-
-    /// Fails if `text` must not replace the file on disk.
-    fn check_safe_to_replace(&mut self, draft: &FileDraft<'_>, text: &str) -> Result<(), String> {
-        let previous = &draft.previous;
-        if self.is_forced || previous.trim().is_empty() {
-            return Ok(());
+        if let more @ 1.. = count.saturating_sub(WARNINGS_SHOWN_MAX) {
+            (self.note)(&format!("warning: {title}: and {more} more"));
         }
-        let file = draft.file.display();
-        let foreign = || format!("{file} was not written by ipamctl publish; --force replaces it");
-        let old: HashSet<&str> = generated_record_keys(previous)
-            .ok_or_else(foreign)?
-            .collect();
-        let new: HashSet<&str> = generated_record_keys(text).into_iter().flatten().collect();
-        let peak = self.peaks.get(draft.file).filter(|peak| {
-            let is_recent = self.has_failed() || peak.at.elapsed() < PEAK_COUNT_WINDOW;
-            is_recent && peak.count > old.len() && peak.expected_counts.contains(&old.len())
-        });
-        let (count, at) = peak.map_or((old.len(), Instant::now()), |peak| (peak.count, peak.at));
-        let removed = old
-            .difference(&new)
-            .count()
-            .max(count.saturating_sub(new.len()));
-        let allowed = count * usize::from(self.output.removed_percent_max) / 100;
-        let is_refused = draft.has_removal_limit && removed > allowed.max(REMOVALS_ALWAYS_ALLOWED);
-        let expected_counts = [old.len(), if is_refused { old.len() } else { new.len() }];
-        self.peaks.insert(
-            draft.file.to_owned(),
-            PeakRecordCount {
-                count,
-                at,
-                expected_counts,
-            },
-        );
-        if is_refused {
-            return Err(format!(
-                "{file} would lose {removed} of {count} records, so the files stay; if that is intended, publish once with --force"
-            ));
-        }
-        Ok(())
-    }
-
-    fn print_new_warnings(&mut self, warnings: Vec<String>) {
-        let title = &self.output.title;
-        let mut new = warnings
-            .iter()
-            .filter(|it| self.warnings.insert((*it).clone()));
-        for warning in new.by_ref().take(WARNINGS_SHOWN_MAX) {
-            note(&format!("warning: {title}: {warning}"));
-        }
-        if let more @ 1.. = new.count() {
-            note(&format!("warning: {title}: and {more} more"));
-        }
-        self.warnings = warnings.into_iter().collect();
     }
 
     fn read_modified_times(&self) -> Vec<Option<SystemTime>> {
@@ -246,15 +293,13 @@ impl<'a> Publisher<'a> {
     }
 }
 
-fn describe_vanishing(all: &[String]) -> String {
-    let (shown, rest) = all.split_at(all.len().min(VANISHING_SHOWN_MAX));
-    let more = if rest.is_empty() {
-        String::new()
-    } else {
-        format!(" and {} more", rest.len())
-    };
-    format!(
-        "the server would lose what ipamd still has, so the files stay: {}{more}; if that is intended, publish once with --force",
-        shown.join(", ")
-    )
+/// Prints each line as an error, except for the indented output of a command.
+pub(crate) fn note_error(title: &str, reason: &str, note: &dyn Fn(&str)) {
+    for line in reason.lines() {
+        if line.starts_with(' ') {
+            note(line);
+        } else {
+            note(&format!("error: {title}: {line}"));
+        }
+    }
 }

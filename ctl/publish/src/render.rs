@@ -1,17 +1,20 @@
 //! Drafts the files of an output, in its server's format.
 
+use ipam_types::prefix::Prefix;
+
 use crate::config::{OutputConfig, ServerFormat};
-use crate::draft::OutputDraft;
-use crate::inventory::InventorySelection;
-use crate::static_zone::StaticZone;
+use crate::dns::StaticZone;
+use crate::draft::{DraftRequest, OutputDraft};
+use crate::error::PublishError;
+use crate::warning::Warnings;
 use crate::{dns, dnsmasq, kea};
 
 pub(crate) fn render_output<'a>(
     output: &'a OutputConfig,
-    selection: &InventorySelection<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<OutputDraft<'a>, String> {
-    match &output.format {
+    request: &DraftRequest<'_>,
+    warnings: &mut Warnings,
+) -> Result<OutputDraft<'a>, PublishError> {
+    let draft = match &output.format {
         ServerFormat::Dns(zones) => {
             let statics = zones
                 .iter()
@@ -19,11 +22,28 @@ pub(crate) fn render_output<'a>(
             dns::render_zone_files(
                 zones,
                 &statics.collect::<Result<Vec<_>, _>>()?,
-                selection,
+                request,
                 warnings,
-            )
+            )?
         }
-        ServerFormat::Kea(config) => kea::render_kea_file(config, selection, warnings),
-        ServerFormat::Dnsmasq(config) => dnsmasq::render_dnsmasq_files(config, selection, warnings),
+        ServerFormat::Kea(config) => kea::render_kea_file(config, request, warnings)?,
+        ServerFormat::Dnsmasq(config) => dnsmasq::render_dnsmasq_files(config, request, warnings)?,
+    };
+    // The server may still serve those subnets from a file that was deleted.
+    if !draft.holds.is_empty() && !draft.was_published() {
+        return Err(PublishError::NothingToHold(draft.holds));
     }
+    Ok(draft)
+}
+
+/// The subnets that a draft changes, and that could be held instead.
+pub(crate) fn changed_subnets(output: &OutputConfig, draft: &OutputDraft<'_>) -> Vec<Prefix> {
+    if !draft.was_published() {
+        return Vec::new();
+    }
+    Vec::from_iter(match &output.format {
+        ServerFormat::Dns(_) => dns::changed_addresses(&draft.files),
+        ServerFormat::Kea(_) => kea::changed_subnets(&draft.files[0]),
+        ServerFormat::Dnsmasq(_) => dnsmasq::changed_subnets(&draft.files),
+    })
 }

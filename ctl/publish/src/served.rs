@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Prefix};
 
+use crate::draft::DraftRequest;
+use crate::hold::{HoldReason, Holds, widest_around};
 use crate::inventory::{InventoryHost, InventorySelection};
 
 /// The addresses in the files of a DHCP server.
@@ -35,8 +37,29 @@ pub(crate) fn rightful_holder<'a>(
 }
 
 impl ServedDhcp {
+    /// The subnets that must not become those of `next`, starting with the `conflicts` of a static file.
+    pub(crate) fn holds(&self, next: &Self, conflicts: Holds, request: &DraftRequest<'_>) -> Holds {
+        let mut subnets = &self.subnets | &next.subnets;
+        let mut found = unrecovered(&subnets, request.selection);
+        found.extend(
+            conflicts
+                .into_entries()
+                .chain(request.refused.clone().into_entries()),
+        );
+        subnets.extend(found.iter().map(|(subnet, _)| *subnet));
+        if !request.is_forced {
+            let vanishing = self.vanishing(next, request.selection).into_iter();
+            found.extend(vanishing.map(|(block, what)| (block, HoldReason::Vanishing(vec![what]))));
+        }
+        let mut holds = Holds::default();
+        for (block, reason) in found {
+            holds.add(widest_around(block, &subnets), reason);
+        }
+        holds
+    }
+
     /// The subnets, ranges and hosts that `next` lacks, although ipamd still has them.
-    pub(crate) fn vanishing(&self, next: &Self, selection: &InventorySelection<'_>) -> Vec<String> {
+    fn vanishing(&self, next: &Self, selection: &InventorySelection<'_>) -> Vec<(Prefix, String)> {
         let hosts = || {
             selection
                 .hosts
@@ -64,14 +87,44 @@ impl ServedDhcp {
             let is_in = |served: &Self| matches!(&host.mac, Some(Ok(mac)) if served.hosts.get(&host.block.first()) == Some(mac));
             host.block.is_single() && !is_in(next) && is_in(self)
         });
-        (subnets.iter().map(|it| format!("subnet {it}")))
-            .chain(ranges.iter().map(|it| format!("range {it}")))
-            .chain(hosts.map(|it| format!("claim {}", it.claim)))
+        let ranges = ranges.iter().flat_map(|range| {
+            let around = self
+                .subnets
+                .iter()
+                .filter(|it| range.overlaps((**it).into()));
+            around.map(move |it| (*it, format!("range {range}")))
+        });
+        (subnets.iter().map(|it| (*it, format!("subnet {it}"))))
+            .chain(ranges)
+            .chain(hosts.map(|it| (it.block, format!("claim {}", it.claim))))
             .collect()
     }
 
-    fn leases_from(&self, range: Range) -> bool {
+    pub(crate) fn leases_from(&self, range: Range) -> bool {
         let index = self.ranges.partition_point(|it| it.last < range.first);
         self.ranges.get(index).is_some_and(|it| it.overlaps(range))
     }
+}
+
+/// During a recovery, the subnets that do not consist of open pools. A restore may have lost their hosts, and even their pools.
+fn unrecovered(
+    subnets: &BTreeSet<Prefix>,
+    selection: &InventorySelection<'_>,
+) -> Vec<(Prefix, HoldReason)> {
+    if selection.closed_pool().is_none() {
+        return Vec::new();
+    }
+    let hold = |subnet: &Prefix| {
+        let pools = selection
+            .pools
+            .iter()
+            .filter(|pool| pool.cidrs.iter().any(|it| it.subnet.0 == *subnet));
+        match pools.max_by_key(|pool| pool.is_closed) {
+            Some(pool) => pool
+                .is_closed
+                .then(|| (*subnet, HoldReason::Closed(pool.name.clone()))),
+            None => Some((*subnet, HoldReason::Unrecovered)),
+        }
+    };
+    subnets.iter().filter_map(hold).collect()
 }

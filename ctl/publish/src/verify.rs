@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use crate::config::ServerEndpoint;
 use crate::draft::FileDraft;
+use crate::error::{FileError, ServerError};
 use crate::kea::parse_published;
 use crate::kea::records::{records, served};
 
@@ -42,19 +43,28 @@ impl ServerEndpoint {
     }
 
     /// Fails unless it serves what the draft's file has on disk.
-    pub(crate) async fn verify(&self, draft: &FileDraft<'_>) -> Result<(), String> {
-        let (text, zone) = (read_file(draft.file)?, draft.zone_name());
+    pub(crate) async fn verify(&self, draft: &FileDraft<'_>) -> Result<(), ServerError> {
+        let (text, zone) = (
+            read_file(draft.file).map_err(FileError::Unreadable)?,
+            draft.zone_name(),
+        );
         match self {
             Self::Dns(address) => {
-                let served = query_serial(*address, zone).await;
-                let served = served.map_err(|error| {
-                    format!("cannot get the serial of {zone} from {address}: {error}")
-                })?;
-                match parse_soa_serial(&text).unwrap_or(0) {
-                    written if written == served => Ok(()),
-                    written => Err(format!(
-                        "{address} serves {zone} with the serial {served}, not {written}"
-                    )),
+                let (zone, server) = (zone.to_owned(), *address);
+                let written = parse_soa_serial(&text).unwrap_or(0);
+                match query_serial(server, &zone).await {
+                    Ok(serial) if serial == written => Ok(()),
+                    Ok(serial) => Err(ServerError::OtherSerial {
+                        zone,
+                        server,
+                        served: serial,
+                        written,
+                    }),
+                    Err(cause) => Err(ServerError::NoSerial {
+                        zone,
+                        server,
+                        cause,
+                    }),
                 }
             }
             Self::Kea(socket) => {
@@ -69,7 +79,7 @@ impl ServerEndpoint {
                     .and_then(|it| it.modified().ok()?.elapsed().ok());
                 match status["reload"].as_u64().zip(age) {
                     Some((seconds, age)) if seconds > age.as_secs() + 1 => {
-                        Err("Kea has not reloaded since the file was written".to_owned())
+                        Err(ServerError::KeaNotReloaded)
                     }
                     _ => Ok(()),
                 }
@@ -112,7 +122,10 @@ async fn query_serial(server: SocketAddr, zone: &str) -> io::Result<u32> {
 }
 
 /// The `arguments` of the response.
-pub(crate) async fn send_kea_command(socket: &Path, command: &str) -> Result<Value, String> {
+pub(crate) async fn send_kea_command(
+    socket: &Path,
+    command: &'static str,
+) -> Result<Value, ServerError> {
     let exchange = async {
         let (mut stream, mut reply) = (UnixStream::connect(socket).await?, Vec::new());
         stream
@@ -128,20 +141,24 @@ pub(crate) async fn send_kea_command(socket: &Path, command: &str) -> Result<Val
     let reply = timeout(KEA_TIMEOUT, exchange)
         .await
         .unwrap_or_else(|late| Err(late.into()));
-    reply.map_err(|error| format!("{command} failed at {}: {error}", socket.display()))
+    reply.map_err(|cause| ServerError::KeaCommand {
+        command,
+        socket: socket.to_owned(),
+        cause,
+    })
 }
 
-fn compare_kea(written: &Value, running: &Value) -> Result<(), String> {
+fn compare_kea(written: &Value, running: &Value) -> Result<(), ServerError> {
     let running = if written.is_array() {
         &running["Dhcp4"]["subnet4"]
     } else {
         running
     };
     if served(written) != served(running) {
-        return Err("Kea has other subnets, pools or reservations than the file".to_owned());
+        return Err(ServerError::KeaHasOtherRecords);
     }
-    let running = records(running)?;
-    for (name, written) in records(written)? {
+    let running = records(running);
+    for (name, written) in records(written) {
         let differs = |running: &BTreeMap<String, String>| {
             let mut keys = written.keys().chain(running.keys()).filter(|key| {
                 let is_stated = written
@@ -155,7 +172,7 @@ fn compare_kea(written: &Value, running: &Value) -> Result<(), String> {
                 .cloned()
         };
         if let Some(key) = running.get(&name).and_then(differs) {
-            return Err(format!("Kea has another {key} for {name} than the file"));
+            return Err(ServerError::KeaHasOtherValue { key, record: name });
         }
     }
     Ok(())

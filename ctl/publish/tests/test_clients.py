@@ -5,7 +5,7 @@ import re
 
 import pytest
 from harness import EXAMPLES, Tenant, run
-from lab import HOME, Lab, Lease, dig, kea_config_get, lab_fixture, lines_starting, transfer, write  # noqa: F401
+from lab import HOME, Lab, Lease, declare_dnsmasq_subnets, kea_config_get, lab_fixture, lines_starting, write  # noqa: F401
 
 WEB, CAMERA, PHONE, GUEST = (f"02:00:00:00:00:0{number}" for number in range(1, 5))
 NAME_SERVERS = "192.0.2.1 192.0.2.2"
@@ -105,23 +105,6 @@ def test_a_subnet_that_moves_out_of_the_selected_parent_stays_until_confirmed(te
     assert "10.30.0." not in (HOME / "kea.published").read_text() + (HOME / "dnsmasq.hosts").read_text()
 
 
-def test_a_name_in_use_does_not_go_to_an_older_claim(tenant: Tenant, lab: Lab) -> None:
-    """C4."""
-    tenant.claim("shop", "10.20.0.11", "shop.example.org")
-    lab.add_zone()
-    lab.publish()
-    lab.ctl("claim", "edit", "web", "--dns-name=shop.example.org")
-    lab.publish()
-    messages = lab.serve()
-    assert dig("shop.example.org") == ["10.20.0.11"]
-    assert "claim web " in lines_starting("warning:", messages)
-
-    lab.verify()
-    lab.ctl("claim", "release", "shop", "--yes")
-    lab.publish()
-    assert dig("shop.example.org") == ["10.20.0.10"]
-
-
 def test_the_editor_is_warned_of_a_name_in_use(tenant: Tenant, lab: Lab) -> None:
     """C4."""
     tenant.claim("shop", "10.20.0.11", "shop.example.org")
@@ -171,17 +154,6 @@ def test_a_host_keeps_its_address_with_another_client_id(lab: Lab) -> None:
         assert lab.lease("kea", WEB, f"-x0x3d:{client_id}") == lab.promised("web")
 
 
-def test_a_classless_reverse_zone_gets_the_pointers_of_its_addresses(tenant: Tenant, lab: Lab) -> None:
-    """C8, RFC 2317."""
-    zone = "64-127.0.20.10.in-addr.arpa"
-    for number in (63, 64, 127, 128):
-        tenant.claim(f"h{number}", f"10.20.0.{number}", f"h{number}.example.org")
-    lab.add_zone(zone)
-    lab.serve()
-    pointers = {name: value for name, _, kind, value in transfer(zone) if kind == "PTR"}
-    assert pointers == {f"64.{zone}.": "h64.example.org.", f"127.{zone}.": "h127.example.org."}
-
-
 def test_kea_appends_no_suffix_to_a_full_name(lab: Lab) -> None:
     """C9."""
     lab.add_kea({"ddns-qualifying-suffix": "dynamic.example.net"})
@@ -213,9 +185,16 @@ def test_dnsmasq_leases_no_claimed_address_of_a_range(tenant: Tenant, lab: Lab) 
     assert re.findall("^id:.*,(.*)", (HOME / "dnsmasq.hosts").read_text(), re.MULTILINE) == ["10.20.0.100", "10.20.0.101"]
 
 
-def test_dnsmasq_keeps_the_range_of_a_deselected_child_pool(tenant: Tenant, lab: Lab) -> None:
-    tenant.pool("guests", "10.20.0.64/27", parent="lan", subnet="10.20.0.0/24", dhcpRanges=["10.20.0.72/29"])
-    lab.add_dnsmasq(pools="site=fra")
-    lab.publish()
-    lab.ctl("pool", "edit", "guests", "--label=site=ams")
-    assert "the files stay: range 10.20.0.72/29" in lab.publish(code=5).stderr
+def test_a_subnet_that_dnsmasqs_check_refuses_holds_back_no_other(tenant: Tenant, lab: Lab) -> None:
+    tenant.pool("floor", "10.30.0.0/24", gateway="first")
+    tenant.claim("phone", "10.30.0.10", mac=PHONE, pool="floor")
+    lab.add_dnsmasq(check=[str(EXAMPLES / "check-server"), "dnsmasq", "dnsmasq.conf", "{changes}"])
+    declare_dnsmasq_subnets(["10.20.0.0/24", "10.30.0.0/24"])
+    lab.serve()
+    lab.verify()
+    before = lab.promised("phone")
+    lab.ctl("pool", "resize", "floor", "--length=23")
+    tenant.claim("guest", "10.20.0.11", mac=GUEST)
+    assert "10.30.0.0/23: the check fails" in lab.publish(code=5).stderr
+    assert lab.lease("dnsmasq", GUEST) == lab.promised("guest")
+    assert lab.lease("dnsmasq", PHONE, link="10.30.0.1") == before

@@ -20,7 +20,7 @@ FIRST_SEED = int(os.environ.get("PUBLISH_SEED", "1"))
 HISTORIES = int(os.environ.get("PUBLISH_HISTORIES", "2"))
 STEPS = 12
 ZONES = ("example.org", "20.10.in-addr.arpa")
-DHCP_FILES = {"kea": ["kea.published"], "dnsmasq": ["dnsmasq.hosts", "dnsmasq.options"]}
+DHCP_FILES = {"kea": "kea.published", "dnsmasq": "dnsmasq.hosts"}
 
 
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + HISTORIES))
@@ -133,16 +133,17 @@ class History:
         self.unselected = [it["name"] for it in self.pools if not is_selected(it)]
 
     def publish(self) -> None:
-        """Confirms a removal, if `publish` asks for that and has kept the files."""
-        before = {file: (HOME / file).read_text() for files in DHCP_FILES.values() for file in files}
+        """Confirms a removal, if `publish` asks for that and has kept the hosts of those subnets."""
         done = self.lab.publish(code=None)
         self.errors = lines_starting("error:", done.stderr)
         if done.returncode != 0:
             assert done.returncode == 5 and "--force" in done.stderr, done.stderr
             assert self.unselected or ": subnet " in done.stderr or ": claim " in done.stderr, "nothing had to vanish"
-            for server, files in DHCP_FILES.items():
-                if f"error: {server} " in self.errors:
-                    assert all((HOME / file).read_text() == before[file] for file in files)
+            for server, file in DHCP_FILES.items():
+                held = [ip_network(it) for it in re.findall(rf"error: {server} [^:]*: ([\d./]+):", self.errors)]
+                for mac, address in self.served[server]:
+                    if any(ip_address(address) in it for it in held):
+                        assert re.search(rf"{mac}.*{address}\b", (HOME / file).read_text())
             done = self.lab.publish("--force")
         self.messages = done.stderr
         assert self.messages.endswith("2 outputs up to date, 1 output written\n")

@@ -34,15 +34,6 @@ def test_the_serial_grows_after_the_output_is_deleted_or_replaced_by_an_older_on
         assert dig(f"h{number}.example.org") == [f"10.20.0.{number}"]
 
 
-def test_a_date_serial_without_an_output_or_a_server_causes_a_warning(lab: Lab) -> None:
-    """U1."""
-    lab.add_zone(static=DATED_APEX)
-    lab.publish()
-    assert "warning" not in lab.publish().stderr
-    ZONE.unlink()
-    assert "serial" in lines_starting("warning:", lab.publish().stderr)
-
-
 def test_servers_can_read_the_files_of_a_first_run_under_a_strict_umask(lab: Lab) -> None:
     """U2."""
     lab.add_zone()

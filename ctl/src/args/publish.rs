@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use ctl_publish::Mode;
+use clap::builder::NonEmptyStringValueParser;
+use ctl_publish::{Mode, Policy};
 
 /// `publish`
 #[derive(Debug, Args)]
@@ -16,8 +17,14 @@ pub(crate) struct PublishArguments {
     #[arg(long, group = "mode")]
     follow: bool,
     /// Publish even if most records, or subnets and hosts that ipamd still has, would vanish, and replace files that something else wrote
-    #[arg(long, group = "mode")]
+    #[arg(long, conflicts_with = "mode")]
     force: bool,
+    /// Fail, and keep an output's files, if it has a warning
+    #[arg(long, conflicts_with = "mode")]
+    strict: bool,
+    /// Accept the present warnings that contain this text, so that they are not repeated; may be repeated
+    #[arg(long, value_name = "TEXT", conflicts_with = "mode", value_parser = NonEmptyStringValueParser::new())]
+    accept: Vec<String>,
     /// Write each static file from its original file, without what ipamd publishes; publish nothing
     #[arg(long, group = "mode")]
     write_static: bool,
@@ -30,12 +37,15 @@ impl PublishArguments {
     pub(crate) fn mode(&self) -> Mode {
         match self {
             Self { follow: true, .. } => Mode::Follow,
-            Self { force: true, .. } => Mode::Forced,
             Self {
                 write_static: true, ..
             } => Mode::WriteStatic,
             Self { compare: true, .. } => Mode::Compare,
-            _ => Mode::Once,
+            _ => Mode::Once(Policy {
+                is_forced: self.force,
+                is_strict: self.strict,
+                accept: self.accept.clone(),
+            }),
         }
     }
 }

@@ -3,154 +3,190 @@
 //! The static file is a whole configuration or a list of subnets, and the result has the same form. Nothing that a subnet already
 //! inherits is repeated in it, so the precedence of the operator's client classes stays.
 
+mod effects;
+mod held;
+mod matching;
 mod options;
 pub(crate) mod records;
 mod reservations;
+mod static_subnet;
 mod subnet;
 mod text;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use ctl_servers::kea::{self, KeaFile, KeaSubnet, reserved_address, reserved_mac};
+use ctl_servers::kea::{self, KeaFile, KeaSubnet, pool_range};
 use ctl_servers::source::WHOLE_RANGES_PREFIX;
+use ipam_types::command::Range;
+use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};
 
+use self::effects::Merged;
+pub(crate) use self::held::changed_subnets;
+use self::matching::{Matching, match_subnets};
 pub(crate) use self::options::{agrees, option_entry};
-use self::reservations::Reservations;
 pub(crate) use self::reservations::host_name;
+use self::reservations::{AppliedReservations, Reservations};
+use self::static_subnet::{StaticSubnet, static_entries};
 pub(crate) use self::text::{has_credentials, parse_published};
 use crate::config::KeaConfig;
 use crate::dhcp::{DhcpSubnets, build_dhcp_subnets};
-use crate::draft::{FileDraft, OutputDraft, read_operator_file};
-use crate::inventory::InventorySelection;
+use crate::draft::{DraftRequest, FileDraft, OutputDraft, read_operator_file};
+use crate::error::FileError;
+use crate::hold::Holds;
+use crate::served::ServedDhcp;
+use crate::warning::Warnings;
 
 pub(crate) fn render_kea_file<'a>(
     config: &'a KeaConfig,
-    selection: &InventorySelection<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<OutputDraft<'a>, String> {
+    request: &DraftRequest<'_>,
+    warnings: &mut Warnings,
+) -> Result<OutputDraft<'a>, FileError> {
     let mut draft = FileDraft::new(&config.file, None)?;
-    let (mut own, mut includes) = (json!([]), Vec::new());
-    if let Some(path) = &config.static_file {
-        let file = KeaFile::parse(path, &read_operator_file(path)?)?;
-        draft.access_from = has_credentials(&file.value).then_some(path);
-        (own, includes) = (file.value, file.includes);
-    }
-    let path = config
-        .static_file
-        .as_ref()
-        .unwrap_or(&config.file)
-        .display();
-    let in_file = |reason| format!("{path}: {reason}");
-    let declared = kea::checked_subnets(&own).map_err(in_file)?;
-    let served = text::read_served(&draft.previous);
+    let (path, text) = match &config.static_file {
+        Some(path) => (path, read_operator_file(path)?),
+        None => (&config.file, "[]".to_owned()),
+    };
+    let file = &KeaFile::parse(path, &text).map_err(FileError::Unreadable)?;
+    draft.access_from = has_credentials(&file.value).then_some(path);
+    let declared = &kea::checked_subnets(&file.value).map_err(FileError::invalid_kea(path))?;
+    let served = &text::read_served(&draft.previous);
     let prefixes = declared.iter().map(|it| it.prefix).collect();
-    let subnets = build_dhcp_subnets(selection, &served, &prefixes, warnings);
-    check_declared_subnets(&declared, &subnets, warnings).map_err(in_file)?;
-    let merged = merge(&own, &declared, &subnets, config.lease_seconds, warnings);
-    let unused =
-        records::all_entries(&merged, "reservations").filter(|it| it["ip-address"].is_null());
-    let unused: BTreeSet<String> = unused.filter_map(reserved_mac).collect();
-    draft.push(format_args!("{}\n", text::OneRecordPerLine(&merged)));
-    drop(merged);
+    let subnets = &build_dhcp_subnets(request.selection, served, &prefixes, warnings);
+    let matching = &match_subnets(file, declared, subnets, served, request.baseline);
+    matching.warn_of_shared_selectors(warnings);
+
+    let (mut root, applied) = merge(
+        file,
+        declared,
+        matching,
+        subnets,
+        config.lease_seconds,
+        warnings,
+    );
+    draft.push(format_args!("{}\n", text::OneRecordPerLine(&root)));
     let next = text::read_served(draft.body());
-    // For a recovery, to which a gap would otherwise look free.
+    warn_of_unused_pools(matching, &next, warnings);
+    let holds = served.holds(&next, matching.holds.clone(), request);
+    if !holds.is_empty() {
+        held::restore_held(&mut root, &parse_published(&draft.previous), &holds);
+        draft.clear();
+        draft.push(format_args!("{}\n", text::OneRecordPerLine(&root)));
+    }
+    note_whole_ranges(&mut draft, subnets, &next, &holds);
+    let merged = Merged {
+        file,
+        declared,
+        matching,
+        subnets,
+        applied: &applied,
+        holds: &holds,
+        served,
+    };
+    Ok(OutputDraft {
+        files: vec![draft],
+        effects: config
+            .static_file
+            .as_ref()
+            .map_or_else(Vec::new, |_| merged.effects(request)),
+        holds,
+        includes: file.includes.clone(),
+    })
+}
+
+fn merge(
+    file: &KeaFile,
+    declared: &[KeaSubnet<'_>],
+    matching: &Matching<'_>,
+    subnets: &DhcpSubnets<'_>,
+    lease_seconds: Option<u32>,
+    warnings: &mut Warnings,
+) -> (Value, AppliedReservations) {
+    let (mut root, mut applied) = (file.value.clone(), AppliedReservations::new());
+    let global_entries = static_entries(file, "/Dhcp4", "reservations");
+    let mut global = Reservations::new(&global_entries);
+    let (mut replacements, mut added) = (BTreeMap::<_, Vec<Value>>::new(), Vec::new());
+    for statics in &matching.subnets {
+        let entry = subnet::merge_subnet(
+            statics,
+            &subnets[&statics.prefix],
+            lease_seconds,
+            &mut global,
+            &mut applied,
+            warnings,
+        );
+        // The entry takes the place of its first source, and the others go.
+        let mut entry = Some(entry);
+        for source in &statics.sources {
+            replacements
+                .entry(&source.pointer)
+                .or_default()
+                .extend(entry.take());
+        }
+        added.extend(entry);
+    }
+    for KeaSubnet { pointer, .. } in declared.iter().rev() {
+        if let Some(entries) = replacements.remove(pointer) {
+            held::replace_item(&mut root, pointer, entries);
+        }
+    }
+    held::subnet_list(&mut root, &Value::Null).extend(added);
+    if let Some(Value::Object(settings)) = root.get_mut("Dhcp4") {
+        settings.insert(
+            "reservations".to_owned(),
+            global.into_entries(&mut applied).into(),
+        );
+        // Otherwise a host's own lease, under the former id, keeps it from its address.
+        if matching.subnets.iter().any(StaticSubnet::has_new_id)
+            && let Value::Object(checks) =
+                settings.entry("sanity-checks").or_insert_with(|| json!({}))
+            && let Some(mode @ ("none" | "warn" | "del")) = checks
+                .entry("lease-checks")
+                .or_insert_with(|| "fix".into())
+                .as_str()
+        {
+            warnings.push_at(file.location("/Dhcp4/sanity-checks/lease-checks"), format!(
+                "lease-checks {mode}: clients lose their leases when a split or merge changes their subnet's id; set it to fix"
+            ));
+        }
+    }
+    (root, applied)
+}
+
+fn warn_of_unused_pools(matching: &Matching<'_>, next: &ServedDhcp, warnings: &mut Warnings) {
+    for pool in matching.subnets.iter().flat_map(|it| &it.pools) {
+        if let Some(range) = pool_range(pool.value).filter(|it| !next.leases_from(*it)) {
+            warnings.push_at(pool.at, format!("the static pool {range} is left out: it is no DHCP range in ipamd; correct or remove it"));
+        }
+    }
+}
+
+/// For a recovery, to which a gap in a range would otherwise look free.
+fn note_whole_ranges(
+    draft: &mut FileDraft<'_>,
+    subnets: &DhcpSubnets<'_>,
+    next: &ServedDhcp,
+    holds: &Holds,
+) {
+    let is_held = |it: &Range| holds.overlaps(Prefix::single(it.first));
     let whole = subnets
         .values()
         .flat_map(|it| &it.whole_ranges)
         .map(|(range, _)| *range);
-    let whole: Vec<String> = whole
-        .filter(|it| !it.without(next.ranges.iter().copied()).is_empty())
-        .map(|it| it.to_string())
-        .collect();
-    if !whole.is_empty() {
-        draft.start_comment_with(&format!("{WHOLE_RANGES_PREFIX}{};", whole.join(" ")));
+    let whole =
+        whole.filter(|it| !is_held(it) && !it.without(next.ranges.iter().copied()).is_empty());
+    let noted = draft
+        .previous
+        .strip_prefix(WHOLE_RANGES_PREFIX)
+        .and_then(|it| it.split(';').next());
+    let noted = noted
+        .unwrap_or_default()
+        .split(' ')
+        .filter_map(api::address_range);
+    let mut ranges: Vec<Range> = whole.chain(noted.filter(is_held)).collect();
+    ranges.sort();
+    if !ranges.is_empty() {
+        let ranges: Vec<String> = ranges.iter().map(ToString::to_string).collect();
+        draft.start_comment_with(&format!("{WHOLE_RANGES_PREFIX}{};", ranges.join(" ")));
     }
-    for (address, mac) in served
-        .hosts
-        .iter()
-        .filter(|(address, mac)| unused.contains(*mac) && next.hosts.get(address) != Some(mac))
-    {
-        warnings.push(format!(
-            "the static reservation of {mac} no longer applies to {address}; correct or remove it"
-        ));
-    }
-
-    Ok(OutputDraft {
-        files: vec![draft],
-        static_addresses: records::all_entries(&own, "reservations")
-            .filter_map(reserved_address)
-            .collect(),
-        vanishing: served.vanishing(&next, selection),
-        includes,
-    })
-}
-
-/// After a change of the plan, a subnet must not lose its static settings unnoticed.
-fn check_declared_subnets(
-    declared: &[KeaSubnet<'_>],
-    subnets: &DhcpSubnets<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<(), String> {
-    let mut prefixes = BTreeSet::new();
-    if let Some(second) = declared.iter().find(|it| !prefixes.insert(it.prefix)) {
-        return Err(format!("subnet {} is listed twice", second.prefix));
-    }
-    for prefix in prefixes.iter().filter(|it| !subnets.contains_key(it)) {
-        if let Some(other) = subnets
-            .keys()
-            .find(|it| it.overlaps(*prefix) && !prefixes.contains(it))
-        {
-            return Err(format!(
-                "subnet {prefix} overlaps ipamd's subnet {other}, so the files stay; change it in this file, or give the pools of one link the same subnet"
-            ));
-        }
-        warnings.push(format!(
-            "subnet {prefix} of the static file gets nothing from ipamd, and is published as it is"
-        ));
-    }
-    Ok(())
-}
-
-fn merge(
-    own: &Value,
-    declared: &[KeaSubnet<'_>],
-    subnets: &DhcpSubnets<'_>,
-    lease_seconds: Option<u32>,
-    warnings: &mut Vec<String>,
-) -> Value {
-    let declared: BTreeMap<_, _> = declared.iter().map(|it| (it.prefix, it)).collect();
-    let (mut root, mut added, global) = (own.clone(), Vec::new(), &own["Dhcp4"]);
-    let mut reservations = Reservations::new(global);
-    for (&prefix, subnet) in subnets {
-        let mut merge_into = |scope: &KeaSubnet<'_>| {
-            subnet::merge_subnet(scope, subnet, lease_seconds, &mut reservations, warnings)
-        };
-        if let Some(scope) = declared.get(&prefix) {
-            *root
-                .pointer_mut(&scope.pointer)
-                .expect("the copy has the subnet") = merge_into(scope);
-        } else {
-            let own = &json!({ "subnet": prefix.to_string() });
-            added.push(merge_into(&KeaSubnet {
-                pointer: String::new(),
-                prefix,
-                own,
-                shared: &Value::Null,
-                global,
-            }));
-        }
-    }
-    let list = match root.get_mut("Dhcp4") {
-        Some(global) => {
-            global["reservations"] = reservations.into_entries().into();
-            &mut global["subnet4"]
-        }
-        None => &mut root,
-    };
-    match list {
-        Value::Array(list) => list.extend(added),
-        absent => *absent = added.into(),
-    }
-    root
 }

@@ -7,15 +7,18 @@ use std::fmt::Write;
 
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode, OptionValue};
 use ctl_servers::kea::{KeaSubnet, items, option_code, option_value};
+use ctl_servers::source::Location;
 use serde_json::{Value, json};
 
+use super::static_subnet::{StaticSubnet, static_entries, static_option};
 use crate::dhcp::DhcpSubnet;
 use crate::pool_options::PoolOptions;
+use crate::warning::Warnings;
 
 /// What the pools and reservations of a subnet inherit.
 #[derive(Debug)]
 pub(super) struct SubnetOptions<'a> {
-    scope: &'a KeaSubnet<'a>,
+    scope: KeaSubnet<'a>,
     /// Those that are known to have ipamd's value.
     inherited: DhcpOptions,
 }
@@ -23,13 +26,15 @@ pub(super) struct SubnetOptions<'a> {
 impl<'a> SubnetOptions<'a> {
     /// Sets the options in the subnet's `entry`. A pool's setting overrides the static file.
     pub(super) fn merge(
-        scope: &'a KeaSubnet<'a>,
+        statics: &'a StaticSubnet<'a>,
         subnet: &DhcpSubnet<'_>,
         entry: &mut Value,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) -> Self {
+        let scope = statics.scope();
+        let classes = static_entries(statics.file, "/Dhcp4", "client-classes");
         let mut options = Self {
-            scope,
+            scope: scope.clone(),
             inherited: DhcpOptions::new(),
         };
         for code in OptionCode::ALL {
@@ -39,28 +44,32 @@ impl<'a> SubnetOptions<'a> {
                 scope.option(code),
             );
             let lacking = subnet
-                .all_options()
+                .all_options
+                .iter()
                 .filter(|it| !it.values.contains_key(&code));
             let lacking: BTreeSet<_> = lacking.map(|it| &it.pool.name).collect();
             if let Some(value) = value.filter(|_| lacking.is_empty()) {
                 options.inherited.insert(code, value.clone());
                 if !stated.is_some_and(|it| agrees(it, code, value)) {
-                    if options.own_option(entry, code).is_some() {
-                        warnings.push(format!(
-                            "subnet {}: ipamd overrides {name} of the static file; remove it there",
-                            scope.prefix
+                    if let Some(own) = options.own_option(entry, code) {
+                        warnings.push_at(statics.locate_option(code), format!(
+                            "subnet {}: pool {} overrides {name} {} of the static file with {value}; edit the pool, or remove the option",
+                            scope.prefix, subnet.options.pool.name, own["data"]
                         ));
                     }
-                    let classes = items(&scope.global["client-classes"]).iter();
-                    for class in classes.filter(|it| options.own_option(it, code).is_some()) {
-                        warnings.push(format!("subnet {}: its {name} overrides that of the class {}, since it is not the global one", scope.prefix, class["name"]));
+                    for class in classes
+                        .iter()
+                        .filter(|it| options.own_option(it.value, code).is_some())
+                    {
+                        let at = static_option(statics.file, &class.pointer, code).map(|it| it.at);
+                        warnings.push_at(at, format!("subnet {}: its {name} overrides that of the class {}; give pool {} the global value", scope.prefix, class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
                 }
             } else if stated.is_some() {
-                warnings.extend(lacking.iter().map(|pool| {
-                    format!("pool {pool}: its clients get {name} from the static file")
-                }));
+                for pool in lacking {
+                    warnings.push_at(statics.locate_option(code), format!("pool {pool}: its clients get {name} from the static file, and its claims do not show that; set it in the pool, or remove the option"));
+                }
             }
         }
         options
@@ -70,15 +79,16 @@ impl<'a> SubnetOptions<'a> {
     pub(super) fn apply(
         &self,
         entry: &mut Value,
+        at: Option<&Location>,
         wanted: &PoolOptions<'_>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Warnings,
     ) {
         for (&code, value) in &wanted.values {
             match self.own_option(entry, code) {
                 Some(own) if !agrees(own, code, value) => {
                     let clients = entry.get("pool").unwrap_or(&entry["ip-address"]);
-                    warnings.push(format!(
-                        "pool {}: {clients} gets {} from the static file",
+                    warnings.push_at(at, format!(
+                        "pool {}: {clients} gets {} from the static file, not {value}; remove the option unless that is intended",
                         wanted.pool.name,
                         code.name()
                     ));

@@ -8,10 +8,8 @@ use ctl_servers::kea::{
 use ipam_types::command::Range;
 use serde_json::Value;
 
+use crate::differences::Records;
 use crate::served::ServedDhcp;
-
-/// The fields of each record, by a name such as `subnet 10.0.0.0/24, pool 10.0.0.64/26`.
-pub(crate) type Records = BTreeMap<String, BTreeMap<String, String>>;
 
 const OTHER_IDENTIFIERS: [&str; 5] = ["hw-address", "client-id", "duid", "circuit-id", "flex-id"];
 
@@ -29,14 +27,15 @@ pub(crate) fn served(root: &Value) -> ServedDhcp {
 }
 
 /// All `pools` or all `reservations`.
-pub(super) fn all_entries<'a>(root: &'a Value, key: &'a str) -> impl Iterator<Item = &'a Value> {
+fn all_entries<'a>(root: &'a Value, key: &'a str) -> impl Iterator<Item = &'a Value> {
     let subnets = kea::subnets(root).into_iter().flatten().map(|it| it.own);
     subnets
         .chain([&root["Dhcp4"]])
         .flat_map(move |scope| items(&scope[key]))
 }
 
-pub(crate) fn records(root: &Value) -> Result<Records, String> {
+/// Has no subnets if the configuration is invalid.
+pub(crate) fn records(root: &Value) -> Records {
     let (mut records, global) = (Records::new(), &root["Dhcp4"]);
     add_record(&mut records, "Dhcp4".to_owned(), global, global);
     for shared in items(&global["shared-networks"]) {
@@ -47,7 +46,7 @@ pub(crate) fn records(root: &Value) -> Result<Records, String> {
             global,
         );
     }
-    for subnet in kea::subnets(root)? {
+    for subnet in kea::subnets(root).unwrap_or_default() {
         let name = format!("subnet {}", subnet.prefix);
         add_record(&mut records, name.clone(), subnet.own, global);
         let shared = subnet
@@ -56,7 +55,7 @@ pub(crate) fn records(root: &Value) -> Result<Records, String> {
             .map(|it| ("shared network".to_owned(), it.to_string()));
         records.entry(name).or_default().extend(shared);
     }
-    Ok(records)
+    records
 }
 
 fn add_record(records: &mut Records, name: String, object: &Value, global: &Value) {
@@ -79,7 +78,8 @@ fn add_record(records: &mut Records, name: String, object: &Value, global: &Valu
     records.insert(name, fields);
 }
 
-fn describe(item: &Value) -> String {
+/// What messages call a pool or a reservation.
+pub(super) fn describe(item: &Value) -> String {
     if let Some(range) = pool_range(item) {
         return format!("pool {range}");
     }

@@ -1,31 +1,44 @@
 //! Merges fixed hosts into a list of static reservations, by MAC address.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
-use ctl_servers::kea::{KeaSubnet, items, reserved_address, reserved_mac};
+use ctl_servers::kea::{KeaSubnet, reserved_address, reserved_mac};
+use ctl_servers::source::Location;
 use ipam_types::prefix::Address;
 use serde_json::{Value, json};
 
+use super::static_subnet::StaticEntry;
 use crate::dhcp::FixedHost;
+use crate::left_out::LeftOut;
+use crate::warning::Warnings;
+
+/// By JSON pointer, the static reservations that apply to a claim, with its address.
+pub(super) type AppliedReservations = HashMap<String, Address>;
 
 /// The reservations of a subnet, or the global ones.
 #[derive(Debug, Default)]
-pub(super) struct Reservations {
-    /// Each with whether a claim has it.
-    entries: Vec<(Value, bool)>,
+pub(super) struct Reservations<'a> {
+    /// The sources of the first entries.
+    statics: &'a [StaticEntry<'a>],
+    /// Each with the address of the claim that has it.
+    entries: Vec<(Value, Option<Address>)>,
     by_mac: HashMap<String, usize>,
     /// Only the static ones, because no two claims have one address.
-    addresses: HashSet<Address>,
+    addresses: HashMap<Address, &'a Location>,
 }
 
-impl Reservations {
-    pub(super) fn new(scope: &Value) -> Self {
-        let mut list = Self::default();
-        for (index, entry) in items(&scope["reservations"]).iter().enumerate() {
+impl<'a> Reservations<'a> {
+    pub(super) fn new(statics: &'a [StaticEntry<'a>]) -> Self {
+        let mut list = Self {
+            statics,
+            ..Self::default()
+        };
+        for (index, entry) in statics.iter().enumerate() {
             list.by_mac
-                .extend(reserved_mac(entry).map(|it| (it, index)));
-            list.addresses.extend(reserved_address(entry));
-            list.entries.push((entry.clone(), false));
+                .extend(reserved_mac(entry.value).map(|it| (it, index)));
+            list.addresses
+                .extend(reserved_address(entry.value).map(|it| (it, entry.at)));
+            list.entries.push((entry.value.clone(), None));
         }
         list
     }
@@ -34,69 +47,75 @@ impl Reservations {
         self.by_mac.contains_key(mac)
     }
 
-    /// The host's entry, or why it gets none.
-    pub(super) fn add(
-        &mut self,
-        host: &FixedHost<'_>,
+    /// The host's entry, with its line if it is a static one.
+    pub(super) fn add<'b>(
+        &'b mut self,
+        host: &FixedHost<'b>,
         scope: &KeaSubnet<'_>,
-        warnings: &mut Vec<String>,
-    ) -> Result<&mut Value, String> {
+        warnings: &mut Warnings,
+    ) -> Result<(&'b mut Value, Option<&'b Location>), LeftOut<'b>> {
         let FixedHost { mac, address, .. } = *host;
         let known = self.by_mac.get(mac).copied();
-        match known.and_then(|index| reserved_address(&self.entries[index].0)) {
-            Some(other) if other != address => {
-                return Err(format!(
-                    "another reservation gives {mac} the address {other}"
-                ));
+        let at = known.and_then(|index| Some(self.statics.get(index)?.at));
+        match (
+            known.and_then(|index| reserved_address(&self.entries[index].0)),
+            self.addresses.get(&address),
+        ) {
+            (Some(other), _) if other != address => {
+                return Err(LeftOut::MacReserved(at, mac, other));
             }
-            None if self.addresses.contains(&address) => {
-                return Err(format!("a static reservation has {address}"));
-            }
+            (None, Some(at)) => return Err(LeftOut::AddressReserved(at, address)),
             _ => {}
         }
         let index = known.unwrap_or_else(|| {
             self.by_mac.insert(mac.to_owned(), self.entries.len());
-            self.entries.push((json!({ "hw-address": mac }), true));
+            self.entries.push((json!({}), None));
             self.entries.len() - 1
         });
-        let (entry, has_claim) = &mut self.entries[index];
-        (entry["ip-address"], *has_claim) = (address.to_string().into(), true);
-        if known.is_some() {
-            entry["hw-address"] = mac.into();
-        }
+        let (entry, claimed) = &mut self.entries[index];
+        *claimed = Some(address);
+        entry["hw-address"] = mac.into();
+        entry["ip-address"] = address.to_string().into();
         let first_label = |name: &str| name.split('.').next().map(str::to_ascii_lowercase);
         match (host.name, entry["hostname"].as_str()) {
             (Some(name), None) => entry["hostname"] = host_name(name, scope).into(),
             (Some(name), Some(own)) if !own.is_empty() && first_label(own) != first_label(name) => {
-                warnings.push(format!(
-                    "claim {} gets the static file's host name {own:?}",
+                warnings.push_at(at, format!(
+                    "claim {} gets the static file's host name {own:?}, not {name}; correct or remove the hostname",
                     host.claim.claim
                 ));
             }
             _ => {}
         }
-        Ok(entry)
+        Ok((entry, at))
     }
 
     /// The static entries with an address and no claim's MAC address.
-    pub(super) fn without_claim(&mut self) -> impl Iterator<Item = &mut Value> {
-        let entries = self.entries.iter_mut().filter(|(_, has_claim)| !has_claim);
-        entries
-            .map(|(entry, _)| entry)
-            .filter(|it| reserved_address(it).is_some())
+    pub(super) fn without_claim(&mut self) -> impl Iterator<Item = (&mut Value, &Location)> {
+        let entries = self.entries.iter_mut().zip(self.statics);
+        let entries = entries
+            .filter(|((entry, claimed), _)| claimed.is_none() && reserved_address(entry).is_some());
+        entries.map(|((entry, _), source)| (entry, source.at))
     }
 
-    /// Omits an entry that only suppressed the name of a host that is gone. Kea 2.2 would refuse it.
-    pub(super) fn into_entries(self) -> Vec<Value> {
-        let is_void = |it: &Value| {
-            it["hostname"] == "" && *it == json!({ "hw-address": it["hw-address"], "hostname": "" })
-        };
-        self.entries
+    pub(super) fn into_entries(self, applied: &mut AppliedReservations) -> Vec<Value> {
+        let statics = self.entries.iter().zip(self.statics);
+        applied.extend(
+            statics
+                .filter_map(|((_, claimed), source)| Some((source.pointer.clone(), (*claimed)?))),
+        );
+        let entries = self
+            .entries
             .into_iter()
-            .map(|(entry, _)| entry)
-            .filter(|it| !is_void(it))
-            .collect()
+            .filter(|(entry, claimed)| claimed.is_some() || !is_void(entry));
+        entries.map(|(entry, _)| entry).collect()
     }
+}
+
+/// Whether an entry only suppresses the name of a host. Without that host, Kea 2.2 would refuse it.
+pub(super) fn is_void(entry: &Value) -> bool {
+    entry["hostname"] == ""
+        && *entry == json!({ "hw-address": entry["hw-address"], "hostname": "" })
 }
 
 /// The `hostname` from which Kea makes this full name. A trailing dot says that it needs no suffix.

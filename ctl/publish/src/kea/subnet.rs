@@ -5,54 +5,99 @@ use ipam_types::command::Range;
 use serde_json::{Value, json};
 
 use super::options::SubnetOptions;
-use super::reservations::Reservations;
+use super::reservations::{AppliedReservations, Reservations};
+use super::static_subnet::StaticSubnet;
 use crate::config::LEASE_SECONDS_DEFAULT;
 use crate::dhcp::DhcpSubnet;
+use crate::left_out::LeftOut;
 use crate::pool_options::as_ipv4;
+use crate::warning::{Warnings, listed};
 
 /// Kea reads 0 as "choose an id", and refuses 2^32 − 1.
 const SUBNET_ID_MAX: u32 = u32::MAX - 1;
 
 pub(super) fn merge_subnet(
-    scope: &KeaSubnet<'_>,
+    statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
     lease_seconds: Option<u32>,
-    global: &mut Reservations,
-    warnings: &mut Vec<String>,
+    global: &mut Reservations<'_>,
+    applied: &mut AppliedReservations,
+    warnings: &mut Warnings,
 ) -> Value {
+    let scope = &statics.scope();
+    warn_of_parameters(statics, subnet, lease_seconds, warnings);
     let mut entry = with_parameters(scope, lease_seconds);
     let lifetime = entry
         .get("valid-lifetime")
         .or(scope.parameter("valid-lifetime"));
     let lifetime = lifetime.and_then(|it| u32::try_from(it.as_u64()?).ok());
     warnings.extend(subnet.short_grace_warnings(lifetime.unwrap_or(0)));
-    let options = SubnetOptions::merge(scope, subnet, &mut entry, warnings);
-    let mut own = Reservations::new(scope.own);
+    let options = SubnetOptions::merge(statics, subnet, &mut entry, warnings);
+    let mut own = Reservations::new(&statics.reservations);
+    let uses_own_and_global = (
+        scope.uses_own_reservations(),
+        scope.uses_global_reservations(),
+    );
     for host in &subnet.hosts {
         let is_only_global = global.has_mac(host.mac) && !own.has_mac(host.mac);
-        let added = match (
-            scope.uses_own_reservations(),
-            scope.uses_global_reservations(),
-        ) {
+        let added = match uses_own_and_global {
             (false, false) => {
-                Err("the static file turns off the reservations of its subnet".to_owned())
+                Err(LeftOut::ReservationsOff(statics.locate_parameter(&[
+                    "reservations-in-subnet",
+                    "reservation-mode",
+                ])))
             }
             (uses_own, true) if is_only_global || !uses_own => global.add(host, scope, warnings),
             _ => own.add(host, scope, warnings),
         };
         match added {
-            Ok(reservation) => options.apply(reservation, &host.options, warnings),
-            Err(reason) => warnings.push(host.claim.unpublished_warning(&reason)),
+            Ok((reservation, at)) => options.apply(reservation, at, &host.options, warnings),
+            Err(reason) => host.claim.leave_out(&reason, warnings),
         }
     }
-    for reservation in own.without_claim() {
-        options.apply(reservation, &subnet.options, warnings);
+    for (reservation, at) in own.without_claim() {
+        options.apply(reservation, Some(at), &subnet.options, warnings);
     }
-    let reservations = own.into_entries();
-    entry["pools"] = merge_pools(scope, subnet, &reservations, &options, warnings).into();
+    let reservations = own.into_entries(applied);
+    entry["pools"] = merge_pools(statics, subnet, &reservations, &options, warnings).into();
     entry["reservations"] = reservations.into();
-    keep_full_names(scope, &mut entry, warnings);
+    keep_full_names(statics, &mut entry, warnings);
     entry
+}
+
+/// Names the static parameters that undo ipamd's settings, or that those undo.
+fn warn_of_parameters(
+    statics: &StaticSubnet<'_>,
+    subnet: &DhcpSubnet<'_>,
+    lease_seconds: Option<u32>,
+    warnings: &mut Warnings,
+) {
+    const IDENTIFIERS: &str = "host-reservation-identifiers";
+    const LIFETIME: &str = "valid-lifetime";
+    let scope = statics.scope();
+    let has_mac = |list| {
+        items(list)
+            .iter()
+            .any(|it| it == "hw-address" || it == "auto")
+    };
+    if !subnet.hosts.is_empty() && !scope.parameter(IDENTIFIERS).is_none_or(has_mac) {
+        let claims = listed(
+            subnet
+                .hosts
+                .iter()
+                .map(|it| format!("claim {} ({})", it.claim.claim, it.address)),
+        );
+        warnings.push_at(
+            statics.locate_parameter(&[IDENTIFIERS]),
+            format!("{IDENTIFIERS}: Kea ignores the reservation of {claims}; add \"hw-address\""),
+        );
+    }
+    if let Some((seconds, stated)) = lease_seconds.zip(scope.parameter(LIFETIME))
+        && scope.own[LIFETIME].is_null()
+        && *stated != seconds
+    {
+        warnings.push_at(statics.locate_parameter(&[LIFETIME]), format!("{LIFETIME} {stated}: the output's lease_seconds overrides it; remove one of the two"));
+    }
 }
 
 fn with_parameters(scope: &KeaSubnet<'_>, lease_seconds: Option<u32>) -> Value {
@@ -77,12 +122,13 @@ fn with_parameters(scope: &KeaSubnet<'_>, lease_seconds: Option<u32>) -> Value {
 
 /// ipamd decides which addresses are leased. A static pool adds its settings to those that lie in it.
 fn merge_pools(
-    scope: &KeaSubnet<'_>,
+    statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
     reservations: &[Value],
     options: &SubnetOptions<'_>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Warnings,
 ) -> Vec<Value> {
+    let scope = statics.scope();
     // Only a whole configuration shows that a range may contain reservations.
     let is_protected = scope.global.is_object() && scope.protects_reservations_in_ranges();
     let ranges = subnet.ranges_with(
@@ -91,29 +137,23 @@ fn merge_pools(
             .filter(|_| is_protected)
             .filter_map(reserved_address),
     );
-    let declared = items(&scope.own["pools"]).iter();
-    let declared: Vec<(Range, &Value)> = declared
-        .filter_map(|it| Some((pool_range(it)?, it)))
+    let declared: Vec<_> = statics
+        .pools
+        .iter()
+        .filter_map(|it| Some((pool_range(it.value)?, it)))
         .collect();
-    for (range, _) in &declared {
-        if !ranges.iter().any(|(it, _)| it.overlaps(*range)) {
-            warnings.push(format!(
-                "subnet {}: the static pool {range} is left out: it is no DHCP range in ipamd",
-                scope.prefix
-            ));
-        }
-    }
     let mut pools = Vec::new();
     for (range, values) in ranges {
         let inside = declared
             .iter()
-            .filter_map(|(it, pool)| Some((it.intersection(range)?, (*pool).clone())));
+            .filter_map(|(it, pool)| Some((it.intersection(range)?, Some(pool))));
         let outside = range.without(declared.iter().map(|(it, _)| *it));
-        for (Range { first, last }, mut pool) in
-            inside.chain(outside.into_iter().map(|it| (it, json!({}))))
+        for (Range { first, last }, source) in
+            inside.chain(outside.into_iter().map(|it| (it, None)))
         {
+            let mut pool = source.map_or_else(|| json!({}), |it| it.value.clone());
             pool["pool"] = format!("{first} - {last}").into();
-            options.apply(&mut pool, &values, warnings);
+            options.apply(&mut pool, source.map(|it| it.at), &values, warnings);
             pools.push(pool);
         }
     }
@@ -122,15 +162,25 @@ fn merge_pools(
 }
 
 /// Kea before 3.0 appends its suffix even to a name that ends in a dot. The suffix can go if no other client needs it.
-fn keep_full_names(scope: &KeaSubnet<'_>, entry: &mut Value, warnings: &mut Vec<String>) {
-    let count_full_names = |subnet: &Value| {
-        let names = items(&subnet["reservations"])
-            .iter()
-            .filter_map(|it| it["hostname"].as_str());
-        names.filter(|name| name.ends_with('.')).count()
+fn keep_full_names(statics: &StaticSubnet<'_>, entry: &mut Value, warnings: &mut Warnings) {
+    let scope = statics.scope();
+    let has_full_name = |it: &&Value| {
+        it["hostname"]
+            .as_str()
+            .is_some_and(|name| name.ends_with('.'))
     };
-    let count = count_full_names(entry);
-    if count <= count_full_names(scope.own) {
+    let count = items(&entry["reservations"])
+        .iter()
+        .filter(has_full_name)
+        .count();
+    if count
+        <= statics
+            .reservations
+            .iter()
+            .map(|it| it.value)
+            .filter(has_full_name)
+            .count()
+    {
         return;
     }
     let mut names = items(&entry["reservations"])

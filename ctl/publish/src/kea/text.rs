@@ -29,20 +29,19 @@ impl Display for OneRecordPerLine<'_> {
             }
             Value::Object(object) => {
                 let mut members: Vec<_> = object.iter().collect();
-                members.sort_by_cached_key(|(key, _)| {
+                members.sort_by_key(|(key, _)| {
                     let rank = FIRST_KEYS.iter().take_while(|it| it != key).count();
                     (rank, LIST_KEYS.contains(&key.as_str()))
                 });
                 f.write_str("{")?;
                 for (index, (key, value)) in members.into_iter().enumerate() {
-                    write!(
-                        f,
-                        "{}{}: ",
-                        if index == 0 { "" } else { ", " },
-                        Value::from(key.as_str())
-                    )?;
+                    f.write_str(if index == 0 { "" } else { ", " })?;
+                    write_string(key, f)?;
+                    f.write_str(": ")?;
                     if key == "Dhcp4" || LIST_KEYS.contains(&key.as_str()) {
                         Self(value).fmt(f)?;
+                    } else if let Value::String(text) = value {
+                        write_string(text, f)?;
                     } else {
                         value.fmt(f)?;
                     }
@@ -52,6 +51,16 @@ impl Display for OneRecordPerLine<'_> {
             other => other.fmt(f),
         }
     }
+}
+
+/// Nearly all strings need no escape, and are much faster to copy than to serialize.
+fn write_string(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
+    if text.bytes().any(|it| matches!(it, ..b' ' | b'"' | b'\\')) {
+        return Value::from(text).fmt(f);
+    }
+    ["\"", text, "\""]
+        .into_iter()
+        .try_for_each(|it| f.write_str(it))
 }
 
 /// The content of a published file; null for any other text.

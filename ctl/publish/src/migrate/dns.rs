@@ -7,13 +7,15 @@ use api::plural::counted;
 use ctl_core::output::note;
 use ctl_servers::zone::{ZoneFile, ZoneRecord};
 
+use super::error::{MigrationError, OtherTtl};
 use super::static_file::StaticFileDraft;
 use crate::config::ZoneConfig;
-use crate::dns::render_zone_files;
-use crate::draft::{FileDraft, read_operator_file};
+use crate::differences::Records;
+use crate::dns::{OMIT_PREFIX, StaticZone, render_zone_files};
+use crate::draft::{DraftRequest, FileDraft, read_operator_file};
+use crate::error::FileError;
 use crate::inventory::InventorySelection;
-use crate::kea::records::Records;
-use crate::static_zone::{OMIT_PREFIX, StaticZone};
+use crate::warning::Warnings;
 
 /// An original zone, and the names whose host records come from claims.
 struct MigratedZone<'a> {
@@ -29,7 +31,7 @@ struct MigratedZone<'a> {
 pub(super) fn static_files<'a>(
     configs: &'a [ZoneConfig],
     selection: &InventorySelection<'_>,
-) -> Result<Vec<StaticFileDraft<'a>>, String> {
+) -> Result<Vec<StaticFileDraft<'a>>, MigrationError> {
     let mut zones = configs
         .iter()
         .map(MigratedZone::read)
@@ -40,16 +42,25 @@ pub(super) fn static_files<'a>(
             .iter()
             .map(MigratedZone::static_zone)
             .collect::<Result<Vec<_>, _>>()?;
-        let draft = render_zone_files(configs, &statics, selection, &mut Vec::new())?;
+        let draft = render_zone_files(
+            configs,
+            &statics,
+            &DraftRequest::for_migration(selection),
+            &mut Warnings::default(),
+        )?;
         let mut errors = Vec::new();
         for (zone, file) in zones.iter_mut().zip(&draft.files) {
-            match zone.keep_only(&ZoneFile::parse(file.file, file.body(), None)?.records) {
+            match zone.keep_only(
+                &ZoneFile::parse(file.file, file.body(), None)
+                    .map_err(FileError::Unreadable)?
+                    .records,
+            ) {
                 Ok(has_kept_more) => has_changed |= has_kept_more,
                 Err(reason) => errors.push(reason),
             }
         }
         if !errors.is_empty() {
-            return Err(errors.join("\n"));
+            return Err(MigrationError::OtherTtls(errors));
         }
     }
     let migrated = zones.iter().filter(|it| it.config.original_file.is_some());
@@ -57,7 +68,7 @@ pub(super) fn static_files<'a>(
 }
 
 impl<'a> MigratedZone<'a> {
-    fn read(config: &'a ZoneConfig) -> Result<Self, String> {
+    fn read(config: &'a ZoneConfig) -> Result<Self, MigrationError> {
         let original = read_zone(
             config.original_file.as_ref().unwrap_or(&config.static_file),
             &config.name,
@@ -87,7 +98,7 @@ impl<'a> MigratedZone<'a> {
             .text_without(|it| self.is_moved(it) || Some(&it.at) == repeated)
     }
 
-    fn static_zone(&self) -> Result<StaticZone, String> {
+    fn static_zone(&self) -> Result<StaticZone, FileError> {
         let ZoneConfig {
             name,
             static_file,
@@ -95,15 +106,11 @@ impl<'a> MigratedZone<'a> {
             ..
         } = self.config;
         let path = original_file.as_ref().unwrap_or(static_file);
-        StaticZone::new(
-            ZoneFile::parse(path, &self.static_text(), Some(name))?,
-            path,
-            name,
-        )
+        StaticZone::parse(path, &self.static_text(), name)
     }
 
     /// Takes back each name with a record that is not among those of the claims, and returns whether there was one.
-    fn keep_only(&mut self, published: &[ZoneRecord]) -> Result<bool, String> {
+    fn keep_only(&mut self, published: &[ZoneRecord]) -> Result<bool, OtherTtl> {
         let ZoneConfig {
             name, ttl_seconds, ..
         } = self.config;
@@ -129,9 +136,11 @@ impl<'a> MigratedZone<'a> {
             .max_by_key(|(_, it)| *it)
             .filter(|(_, most)| *most > count)
         {
-            return Err(format!(
-                "zone {name}: most hosts have a TTL of {usual} s, not {ttl_seconds} s; give the zone ttl_seconds = {usual}"
-            ));
+            return Err(OtherTtl {
+                zone: name.clone(),
+                usual: *usual,
+                configured: *ttl_seconds,
+            });
         }
         for owner in &kept {
             self.moved.remove(*owner);
@@ -184,10 +193,12 @@ impl<'a> MigratedZone<'a> {
 pub(super) fn records_before_and_after(
     original: &Path,
     draft: &FileDraft<'_>,
-) -> Result<[Records; 2], String> {
+) -> Result<[Records; 2], MigrationError> {
     let apex = draft.zone_name();
     let old = read_zone(original, apex)?.records;
-    let new = ZoneFile::parse(draft.file, &draft.text_with_serial(1), None)?.records;
+    let new = ZoneFile::parse(draft.file, &draft.text_with_serial(1), None)
+        .map_err(FileError::Unreadable)?
+        .records;
     let (mut before, after) = (record_sets(&old), record_sets(&new));
     let capitalized: HashSet<_> = new
         .iter()
@@ -238,13 +249,11 @@ fn is_host_record(record: &ZoneRecord) -> bool {
     (record.is_address() || record.kind == "PTR") && !record.is_generated
 }
 
-fn read_zone(path: &Path, apex: &str) -> Result<ZoneFile, String> {
-    let zone = ZoneFile::parse(path, &read_operator_file(path)?, Some(apex))?;
+fn read_zone(path: &Path, apex: &str) -> Result<ZoneFile, MigrationError> {
+    let zone = ZoneFile::parse(path, &read_operator_file(path)?, Some(apex))
+        .map_err(FileError::Unreadable)?;
     match zone.records.iter().find(|it| it.kind == "RRSIG") {
-        Some(record) => Err(format!(
-            "{}: a new serial would break the signatures; use the unsigned zone file",
-            record.at
-        )),
+        Some(record) => Err(MigrationError::Signed(record.at.clone())),
         None => Ok(zone),
     }
 }

@@ -13,14 +13,18 @@ use ipam_types::command::Range;
 use ipam_types::prefix::Address;
 use serde_json::{Map, Value};
 
+use super::error::MigrationError;
 use super::static_file::StaticFileDraft;
 use crate::config::KeaConfig;
 use crate::dhcp::{DhcpSubnet, build_dhcp_subnets};
+use crate::differences::Records;
 use crate::draft::{FileDraft, read_operator_file};
+use crate::error::FileError;
 use crate::inventory::InventorySelection;
-use crate::kea::records::{Records, records};
+use crate::kea::records::records;
 use crate::kea::{agrees, has_credentials, host_name, option_entry, parse_published};
 use crate::served::ServedDhcp;
+use crate::warning::Warnings;
 
 /// Kea's defaults for the parameters for which `publish` has others.
 fn kea_defaults() -> [(&'static str, Value); 2] {
@@ -33,22 +37,22 @@ fn kea_defaults() -> [(&'static str, Value); 2] {
 pub(super) fn static_file<'a>(
     config: &'a KeaConfig,
     selection: &InventorySelection<'_>,
-) -> Result<Option<StaticFileDraft<'a>>, String> {
+) -> Result<Option<StaticFileDraft<'a>>, MigrationError> {
     let Some(original) = &config.original_file else {
         return Ok(None);
     };
     let path = config
         .static_file
         .as_ref()
-        .ok_or("static_file is missing")?;
+        .ok_or(MigrationError::NoStaticFile)?;
     let file = read_original(original)?;
-    let declared = kea::subnets(&file.value)?;
+    let declared = kea::subnets(&file.value).map_err(FileError::invalid_kea(original))?;
     let prefixes = declared.iter().map(|it| it.prefix).collect();
     let subnets = build_dhcp_subnets(
         selection,
         &ServedDhcp::default(),
         &prefixes,
-        &mut Vec::new(),
+        &mut Warnings::default(),
     );
     let unstated = kea_defaults()
         .into_iter()
@@ -212,7 +216,7 @@ fn key_count(object: &Value) -> usize {
 pub(super) fn records_before_and_after(
     original: &Path,
     draft: &FileDraft<'_>,
-) -> Result<[Records; 2], String> {
+) -> Result<[Records; 2], MigrationError> {
     let (before, mut after) = (
         read_original(original)?.value,
         parse_published(draft.body()),
@@ -221,15 +225,12 @@ pub(super) fn records_before_and_after(
         let list = std::mem::replace(&mut after, before.clone());
         after["Dhcp4"]["subnet4"] = list;
     }
-    Ok([
-        records(&with_implicit_values(&before)?)?,
-        records(&with_implicit_values(&after)?)?,
-    ])
+    Ok([before, after].map(|it| records(&with_implicit_values(&it))))
 }
 
 /// States in each subnet what `publish` may state there, so that it does not matter where a value comes from.
-fn with_implicit_values(root: &Value) -> Result<Value, String> {
-    let (mut copy, subnets) = (root.clone(), kea::subnets(root)?);
+fn with_implicit_values(root: &Value) -> Value {
+    let (mut copy, subnets) = (root.clone(), kea::subnets(root).unwrap_or_default());
     let mut set = |pointer: &str, key: &str, value| {
         copy.pointer_mut(pointer).expect("the copy has the object")[key] = value;
     };
@@ -263,17 +264,14 @@ fn with_implicit_values(root: &Value) -> Result<Value, String> {
                 .collect(),
         );
     }
-    Ok(copy)
+    copy
 }
 
-fn read_original(path: &Path) -> Result<KeaFile, String> {
-    let file = KeaFile::parse(path, &read_operator_file(path)?)?;
-    match kea::checked_subnets(&file.value) {
-        Ok(_) if file.value.is_object() => Ok(file),
-        Ok(_) => Err(format!(
-            "{}: it has no Dhcp4; name Kea's main configuration file",
-            path.display()
-        )),
-        Err(reason) => Err(format!("{}: {reason}", path.display())),
+fn read_original(path: &Path) -> Result<KeaFile, MigrationError> {
+    let file = KeaFile::parse(path, &read_operator_file(path)?).map_err(FileError::Unreadable)?;
+    kea::checked_subnets(&file.value).map_err(FileError::invalid_kea(path))?;
+    if !file.value.is_object() {
+        return Err(MigrationError::NotMainFile(path.to_owned()));
     }
+    Ok(file)
 }

@@ -3,30 +3,31 @@
 //! A static file is the original without what ipamd publishes in the same way. The comparison does not rely on that: it parses the
 //! text that would be published.
 
-mod differences;
 mod dns;
+mod error;
 mod kea;
 mod static_file;
-
-use std::collections::BTreeSet;
 
 use api::plural::counted;
 use ctl_core::output::{self, note};
 use ctl_core::sanitize::printable;
 use ctl_servers::source::readable;
 
-use self::differences::{DifferenceKind, differences};
+pub(crate) use self::error::MigrationError;
+use crate::candidate::CandidateFile;
 use crate::config::{OutputConfig, ServerFormat};
-use crate::draft::read_file_or_empty;
-use crate::install::CandidateFile;
+use crate::differences::{DifferenceKind, differences};
+use crate::draft::{DraftRequest, read_file_or_empty};
+use crate::drift::{Baseline, review};
 use crate::inventory::InventorySelection;
 use crate::render::render_output;
+use crate::warning::Warnings;
 
 /// Writes the static files of the originals. None is written if one would replace the operator's work.
 pub(crate) fn write_static_files(
     output: &OutputConfig,
     selection: &InventorySelection<'_>,
-) -> Result<(), String> {
+) -> Result<(), MigrationError> {
     let files = match &output.format {
         ServerFormat::Dns(zones) => dns::static_files(zones, selection)?,
         ServerFormat::Kea(config) => Vec::from_iter(kea::static_file(config, selection)?),
@@ -42,17 +43,11 @@ pub(crate) fn write_static_files(
             .count()
             > 1
         {
-            return Err(format!(
-                "{} is named twice; each original needs a static_file of its own",
-                file.path.display()
-            ));
+            return Err(MigrationError::NamedTwice(file.path.to_owned()));
         }
         let existing = read_file_or_empty(file.path)?;
         if !existing.is_empty() && existing != file.text {
-            return Err(format!(
-                "{} exists with other content; delete it first",
-                file.path.display()
-            ));
+            return Err(MigrationError::Exists(file.path.to_owned()));
         }
         candidates.push(CandidateFile::write(
             file.path,
@@ -72,10 +67,27 @@ pub(crate) fn write_static_files(
 pub(crate) fn compare_with_originals(
     output: &OutputConfig,
     selection: &InventorySelection<'_>,
-) -> Result<(), String> {
-    let mut warnings = Vec::new();
-    let draft = render_output(output, selection, &mut warnings)?;
-    for warning in BTreeSet::from_iter(warnings) {
+) -> Result<(), MigrationError> {
+    let mut warnings = Warnings::default();
+    let draft = render_output(
+        output,
+        &DraftRequest::for_migration(selection),
+        &mut warnings,
+    )?;
+    if !draft.holds.is_empty() {
+        return Err(MigrationError::Conflicts(draft.holds));
+    }
+    let baseline = Baseline::read(&Baseline::path(&output.format.generated_files()))?;
+    for warning in review(
+        baseline.as_ref(),
+        &draft.effects,
+        warnings,
+        &[],
+        selection.inventory,
+    )
+    .warnings
+    .0
+    {
         note(&format!("warning: {}: {warning}", output.title));
     }
     let mut harmful = 0;
@@ -91,7 +103,7 @@ pub(crate) fn compare_with_originals(
         let found = differences(&before, &after);
         for (kind, text) in &found {
             let line = format!("{kind}: {}\n", printable(&readable(text)));
-            output::write(&line).map_err(|error| error.to_string())?;
+            output::write(&line)?;
         }
         let added = found
             .iter()
@@ -111,9 +123,6 @@ pub(crate) fn compare_with_originals(
     }
     match harmful {
         0 => Ok(()),
-        _ => Err(format!(
-            "{} would be lost or changed",
-            counted(harmful, "record")
-        )),
+        _ => Err(MigrationError::Differs(harmful)),
     }
 }

@@ -25,6 +25,8 @@ pub struct ZoneFile {
     pub records: Vec<ZoneRecord>,
     /// The SOA record's serial, and its position in `text`.
     pub serial: Option<(u32, Range<usize>)>,
+    /// The lines that start with a semicolon, outside records.
+    pub comment_lines: Vec<(Location, String)>,
     /// The included files.
     pub includes: Vec<PathBuf>,
 }
@@ -38,6 +40,7 @@ impl ZoneFile {
             text: reader.text,
             records: reader.records,
             serial: reader.serial,
+            comment_lines: reader.comment_lines,
             includes: reader.includes.paths,
         })
     }

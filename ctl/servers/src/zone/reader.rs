@@ -20,6 +20,7 @@ pub(super) struct ZoneReader {
     pub(super) text: String,
     pub(super) records: Vec<ZoneRecord>,
     pub(super) serial: Option<(u32, Range<usize>)>,
+    pub(super) comment_lines: Vec<(Location, String)>,
     pub(super) includes: Includes,
     origin: Option<String>,
     /// The owner of a record that names none.
@@ -44,6 +45,7 @@ impl ZoneReader {
             text: String::new(),
             records: Vec::new(),
             serial: None,
+            comment_lines: Vec::new(),
             includes: Includes::of(path),
             origin: origin.map(str::to_owned),
             owner: None,
@@ -63,6 +65,10 @@ impl ZoneReader {
             let entry = ZoneFileEntry::read(&mut text).map_err(|it| format!("{at}: {it}"))?;
             self.read_entry(&entry, &at, depth)
                 .map_err(|it| format!("{at}: {it}"))?;
+            if entry.text.starts_with(';') {
+                self.comment_lines
+                    .push((at.clone(), entry.text.trim_ascii_end().to_owned()));
+            }
             at.advance(entry.text);
         }
         Ok(())

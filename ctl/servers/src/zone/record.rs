@@ -40,6 +40,23 @@ impl ZoneRecord {
     pub fn is_address(&self) -> bool {
         matches!(self.kind.as_str(), "A" | "AAAA")
     }
+
+    /// The full name that it points to. The root, as in a null MX record (RFC 7505), is none.
+    pub fn target(&self) -> Option<&str> {
+        let name = self.data.split(' ').nth(target_index(&self.kind)?)?;
+        (!name.is_empty() && !self.data.starts_with("\\#")).then_some(name)
+    }
+}
+
+/// Which word of a type's data is the name that it points to.
+fn target_index(kind: &str) -> Option<usize> {
+    match kind {
+        "NS" | "CNAME" | "DNAME" | "PTR" | "SOA" => Some(0),
+        "MX" | "AFSDB" | "KX" | "RT" | "HTTPS" | "SVCB" => Some(1),
+        "SRV" => Some(3),
+        "NAPTR" => Some(5),
+        _ => None,
+    }
 }
 
 impl RecordWords<'_> {
@@ -69,7 +86,8 @@ impl RecordWords<'_> {
         }
         let words = self.data.iter().enumerate();
         let words = words.map(|(index, (_, word))| match (self.kind.as_str(), index) {
-            ("NS" | "CNAME" | "DNAME" | "PTR" | "SOA", 0) | ("MX" | "SOA", 1) | ("SRV", 3) => {
+            ("SOA", 1) => full_name(word),
+            (kind, _) if target_index(kind) == Some(index) && self.data[0].1 != "\\#" => {
                 full_name(word)
             }
             ("SOA", 2) => Ok("SERIAL".to_owned()),

@@ -3,19 +3,24 @@
 //! dnsmasq guesses the meaning of each field. A host name has a dot and ends in no number, so it is never taken for a keyword, a
 //! lease time or an address.
 
+mod held;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
 
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode};
 use ctl_servers::dnsmasq::{FORMER_RANGE_PREFIX, parse_needed_range};
 use ipam_types::command::Range;
 use ipam_types::prefix::Prefix;
 
+pub(crate) use self::held::changed_subnets;
 use crate::config::DnsmasqConfig;
 use crate::dhcp::{DhcpSubnet, DhcpSubnets, build_dhcp_subnets};
-use crate::draft::{FileDraft, OutputDraft, generated_text};
-use crate::inventory::InventorySelection;
+use crate::draft::{DraftRequest, FileDraft, OutputDraft, generated_text};
+use crate::error::FileError;
+use crate::hold::Holds;
+use crate::pool_options::netmask;
 use crate::served::ServedDhcp;
+use crate::warning::Warnings;
 
 /// The tag of the hosts that get none of their subnet's options.
 const OWN_OPTIONS_TAG: &str = "ipamd-own";
@@ -24,15 +29,15 @@ const LINE_BYTES_MAX: usize = 1_000;
 
 pub(crate) fn render_dnsmasq_files<'a>(
     config: &'a DnsmasqConfig,
-    selection: &InventorySelection<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<OutputDraft<'a>, String> {
+    request: &DraftRequest<'_>,
+    warnings: &mut Warnings,
+) -> Result<OutputDraft<'a>, FileError> {
     let mut hosts = FileDraft::new(&config.file, None)?;
     let mut options = FileDraft::new(&config.options_file, None)?;
     // A merge of pools removes tags, but no host.
     options.has_removal_limit = false;
     let served = read_served(&hosts.previous, &options.previous);
-    let subnets = build_dhcp_subnets(selection, &served, &BTreeSet::new(), warnings);
+    let subnets = build_dhcp_subnets(request.selection, &served, &BTreeSet::new(), warnings);
     let former_tags = former_tags(&options.previous, &subnets);
     let earlier_ranges = earlier_ranges(&hosts.previous, &served);
     for (&prefix, subnet) in &subnets {
@@ -80,10 +85,19 @@ pub(crate) fn render_dnsmasq_files<'a>(
         }
         warnings.extend(subnet.short_grace_warnings(config.lease_seconds));
     }
+    let holds = served.holds(
+        &read_served(hosts.body(), options.body()),
+        Holds::default(),
+        request,
+    );
+    let mut files = vec![options, hosts];
+    for file in files.iter_mut().filter(|_| !holds.is_empty()) {
+        held::restore_held(file, &holds);
+    }
     Ok(OutputDraft {
-        vanishing: served.vanishing(&read_served(hosts.body(), options.body()), selection),
-        files: vec![options, hosts],
-        static_addresses: Vec::new(),
+        files,
+        holds,
+        effects: Vec::new(),
         includes: Vec::new(),
     })
 }
@@ -93,7 +107,7 @@ fn push_hosts<'a>(
     file: &mut FileDraft<'_>,
     subnet: &'a DhcpSubnet<'_>,
     config: &DnsmasqConfig,
-    warnings: &mut Vec<String>,
+    warnings: &mut Warnings,
 ) -> Vec<(String, &'a DhcpOptions)> {
     let mut tags: Vec<(String, &DhcpOptions)> = Vec::new();
     for host in &subnet.hosts {
@@ -126,7 +140,7 @@ fn push_options(
     file: &mut FileDraft<'_>,
     tag: &str,
     values: &DhcpOptions,
-    warnings: &mut Vec<String>,
+    warnings: &mut Warnings,
 ) {
     // Without this option, even an empty one, dnsmasq names itself as the gateway.
     if !values.contains_key(&OptionCode::Routers) {
@@ -160,7 +174,7 @@ fn needed_ranges(
     prefix: Prefix,
     subnet: &DhcpSubnet<'_>,
     hosts: &mut FileDraft<'_>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Warnings,
 ) -> Vec<String> {
     let mut blocked = subnet.blocked_addresses(subnet.whole_ranges.iter().map(|(it, _)| *it));
     blocked.retain(|it| ![prefix.first(), prefix.last()].contains(it));
@@ -267,8 +281,4 @@ fn subnets_with_option(text: &str, name: &str) -> BTreeSet<Prefix> {
 /// The operator's `dhcp-range` sets this tag.
 fn subnet_tag(prefix: Prefix) -> String {
     format!("ipamd-{}-{}", prefix.first(), prefix.length())
-}
-
-fn netmask(prefix: Prefix) -> Ipv4Addr {
-    Ipv4Addr::from_bits(!u32::MAX.unbounded_shr(prefix.length().into()))
 }

@@ -1,0 +1,168 @@
+//! Lists the addresses and names on which static records depend.
+
+use std::collections::BTreeSet;
+
+use ctl_servers::names::{address_of_reverse_name, is_reverse_dns_name, name_and_parent_domains};
+use ctl_servers::zone::ZoneRecord;
+use ipam_types::command::Range;
+
+use super::records::ZoneRecords;
+use super::static_zone::StaticZone;
+use crate::drift::{Effect, NameRole, Reference, StaticEffect, Subject};
+use crate::inventory::InventorySelection;
+
+/// Ends a loop of aliases.
+const ALIASES_MAX: usize = 16;
+
+pub(super) fn references<'a>(
+    zones: &ZoneRecords<'a>,
+    selection: &InventorySelection<'_>,
+) -> Vec<Reference<'a>> {
+    let pools = selection.pools.iter().chain(&selection.unselected_pools);
+    let ranges = Range::coalesce(pools.flat_map(|it| &it.dhcp_ranges).copied());
+    let mut references = Vec::new();
+    for zone in zones.statics {
+        for record in &zone.file.records {
+            let ZoneRecord {
+                owner, kind, at, ..
+            } = record;
+            let target = record
+                .target()
+                .and_then(|it| final_target(zones, record, it));
+            let subjects = address(record, &ranges)
+                .into_iter()
+                .chain(target)
+                .chain(described_host(zone, record));
+            references.extend(subjects.map(|subject| Reference {
+                entry: describe(record),
+                at,
+                subject,
+            }));
+            references.extend(senders(record).filter_map(|word| {
+                Some(Reference {
+                    entry: format!("{word} in {owner} {kind}"),
+                    at,
+                    subject: Subject::mentioned(word)?,
+                })
+            }));
+        }
+    }
+    references
+}
+
+/// The effect of each wildcard directly below a zone's name. Below any other, no host is published.
+pub(super) fn wildcards<'a>(
+    zones: &ZoneRecords<'_>,
+    names: &(impl Iterator<Item = &'a str> + Clone),
+) -> Vec<StaticEffect> {
+    let effect = |zone: &StaticZone| {
+        let wildcard = zone.fallback()?;
+        let domain_of = |name: &str| {
+            let mut domains = name_and_parent_domains(name);
+            let domain = domains.find(|it| {
+                it.split_once('.')
+                    .is_some_and(|(_, parent)| parent == zone.apex)
+            });
+            domain.map(str::to_owned)
+        };
+        let own: BTreeSet<String> = zone
+            .file
+            .records
+            .iter()
+            .filter_map(|it| domain_of(&it.owner))
+            .collect();
+        let domains = names
+            .clone()
+            .filter_map(|name| domain_of(name.split_once('.')?.1));
+        let domains = domains.filter(|it| !own.contains(it)).collect();
+        Some(StaticEffect::new(
+            describe(wildcard),
+            &wildcard.at,
+            Effect::Wildcard { domains },
+        ))
+    };
+    zones.statics.iter().filter_map(effect).collect()
+}
+
+/// Other data can be long, and has no part in a reference.
+fn describe(record: &ZoneRecord) -> String {
+    let ZoneRecord {
+        owner, kind, data, ..
+    } = record;
+    match record.target().or(record.address.map(|_| data.as_str())) {
+        Some(data) => format!("{owner} {kind} {data}"),
+        None => format!("{owner} {kind}"),
+    }
+}
+
+fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
+    if record.kind == "PTR" {
+        let address = address_of_reverse_name(&record.owner)?;
+        return Some(Subject::Address {
+            address,
+            name: Some(record.data.clone()),
+            needs_claim: false,
+        });
+    }
+    let address = record.address?;
+    // A record in a dynamic range names whichever client has the address.
+    let range = ranges.get(ranges.partition_point(|it| it.last < address));
+    let needs_claim = range.is_none_or(|it| address < it.first);
+    Some(Subject::Address {
+        address,
+        name: Some(record.owner.clone()),
+        needs_claim,
+    })
+}
+
+/// The name at the end of a record's aliases, unless a static record answers for it.
+fn final_target<'a>(
+    zones: &ZoneRecords<'a>,
+    record: &ZoneRecord,
+    mut name: &'a str,
+) -> Option<Subject> {
+    let is_informative = matches!(record.kind.as_str(), "PTR" | "SOA" | "NAPTR" | "DNAME");
+    for _ in 0..ALIASES_MAX {
+        let zone = zones.innermost_zone(name).map(|it| &zones.statics[it]);
+        match zone.and_then(|it| it.answering(name)) {
+            Some(alias) if alias.kind == "CNAME" => name = &alias.data,
+            Some(_) => return None,
+            // RFC 2317 has an alias for each address, whether or not that is in use.
+            None if is_reverse_dns_name(name) => return None,
+            None if is_informative => {
+                return Some(Subject::Name(name.to_owned(), NameRole::Mention));
+            }
+            None => {
+                let has_answer = |zone: &StaticZone| {
+                    if zone.has_owner(name) {
+                        record.kind == "CNAME"
+                    } else {
+                        zone.fallback().is_some()
+                    }
+                };
+                let is_optional = record.is_generated || zone.is_none_or(has_answer);
+                let role = if is_optional {
+                    NameRole::Target
+                } else {
+                    NameRole::RequiredTarget
+                };
+                return Some(Subject::Name(name.to_owned(), role));
+            }
+        }
+    }
+    None
+}
+
+/// The host that a record describes, as do `web SSHFP` and `_443._tcp.web TLSA`.
+fn described_host(zone: &StaticZone, record: &ZoneRecord) -> Option<Subject> {
+    let name = name_and_parent_domains(&record.owner).find(|it| !it.starts_with(['_', '*']))?;
+    let is_static = zone.answering(name).is_some();
+    (!is_static).then(|| Subject::Name(name.to_owned(), NameRole::Mention))
+}
+
+/// The addresses and names in an SPF policy (RFC 7208 §5).
+fn senders(record: &ZoneRecord) -> impl Iterator<Item = &str> {
+    let is_policy = record.data.starts_with("\"v=spf1");
+    let terms = record.data.split([' ', '"']).take_while(move |_| is_policy);
+    terms.filter_map(|term| term.split_once(':')?.1.split('/').next())
+}

@@ -1,0 +1,211 @@
+//! What a static entry does, and all rules for the changes of that which no edit has asked for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ctl_servers::source::Location;
+use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Family, Prefix};
+use serde::{Deserialize, Serialize};
+
+use crate::inventory::{AddressUse, Holder, Inventory};
+use crate::warning::listed;
+
+#[derive(Debug)]
+pub(crate) struct StaticEffect {
+    /// Identifies it from run to run.
+    pub(crate) key: String,
+    /// What a warning calls the entry.
+    pub(crate) entry: String,
+    pub(crate) at: Location,
+    pub(crate) effect: Effect,
+    /// The effect as far as the published files show it, for a run without a baseline.
+    pub(crate) served: Option<Effect>,
+}
+
+/// The baseline stores these, so later versions must read each variant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Effect {
+    /// It has an address, to which it may give a `name`.
+    Address {
+        address: Address,
+        name: Option<String>,
+        usage: AddressUse,
+    },
+    /// It has a name, to which claims give addresses of these families.
+    Name {
+        name: String,
+        role: NameRole,
+        families: BTreeSet<Family>,
+    },
+    /// A wildcard, which does not answer in the domains that have hosts (RFC 4592 §2.2.2).
+    Wildcard { domains: BTreeSet<String> },
+    /// A reservation without an address, and the address that a claim gives it.
+    Reservation { address: Option<Address> },
+    /// A pool with settings, and the dynamic ranges of its subnet that are in no static pool.
+    Pool {
+        range: Range,
+        settings: Vec<String>,
+        uncovered: Vec<Range>,
+    },
+    /// An option that subnets inherit, and the other values that pools have for it, by pool.
+    Inherited {
+        value: Option<String>,
+        overrides: BTreeMap<String, String>,
+        is_used: bool,
+    },
+    /// The static subnet `source` gives its settings to one of ipamd's subnets.
+    Subnet {
+        source: Prefix,
+        subnet: Prefix,
+        settings: Vec<String>,
+    },
+    /// These parts of such a subnet have no static subnet any more.
+    SubnetLeftBehind { parts: Vec<Prefix> },
+    /// A static subnet that overlaps none of ipamd's.
+    SubnetAlone,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum NameRole {
+    /// The entry is about the host with that name, if there is one.
+    Mention,
+    /// Clients look the name up. Something other than a claim may answer.
+    Target,
+    /// Only a claim can answer.
+    RequiredTarget,
+}
+
+impl StaticEffect {
+    /// For an entry with one effect.
+    pub(crate) fn new(entry: String, at: &Location, effect: Effect) -> Self {
+        Self {
+            key: entry.clone(),
+            entry,
+            at: at.clone(),
+            effect,
+            served: None,
+        }
+    }
+}
+
+impl Effect {
+    /// What is wrong with the change from an earlier effect, and the remedy.
+    pub(super) fn objection(&self, before: &Self, inventory: &Inventory) -> Option<String> {
+        match (before, self) {
+            (Self::Address { usage: old, .. }, Self::Address { address, name, usage }) => {
+                let problem = changed_holder(*address, name.as_ref(), [old.holder(), usage.holder()], inventory)?;
+                Some(format!("{problem}; correct or remove this entry"))
+            }
+            (Self::Name { families: old, .. }, Self::Name { name, role, families }) => {
+                let lost = old.difference(families).next()?;
+                if families.is_empty() {
+                    return Some(format!("no host has the name {name} any more; correct or remove this entry"));
+                }
+                (*role != NameRole::Mention).then(|| format!("{name} has lost its {lost} address; give a host that name, or correct this entry"))
+            }
+            (Self::Wildcard { domains: old }, Self::Wildcard { domains }) => (!domains.is_subset(old)).then(|| {
+                format!("it no longer answers at and below {}, where a host now is; rename the host, or add records there", listed(domains.difference(old)))
+            }),
+            (Self::Reservation { address: Some(old) }, Self::Reservation { address: None }) => Some(format!(
+                "it no longer applies to the host that had {old}; correct its hw-address, move it to the host's subnet, or remove it"
+            )),
+            (Self::Pool { uncovered: old, .. }, Self::Pool { range, settings, uncovered }) => {
+                widened_range(*range, settings, old, uncovered)
+            }
+            (Self::Inherited { value: old, overrides: earlier, .. }, Self::Inherited { value, overrides, .. }) if old != value => {
+                // A value that overrode the earlier one is meant to differ.
+                let meant: BTreeSet<&String> = earlier.values().filter(|_| old.is_some()).collect();
+                overriding_pools("its change does not reach", overrides.iter().filter(|(_, it)| !meant.contains(it)))
+            }
+            (Self::Subnet { source, settings, .. }, Self::SubnetLeftBehind { parts }) => Some(format!(
+                "{} had {} from {source}, and now has no entry; add one",
+                listed(parts), listed(settings)
+            )),
+            _ => None,
+        }
+    }
+
+    /// What is wrong with it whatever came before, and the remedy.
+    pub(super) fn defect(&self) -> Option<String> {
+        match self {
+            Self::Address { address, usage: AddressUse::Free, .. } => Some(format!(
+                "no claim has {address}, so another host can get it; claim it, or correct this entry"
+            )),
+            Self::Name { name, role: NameRole::RequiredTarget, families } if families.is_empty() => Some(format!(
+                "no host or record has an address for {name}; correct or remove this entry"
+            )),
+            Self::Inherited { value: Some(value), overrides, is_used: false } => {
+                overriding_pools(&format!("{value} has no effect, and can be removed: it does not reach"), overrides.iter())
+            }
+            Self::SubnetAlone => Some("it gets nothing from ipamd, and is published as it is; create or select its pool, or remove it".to_owned()),
+            _ => None,
+        }
+    }
+}
+
+fn changed_holder(
+    address: Address,
+    name: Option<&String>,
+    [old, new]: [Option<&Holder>; 2],
+    inventory: &Inventory,
+) -> Option<String> {
+    match (old, new) {
+        (Some(old), Some(new)) if old.is_same_host(new) => {
+            let name = name.filter(|_| old.name.as_ref() == name && new.name != old.name)?;
+            Some(format!("{new} no longer has the name {name}"))
+        }
+        // The operator has given the entry's own name to the new host.
+        (_, Some(new)) if name.is_some() && new.name.as_ref() == name => None,
+        (Some(old), _) => {
+            let block = old.claim.as_ref().and_then(|it| inventory.claimed.get(it));
+            let gone = match block {
+                Some((_, block)) => format!("{old} has moved from {address} to {}", block.first()),
+                None => format!("{old} no longer has {address}"),
+            };
+            Some(match new {
+                Some(new) => format!("{gone}, and the entry now applies to {new}"),
+                None => gone,
+            })
+        }
+        (None, Some(new)) => {
+            let other = name.and(new.name.as_ref())?;
+            Some(format!(
+                "{address} now belongs to {new}, whose name is {other}"
+            ))
+        }
+        (None, None) => None,
+    }
+}
+
+fn widened_range(pool: Range, settings: &[String], old: &[Range], new: &[Range]) -> Option<String> {
+    // A subnet that served only classes would now serve every client.
+    let opens_subnet = old.is_empty() && settings.iter().any(|it| it.starts_with("client-class"));
+    let added = new.iter().flat_map(|it| it.without(old.iter().copied()));
+    let added: Vec<Range> = added
+        .filter(|it| opens_subnet || pool.is_followed_by(*it) || it.is_followed_by(pool))
+        .collect();
+    (!added.is_empty()).then(|| {
+        format!(
+            "{} is now leased without its {}; widen this pool, or add one for those addresses",
+            listed(added),
+            listed(settings)
+        )
+    })
+}
+
+fn overriding_pools<'a>(
+    problem: &str,
+    overrides: impl Iterator<Item = (&'a String, &'a String)>,
+) -> Option<String> {
+    let pools: Vec<String> = overrides
+        .map(|(pool, value)| format!("pool {pool} ({value})"))
+        .collect();
+    (!pools.is_empty()).then(|| {
+        format!(
+            "{problem} {}, whose own setting overrides it; change that with ipamctl pool edit",
+            pools.join(", ")
+        )
+    })
+}

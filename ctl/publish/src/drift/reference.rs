@@ -1,0 +1,153 @@
+//! Finds the hosts behind the addresses and names in static entries.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use ctl_servers::source::Location;
+use ipam_types::prefix::{Address, Family};
+
+use super::effect::{Effect, NameRole, StaticEffect};
+use crate::inventory::{AddressUse, Holder, InventorySelection};
+
+/// An address or a name in a static entry.
+#[derive(Debug)]
+pub(crate) struct Reference<'a> {
+    pub(crate) entry: String,
+    pub(crate) at: &'a Location,
+    pub(crate) subject: Subject,
+}
+
+#[derive(Debug)]
+pub(crate) enum Subject {
+    Address {
+        address: Address,
+        /// The name that the entry gives it.
+        name: Option<String>,
+        /// Whether harm is done if a new claim gets it.
+        needs_claim: bool,
+    },
+    Name(String, NameRole),
+}
+
+/// Hosts in the published files.
+#[derive(Debug, Default)]
+pub(crate) struct ServedHosts<'a> {
+    /// The names in held subnets.
+    pub(crate) kept: &'a [(Address, &'a str)],
+    /// All hosts, if there is no baseline.
+    pub(crate) all: BTreeMap<Address, Holder>,
+}
+
+impl Subject {
+    /// A word of some text, if it can be a host's address or name.
+    pub(crate) fn mentioned(word: &str) -> Option<Self> {
+        if let Ok(address) = word.parse() {
+            return Some(Self::Address {
+                address,
+                name: None,
+                needs_claim: false,
+            });
+        }
+        let name = word.trim_end_matches('.');
+        name.contains('.')
+            .then(|| Self::Name(name.to_ascii_lowercase(), NameRole::Mention))
+    }
+}
+
+/// The effect of each reference. It takes all at once, so that it passes over the hosts only once.
+pub(crate) fn resolve_references(
+    references: &[Reference<'_>],
+    selection: &InventorySelection<'_>,
+    served: &ServedHosts<'_>,
+) -> Vec<StaticEffect> {
+    let (mut addresses, mut names) = (BTreeSet::new(), FamiliesByName::new());
+    for reference in references {
+        match &reference.subject {
+            Subject::Address { address, .. } => drop(addresses.insert(*address)),
+            Subject::Name(name, _) => drop(names.insert(name, BTreeSet::new())),
+        }
+    }
+    let uses = selection
+        .inventory
+        .address_uses(selection.space, &addresses);
+    let [selected, unselected] = [&selection.hosts, &selection.unselected_hosts].map(|hosts| {
+        let single = hosts.iter().filter(|(host, _)| host.block.is_single());
+        single.filter_map(|(host, _)| {
+            Some((host.block.first(), host.name.as_ref()?.as_deref().ok()?))
+        })
+    });
+    let earlier = served
+        .all
+        .iter()
+        .filter_map(|(address, it)| Some((*address, it.name.as_deref()?)));
+    let earlier = with_families(names.clone(), earlier);
+    let published = with_families(names, selected.chain(served.kept.iter().copied()));
+    // Another output may publish those.
+    let anywhere = with_families(published.clone(), unselected);
+
+    let resolve = |Reference { entry, at, subject }: &Reference<'_>| {
+        let (key, effect, served) = match subject {
+            Subject::Address {
+                address,
+                name,
+                needs_claim,
+            } => {
+                let effect = |usage| Effect::Address {
+                    address: *address,
+                    name: name.clone(),
+                    usage,
+                };
+                let usage = match &uses[address] {
+                    AddressUse::Free if !needs_claim => AddressUse::Unavailable,
+                    usage => usage.clone(),
+                };
+                let served = served.all.get(address).cloned().map(AddressUse::Claimed);
+                (
+                    format!("{entry} > {address}"),
+                    effect(usage),
+                    served.map(effect),
+                )
+            }
+            Subject::Name(name, role) => {
+                let effect = |all: &FamiliesByName<'_>| Effect::Name {
+                    name: name.clone(),
+                    role: *role,
+                    families: all[name.as_str()].clone(),
+                };
+                let now = if *role == NameRole::RequiredTarget {
+                    &published
+                } else {
+                    &anywhere
+                };
+                (
+                    format!("{entry} > {name}"),
+                    effect(now),
+                    Some(effect(&earlier)),
+                )
+            }
+        };
+        StaticEffect {
+            key,
+            entry: entry.clone(),
+            at: (*at).clone(),
+            effect,
+            served,
+        }
+    };
+    references.iter().map(resolve).collect()
+}
+
+type FamiliesByName<'a> = HashMap<&'a str, BTreeSet<Family>>;
+
+fn with_families<'a, 'b>(
+    mut names: FamiliesByName<'a>,
+    hosts: impl Iterator<Item = (Address, &'b str)>,
+) -> FamiliesByName<'a> {
+    if !names.is_empty() {
+        for (address, name) in hosts {
+            if let Some(families) = names.get_mut(name) {
+                families.insert(Family::of(address));
+            }
+        }
+    }
+    names
+}

@@ -14,9 +14,9 @@ pub(crate) enum LeftOut<'a> {
     OutsideSubnet,
     #[error("only a reservation can be a {DHCP_RANGE_LABEL}")]
     NotReservation,
-    #[error("{holder} has the name {name}")]
+    #[error("{holder} has the name {name}; edit or release one of the two")]
     NameTaken { holder: String, name: &'a str },
-    #[error("{holder} has the MAC address {mac}")]
+    #[error("{holder} has the MAC address {mac}; edit or release one of the two")]
     MacTaken { holder: String, mac: &'a str },
     #[error("{0} is served with an address that stays as it is")]
     NameHeld(&'a str),

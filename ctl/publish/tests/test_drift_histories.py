@@ -104,7 +104,9 @@ class History:
                 old, self.name_server = self.name_server, f"10.9.9.{number}"
                 write("kea.static", (HOME / "kea.static").read_text().replace(f'"{old}"', f'"{self.name_server}"'))
                 return
-            done = self.lab.ctl(*self.command(kind, number).split(), "-o", "name", code=None)
+            if not (command := self.command(kind, number)):
+                continue
+            done = self.lab.ctl(*command.split(), "-o", "name", code=None)
             assert done.returncode in (0, 5, 6, 7), done.stderr
             if done.returncode == 0:
                 return
@@ -113,22 +115,23 @@ class History:
     def command(self, kind: str, number: int) -> str:
         choice = self.random.choice
         host = choice(list(self.claims))
-        pool, other = self.random.sample(self.pools, 2)
+        pool = choice(self.pools)
         claim, cidr = self.claims[host]["name"], ip_network(pool["status"]["cidrs"][0]["cidr"])
         address = choice([*ADDRESSES.values(), f"{choice(list(SETTINGS))}.{choice([0, 150]) + number}"])
         if kind in ("move", "create"):
             # Ends a grace period, so that a host can get another's former address.
             self.lab.ctl("allocation", "reclaim", address, "--yes", code=None)
         network = network_of(str(cidr[0]))
+        halves = [it["name"] for it in self.pools if ip_network(it["status"]["cidrs"][0]["cidr"]).supernet() == cidr.supernet()]
         return {
             "name": f"claim edit {claim} --dns-name={choice('hxx')}{host}.example.org",
             "mac": f"claim edit {claim} --mac={mac_of(host, choice([0, 1, 1]))}",
             "move": f"claim move {claim} --cidr={address}/32 --pool={self.pool_at(address)['name']}",
             "rename": f"claim rename {claim} h{host}-{number}",
-            "release": f"claim release {claim} --yes" if len(self.claims) > 1 else "claim list",
+            "release": f"claim release {claim} --yes" if len(self.claims) > 1 else "",
             "create": f"claim create h{number} --cidr={address}/32 --dns-name=h{number}.example.org --mac={mac_of(number)}",
             "split": f"pool split {pool['name']} --length={cidr.prefixlen + 1} --routed",
-            "merge": f"pool merge {pool['name']} {other['name']} --yes",
+            "merge": f"pool merge {' '.join(halves)} --yes" if len(halves) == 2 else "",
             "range": f"pool edit {pool['name']} --dhcp-range={network}.100-{network}.{choice([105, 109, 119, 119])}",
             "pool_option": f"pool edit {pool['name']} --nameserver={choice([self.name_server, '192.0.2.53'])}",
         }[kind]

@@ -16,6 +16,7 @@ pub(crate) use self::held::changed_subnets;
 use crate::config::DnsmasqConfig;
 use crate::dhcp::{DhcpSubnet, DhcpSubnets, build_dhcp_subnets};
 use crate::draft::{DraftRequest, FileDraft, OutputDraft, generated_text};
+use crate::drift::pool_servers;
 use crate::error::FileError;
 use crate::hold::Holds;
 use crate::pool_options::netmask;
@@ -97,7 +98,7 @@ pub(crate) fn render_dnsmasq_files<'a>(
     Ok(OutputDraft {
         files,
         holds,
-        effects: Vec::new(),
+        effects: pool_servers(request.selection),
         includes: Vec::new(),
     })
 }

@@ -16,7 +16,8 @@ pub(crate) struct StaticEffect {
     pub(crate) key: String,
     /// What a warning calls the entry.
     pub(crate) entry: String,
-    pub(crate) at: Location,
+    /// `None` for a pool's setting.
+    pub(crate) at: Option<Location>,
     pub(crate) effect: Effect,
     /// The effect as far as the published files show it, for a run without a baseline.
     pub(crate) served: Option<Effect>,
@@ -83,7 +84,7 @@ impl StaticEffect {
         Self {
             key: entry.clone(),
             entry,
-            at: at.clone(),
+            at: Some(at.clone()),
             effect,
             served: None,
         }

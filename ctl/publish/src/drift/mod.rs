@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::baseline::Baseline;
 pub(crate) use self::effect::{Effect, NameRole, StaticEffect};
-pub(crate) use self::reference::{Reference, ServedHosts, Subject, resolve_references};
+pub(crate) use self::reference::{
+    Reference, ServedHosts, Subject, pool_servers, resolve_references,
+};
 use crate::differences::changes;
 use crate::inventory::Inventory;
 use crate::warning::{Warning, Warnings};
@@ -52,7 +54,7 @@ pub(crate) fn review(
     // One warning for each entry is enough, since the remedy is the same.
     for group in effects.chunk_by(|one, next| (&one.at, &one.entry) == (&next.at, &next.entry)) {
         let warning = |text: &String| Warning {
-            at: Some(group[0].at.clone()),
+            at: group[0].at.clone(),
             text: format!("{}: {text}", group[0].entry),
         };
         let defect = group

@@ -7,6 +7,7 @@ use ipam_types::prefix::{Address, Family};
 
 use super::effect::{Effect, NameRole, StaticEffect};
 use crate::inventory::{AddressUse, Holder, InventorySelection};
+use crate::warning::listed;
 
 /// An address or a name in a static entry.
 #[derive(Debug)]
@@ -128,12 +129,60 @@ pub(crate) fn resolve_references(
         StaticEffect {
             key,
             entry: entry.clone(),
-            at: (*at).clone(),
+            at: Some((*at).clone()),
             effect,
             served,
         }
     };
     references.iter().map(resolve).collect()
+}
+
+/// The name servers and next hops that DHCP clients get from their pools. Like static entries, they do not follow a claim.
+pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffect> {
+    let mut pools_by_server: BTreeMap<(Address, &str), BTreeSet<_>> = BTreeMap::new();
+    for pool in &selection.pools {
+        let servers = pool
+            .dns
+            .nameservers
+            .iter()
+            .flatten()
+            .map(|it| (it, "name server"));
+        let hops = pool
+            .routes
+            .iter()
+            .filter_map(|it| Some((it.gw.as_ref()?, "next hop")));
+        for key in servers
+            .chain(hops)
+            .filter_map(|(text, role)| Some((Address::V4(text.parse().ok()?), role)))
+        {
+            pools_by_server
+                .entry(key)
+                .or_default()
+                .insert(format!("pool {}", pool.name));
+        }
+    }
+    let addresses = pools_by_server
+        .keys()
+        .map(|(address, _)| *address)
+        .collect();
+    let uses = selection
+        .inventory
+        .address_uses(selection.space, &addresses);
+    let effect = |((address, role), pools)| StaticEffect {
+        key: format!("{role} {address}"),
+        entry: format!("{role} {address} of {}", listed(pools)),
+        at: None,
+        effect: Effect::Address {
+            address,
+            name: None,
+            usage: uses[&address]
+                .holder()
+                .cloned()
+                .map_or(AddressUse::Unavailable, AddressUse::Claimed),
+        },
+        served: None,
+    };
+    pools_by_server.into_iter().map(effect).collect()
 }
 
 type FamiliesByName<'a> = HashMap<&'a str, BTreeSet<Family>>;

@@ -163,7 +163,7 @@ impl Merged<'_> {
                         StaticEffect {
                             key: format!("pool {end} {address}"),
                             entry: describe(pool.value),
-                            at: pool.at.clone(),
+                            at: Some(pool.at.clone()),
                             effect: effect(&self.subnets[&subnet.prefix].dynamic_addresses()),
                             served: self
                                 .served
@@ -296,7 +296,7 @@ impl Merged<'_> {
     }
 }
 
-/// Adds the reserved addresses, and the servers that clients are sent to, in an object or list and below it.
+/// Adds the reserved addresses, the relays, and the servers that clients are sent to, in an object or list and below it.
 fn add_references<'a>(
     file: &'a KeaFile,
     value: &Value,
@@ -322,6 +322,13 @@ fn add_references<'a>(
     }
     for (key, member) in value.as_object().into_iter().flatten() {
         let inner = || format!("{pointer}/{key}");
+        let mention = |name: &str, word: &str| {
+            Some(Reference {
+                subject: Subject::mentioned(word)?,
+                entry: format!("{name} {word}"),
+                at: file.location(&inner()),
+            })
+        };
         match (key.as_str(), member) {
             (
                 "Dhcp4" | "client-classes" | "shared-networks" | "subnet4" | "pools"
@@ -329,6 +336,12 @@ fn add_references<'a>(
                 _,
             ) => {
                 add_references(file, member, &inner(), references);
+            }
+            ("relay", _) => {
+                let all = items(&member["ip-addresses"])
+                    .iter()
+                    .chain(member.get("ip-address"));
+                references.extend(all.filter_map(|it| mention("relay", it.as_str()?)));
             }
             (key, Value::String(text)) if SERVER_KEYS.contains(&key) => {
                 let name = if key == "data" {
@@ -340,15 +353,8 @@ fn add_references<'a>(
                 let authority = text
                     .split_once("://")
                     .and_then(|(_, rest)| rest.split('/').next()?.rsplit('@').next());
-                references.extend(authority.unwrap_or(text).split([',', ' ', ':']).filter_map(
-                    |word| {
-                        Some(Reference {
-                            subject: Subject::mentioned(word)?,
-                            entry: format!("{name} {word}"),
-                            at: file.location(&inner()),
-                        })
-                    },
-                ));
+                let words = authority.unwrap_or(text).split([',', ' ', ':']);
+                references.extend(words.filter_map(|it| mention(&name, it)));
             }
             _ => {}
         }

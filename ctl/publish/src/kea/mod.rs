@@ -32,6 +32,7 @@ pub(crate) use self::text::{has_credentials, parse_published};
 use crate::config::KeaConfig;
 use crate::dhcp::{DhcpSubnets, build_dhcp_subnets};
 use crate::draft::{DraftRequest, FileDraft, OutputDraft, read_operator_file};
+use crate::drift::pool_servers;
 use crate::error::FileError;
 use crate::hold::Holds;
 use crate::served::ServedDhcp;
@@ -83,13 +84,14 @@ pub(crate) fn render_kea_file<'a>(
         holds: &holds,
         served,
     };
+    let mut effects = pool_servers(request.selection);
+    if config.static_file.is_some() {
+        effects.extend(merged.effects(request));
+    }
     Ok(OutputDraft {
         files: vec![draft],
-        effects: config
-            .static_file
-            .as_ref()
-            .map_or_else(Vec::new, |_| merged.effects(request)),
         holds,
+        effects,
         includes: file.includes.clone(),
     })
 }

@@ -62,7 +62,7 @@ impl<'a> SubnetOptions<'a> {
                         .filter(|it| options.own_option(it.value, code).is_some())
                     {
                         let at = static_option(statics.file, &class.pointer, code).map(|it| it.at);
-                        warnings.push_at(at, format!("subnet {}: its {name} overrides that of the class {}; give pool {} the global value", scope.prefix, class.value["name"], subnet.options.pool.name));
+                        warnings.push_at(at, format!("subnet {}: its {name} overrides that of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
                 }
@@ -88,7 +88,7 @@ impl<'a> SubnetOptions<'a> {
                 Some(own) if !agrees(own, code, value) => {
                     let clients = entry.get("pool").unwrap_or(&entry["ip-address"]);
                     warnings.push_at(at, format!(
-                        "pool {}: {clients} gets {} from the static file, not {value}; remove the option unless that is intended",
+                        "pool {}: {clients} gets {} from the static file, not {value}; if that is intended, use --accept, or else remove the option",
                         wanted.pool.name,
                         code.name()
                     ));

@@ -1,12 +1,13 @@
 //! Merges one of ipamd's subnets into its entry in the static file.
 
+use ctl_servers::dhcp_option::OptionCode;
 use ctl_servers::kea::{KeaSubnet, items, pool_range, reserved_address};
 use ipam_types::command::Range;
 use serde_json::{Value, json};
 
 use super::options::SubnetOptions;
 use super::reservations::{AppliedReservations, Reservations};
-use super::static_subnet::StaticSubnet;
+use super::static_subnet::{StaticSubnet, static_option};
 use crate::config::LEASE_SECONDS_DEFAULT;
 use crate::dhcp::DhcpSubnet;
 use crate::left_out::LeftOut;
@@ -26,6 +27,7 @@ pub(super) fn merge_subnet(
 ) -> Value {
     let scope = &statics.scope();
     warn_of_parameters(statics, subnet, lease_seconds, warnings);
+    warn_of_hosts_without_router(statics, subnet, warnings);
     let mut entry = with_parameters(scope, lease_seconds);
     let lifetime = entry
         .get("valid-lifetime")
@@ -97,6 +99,39 @@ fn warn_of_parameters(
         && *stated != seconds
     {
         warnings.push_at(statics.locate_parameter(&[LIFETIME]), format!("{LIFETIME} {stated}: the output's lease_seconds overrides it; remove one of the two"));
+    }
+}
+
+/// The options of a static pool do not reach the fixed hosts outside it.
+fn warn_of_hosts_without_router(
+    statics: &StaticSubnet<'_>,
+    subnet: &DhcpSubnet<'_>,
+    warnings: &mut Warnings,
+) {
+    let router_of = |pointer| static_option(statics.file, pointer, OptionCode::Routers);
+    let ranges: Vec<_> = statics
+        .pools
+        .iter()
+        .filter_map(|it| pool_range(it.value).zip(router_of(&it.pointer)))
+        .collect();
+    let (Some((range, router)), None) =
+        (ranges.first(), statics.scope().option(OptionCode::Routers))
+    else {
+        return;
+    };
+    let lacking = subnet
+        .hosts
+        .iter()
+        .filter(|it| !it.options.values.contains_key(&OptionCode::Routers));
+    for host in lacking.filter(|host| {
+        !ranges
+            .iter()
+            .any(|(it, _)| it.overlaps(Range::single(host.address)))
+    }) {
+        warnings.push_at(router.at, format!(
+            "claim {} is outside {range}, and gets neither its routers nor its other options; set the gateway and options of pool {}",
+            host.claim.claim, host.options.pool.name
+        ));
     }
 }
 

@@ -137,7 +137,7 @@ pub(crate) fn resolve_references(
     references.iter().map(resolve).collect()
 }
 
-/// The name servers and next hops that DHCP clients get from their pools. Like static entries, they do not follow a claim.
+/// The gateways, name servers and next hops that DHCP clients get. Like static entries, they do not follow a claim.
 pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffect> {
     let mut pools_by_server: BTreeMap<(Address, &str), BTreeSet<_>> = BTreeMap::new();
     for pool in &selection.pools {
@@ -151,9 +151,16 @@ pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffe
             .routes
             .iter()
             .filter_map(|it| Some((it.gw.as_ref()?, "next hop")));
-        for key in servers
+        let stated = servers
             .chain(hops)
-            .filter_map(|(text, role)| Some((Address::V4(text.parse().ok()?), role)))
+            .filter_map(|(text, role)| Some((text.parse().ok()?, role)));
+        let gateways = pool
+            .cidrs
+            .iter()
+            .filter_map(|it| Some((it.gateway?, "gateway")));
+        for key in gateways
+            .chain(stated)
+            .filter(|(address, _)| address.is_ipv4())
         {
             pools_by_server
                 .entry(key)

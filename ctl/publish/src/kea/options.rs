@@ -57,12 +57,11 @@ impl<'a> SubnetOptions<'a> {
                             scope.prefix, subnet.options.pool.name, own["data"]
                         ));
                     }
-                    for class in classes
-                        .iter()
-                        .filter(|it| options.own_option(it.value, code).is_some())
-                    {
-                        let at = static_option(statics.file, &class.pointer, code).map(|it| it.at);
-                        warnings.push_at(at, format!("subnet {}: its {name} overrides that of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, class.value["name"], subnet.options.pool.name));
+                    for class in &classes {
+                        let Some(own) = static_option(statics.file, &class.pointer, code) else {
+                            continue;
+                        };
+                        warnings.push_at(own.at, format!("subnet {}: its {name} overrides {} of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, own.value["data"], class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
                 }

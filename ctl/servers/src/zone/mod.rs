@@ -25,7 +25,7 @@ pub struct ZoneFile {
     pub records: Vec<ZoneRecord>,
     /// The SOA record's serial, and its position in `text`.
     pub serial: Option<(u32, Range<usize>)>,
-    /// The lines that start with a semicolon, outside records.
+    /// The lines that start with `; ipamd-`, outside records.
     pub comment_lines: Vec<(Location, String)>,
     /// The included files.
     pub includes: Vec<PathBuf>,

@@ -65,7 +65,7 @@ impl ZoneReader {
             let entry = ZoneFileEntry::read(&mut text).map_err(|it| format!("{at}: {it}"))?;
             self.read_entry(&entry, &at, depth)
                 .map_err(|it| format!("{at}: {it}"))?;
-            if entry.text.starts_with(';') {
+            if entry.text.starts_with("; ipamd-") {
                 self.comment_lines
                     .push((at.clone(), entry.text.trim_ascii_end().to_owned()));
             }

@@ -75,6 +75,8 @@ def kea_original(more: dict) -> str:
         subnets.append(subnet)
     phones = {"name": "phones", "test": "option[60].text == 'phone'", "boot-file-name": "phone.bin"}
     own = {"client-classes": [phones], "option-data": [{"name": "domain-name-servers", "data": "10.9.9.1"}], "subnet4": subnets}
+    # Otherwise Kea 3.0 answers a repeated request with the rest of the lease time.
+    own["cache-threshold"] = 0.0001
     return json.dumps({"Dhcp4": KEA_BASE | own | more}, indent=1)
 
 

@@ -153,9 +153,12 @@ pub(super) fn parse_name(text: &str) -> Name {
     Name::new(text).expect("a valid name")
 }
 
+/// All pages, since a page also ends at a number of bytes.
 pub(super) fn list_tenant_pools(state: &State, tenant: &str) -> Vec<PoolView> {
-    let pools = state.pools(&parse_name(tenant), &PoolFilter::default(), None, 100);
-    pools.map(|page| page.items).unwrap_or_default()
+    let (tenant, filter) = (parse_name(tenant), PoolFilter::default());
+    let read = |after: Option<&Name>| state.pools(&tenant, &filter, after, 100).ok();
+    let pages = std::iter::successors(read(None), |page| read(Some(page.next.as_ref()?)));
+    pages.flat_map(|page| page.items).collect()
 }
 
 fn pool_url_path(pool: &PoolView) -> String {

@@ -1,4 +1,4 @@
-//! What a static entry does, and all rules for the changes of that which no edit has asked for.
+//! The effect of a static entry, and the rules that detect an unintended change of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

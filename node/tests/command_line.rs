@@ -360,6 +360,22 @@ struct DevStartupOutput {
     remaining_lines: Lines<BufReader<ChildStdout>>,
 }
 
+impl DevStartupOutput {
+    /// The rest of the next line that starts with `prefix`.
+    fn line_after(&mut self, prefix: &str) -> String {
+        let mut lines = self.remaining_lines.by_ref().map(Result::unwrap);
+        let rest = lines.find_map(|line| Some(line.strip_prefix(prefix)?.to_owned()));
+        rest.unwrap_or_else(|| panic!("no line starts with {prefix:?}"))
+    }
+}
+
+fn wait_for_printed_claim(endpoint: SocketAddr) {
+    wait_until("the claim on the restarted node", || {
+        let response = http_get(endpoint, "/v1/tenants/acme-corp/claims/hello").unwrap_or_default();
+        response.starts_with("HTTP/1.1 200").then_some(())
+    });
+}
+
 fn read_dev_startup_output(dev: &mut Child) -> DevStartupOutput {
     let mut guide = DevStartupOutput {
         endpoints: Vec::new(),
@@ -391,18 +407,18 @@ fn read_dev_startup_output(dev: &mut Child) -> DevStartupOutput {
 
 /// The printed curl command as the request that it sends.
 fn printed_curl_request(guide: &DevStartupOutput) -> String {
-    let url = format!("http://{}/v1/tenants/demo/claims", guide.endpoints[0]);
+    let url = format!("http://{}/v1/tenants/acme-corp/claims", guide.endpoints[0]);
     assert!(guide.curl.contains(&url), "{}", guide.curl);
     let body = guide.curl.split('\'').nth(3).expect("the body is quoted");
     format!(
-        "POST /v1/tenants/demo/claims HTTP/1.1\r\nhost: t\r\nconnection: close\r\n\
+        "POST /v1/tenants/acme-corp/claims HTTP/1.1\r\nhost: t\r\nconnection: close\r\n\
          content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     )
 }
 
 #[test]
-fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
+fn dev_prints_a_working_claim_command_restarts_a_node_and_stops_all_nodes() {
     let mut dev = KillOnDrop(
         ipamd_command()
             .args(["dev", "--listen", &format!("{}:0", free_port().ip())])
@@ -418,7 +434,7 @@ fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
         "{claimed}"
     );
     for endpoint in &guide.endpoints {
-        let path = "/v1/tenants/demo/claims/hello?consistency=linearizable";
+        let path = "/v1/tenants/acme-corp/claims/hello?consistency=linearizable";
         assert!(
             http_get(*endpoint, path)
                 .unwrap()
@@ -428,10 +444,11 @@ fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
     }
 
     send_signal(guide.processes[2], Signal::KILL);
-    let signalled = guide
-        .remaining_lines
-        .find(|line| line.as_ref().unwrap().starts_with("Node 3 has ended"));
-    assert!(signalled.is_some(), "a node's exit is reported");
+    assert_eq!(guide.line_after("Node 3 has ended"), ": it was killed.");
+    let offer = guide.line_after("To start it again, run: kill -USR1 ");
+    send_signal(offer.parse().unwrap(), Signal::USR1);
+    guide.line_after("Node 3 has started again");
+    wait_for_printed_claim(guide.endpoints[2]);
 
     send_signal(dev.0.id(), Signal::INT);
     assert_eq!(wait_for_exit(&mut dev.0).code(), Some(0));
@@ -442,6 +459,38 @@ fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
             "{endpoint} is still served"
         );
     }
+}
+
+#[test]
+#[ignore = "needs `script` for a terminal"]
+fn dev_starts_a_killed_node_again_on_enter() {
+    let listen = free_port();
+    let command = format!("exec \"$PROGRAM\" dev --nodes 1 --listen {listen}");
+    let mut terminal = KillOnDrop(
+        Command::new("script")
+            .args(["--quiet", "--return", "--command", &command, "/dev/null"])
+            .env("PROGRAM", env!("CARGO_BIN_EXE_ipamd"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap(),
+    );
+    let mut keyboard = terminal.0.stdin.take().unwrap();
+    let mut guide = read_dev_startup_output(&mut terminal.0);
+    send_raw_request(listen, &printed_curl_request(&guide)).unwrap();
+    let mut process = guide.processes[0];
+    for _ in 0..2 {
+        send_signal(process, Signal::KILL);
+        guide.line_after("To start it again, press Enter");
+        keyboard.write_all(b"\n").unwrap();
+        let started = guide.line_after("Node 1 has started again (process ");
+        process = started.trim_end_matches(").").parse().unwrap();
+        wait_for_printed_claim(listen);
+    }
+    let ctrl_c = [3];
+    keyboard.write_all(&ctrl_c).unwrap();
+    assert_eq!(wait_for_exit(&mut terminal.0).code(), Some(0));
 }
 
 #[test]

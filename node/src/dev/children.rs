@@ -38,10 +38,11 @@ pub(super) struct DevNodeLayout {
     pub(super) log: PathBuf,
 }
 
-/// A running node.
+/// A node and its latest process.
 #[derive(Debug)]
 pub(super) struct NodeProcess {
     pub(super) addrs: DevNodeLayout,
+    command: Command,
     child: Child,
 }
 
@@ -89,7 +90,19 @@ impl NodeProcess {
         Ok(Self {
             addrs,
             child: command.spawn()?,
+            command,
         })
+    }
+
+    /// Starts it again with the same flags and data, and returns its new process id.
+    pub(super) fn restart(&mut self) -> io::Result<u32> {
+        self.child = self.command.spawn()?;
+        Ok(self.child.id().expect("nothing has waited for the process"))
+    }
+
+    /// True until [`Self::wait_for_exit`] has returned.
+    pub(super) fn is_running(&self) -> bool {
+        self.child.id().is_some()
     }
 
     /// Its process id, while it runs.

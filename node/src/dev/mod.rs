@@ -7,6 +7,8 @@ mod children;
 mod client;
 mod company;
 mod demo;
+mod guide;
+mod restart;
 mod secrets;
 mod secure;
 
@@ -16,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use tokio::signal::unix::{SignalKind, signal};
 
 use children::{DevNodeLayout, NodeProcess};
 use client::DevClient;
@@ -181,13 +184,14 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     outcome
 }
 
-/// Sets up the cluster and waits until every node has exited. The caller cancels it on a signal.
+/// Sets up the cluster and watches its nodes. The caller cancels it on a signal.
 async fn run_dev_cluster(
-    nodes: &mut Vec<NodeProcess>,
+    nodes: &mut [NodeProcess],
     client: &DevClient,
     directory: &Path,
     kept: bool,
 ) -> Result<(), DevError> {
+    let restart_requests = signal(SignalKind::user_defined1())?;
     for node in nodes.iter_mut() {
         wait_until_ready(node, client).await?;
     }
@@ -195,7 +199,7 @@ async fn run_dev_cluster(
         .first()
         .map(|node| node.addrs.http)
         .expect("there is at least one node");
-    let shown = demo::seed_demo_tenant(client, first)
+    demo::seed_demo_tenant(client, first)
         .await
         .map_err(DevError::Demo)?;
     company::seed_company_tenant(client, first)
@@ -209,20 +213,9 @@ async fn run_dev_cluster(
         .iter()
         .map(|node| (node.addrs.clone(), node.process_id()))
         .collect();
-    let guide =
-        demo::format_startup_guide(&addresses, &shown, client.secrets.as_ref(), directory, kept);
+    let guide = guide::format_startup_guide(&addresses, client.secrets.as_ref(), directory, kept);
     write_to_stdout(&guide)?;
-    while !nodes.is_empty() {
-        let waiting = nodes.iter_mut().map(|node| Box::pin(node.wait_for_exit()));
-        let (status, index, _) = futures::future::select_all(waiting).await;
-        let node = nodes.swap_remove(index);
-        let id = node.addrs.id;
-        write_to_stdout(&format!(
-            "Node {id} has ended ({}); the end of its log:\n{}\n",
-            status?,
-            node.log_tail()
-        ))?;
-    }
+    restart::restart_on_request(nodes, restart_requests, write_to_stdout).await?;
     Err(DevError::AllEnded)
 }
 

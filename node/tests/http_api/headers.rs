@@ -71,11 +71,7 @@ async fn responses_have_revision_leader_and_staleness_headers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn read_waits_for_the_minimum_revision() {
-    let limits = Limits {
-        request_deadline: Duration::from_millis(200),
-        ..Limits::default()
-    };
-    let node = TestNode::start_with(limits).await;
+    let node = TestNode::start().await;
     node.create_tenant_and_pool("acme").await;
     let revision = node.replica.applied().at().revision;
     let reached = [("if-min-revision", revision.to_string())];
@@ -85,14 +81,18 @@ async fn read_waits_for_the_minimum_revision() {
         .collect();
     let answer = node.send("GET", "/v1/tenants/acme", &reached, "").await;
     assert_eq!(answer.status, 200, "{answer:?}");
+}
 
+/// Writes nothing, because a write could miss the short deadline.
+#[tokio::test(flavor = "multi_thread")]
+async fn read_fails_if_the_minimum_revision_does_not_come() {
+    let limits = Limits {
+        request_deadline: Duration::from_millis(200),
+        ..Limits::default()
+    };
+    let node = TestNode::start_with(limits).await;
     let ahead = node
-        .send(
-            "GET",
-            "/v1/tenants/acme",
-            &[("if-min-revision", "999999")],
-            "",
-        )
+        .send("GET", "/v1/tenants", &[("if-min-revision", "999999")], "")
         .await;
     ahead.assert_problem(503, "stale", "a revision that does not come");
     assert_eq!(ahead.header("retry-after"), Some("1"));
@@ -102,7 +102,7 @@ async fn read_waits_for_the_minimum_revision() {
         ahead.assert_problem(503, "stale", path);
     }
     let wrong = node
-        .send("GET", "/v1/tenants/acme", &[("if-min-revision", "x")], "")
+        .send("GET", "/v1/tenants", &[("if-min-revision", "x")], "")
         .await;
     wrong.assert_problem(400, "invalid_parameter", "a revision that is no number");
 }

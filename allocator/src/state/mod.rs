@@ -1,9 +1,10 @@
 //! The replicated state (tenants, pools, allocations, history) and the code that applies log entries to it.
 //!
 //! An entry is applied by calling [`State::entry_begin`], [`State::command_apply`] for each command, and
-//! [`State::entry_end`]. Readers may run between these calls, so they never see a partly applied command. Each command
-//! has a read-only *decide* step, which rejects it or decides what to do, and a *commit* step, which cannot fail. All
-//! writes go through `store`.
+//! [`State::entry_end`]. Readers may run between these calls, so they never see a partly applied command. A rejected
+//! command changes nothing. Most commands have a read-only *decide* step, which can reject them, and then a *commit* step.
+//! A command that can be rejected after its first write runs in `with_rollback_on_rejection`. All writes go through
+//! `store`, whose journal undoes them.
 //!
 //! Invariants, which [`State::verify`] checks by recomputing them:
 //! 1. No two allocations of a pool overlap, and each lies in one of the pool's CIDRs.

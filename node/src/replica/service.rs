@@ -147,8 +147,7 @@ impl SnapshotSink for SnapshotInstallSink {
                     .await
                     .map_err(|error| error.to_string());
             }
-            // openraft purges the log as soon as it learns of the snapshot, and stops for good if the snapshot is invalid. So it
-            // must be verified and durable first.
+            // openraft stops for good if an installation fails, so the snapshot must be verified and durable first.
             let received = store.snapshot_receive(meta.clone(), file).await;
             let file = received.map_err(|error| format_error_chain(&error))?;
             consensus

@@ -1,7 +1,7 @@
 //! The background jobs that build, receive and install Raft snapshots.
 //!
-//! A received snapshot is fully verified and synced before it is passed to openraft. openraft purges the log while the
-//! installation is still running, and treats a corrupt snapshot as a failure of the local storage.
+//! A received snapshot is fully verified and synced before it is passed to openraft, which treats a corrupt snapshot
+//! as a failure of the local storage.
 
 use std::io;
 use std::time::Duration;

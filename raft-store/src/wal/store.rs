@@ -412,8 +412,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// openraft purges up to the end of a snapshot that is still being installed. The purge waits until those entries
-    /// are durable elsewhere, or a crash would lose them.
+    /// openraft purges only what a built or installed snapshot covers. The purge still waits until the store has recorded
+    /// those entries as durable elsewhere, because a crash would otherwise lose them.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let SharedLogState {
             durable, failures, ..

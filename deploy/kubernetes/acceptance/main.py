@@ -128,7 +128,7 @@ SUITES = {
         ["--control-plane-only"],
         NodeCidrsBenchmark,
         ["baseline", "assigning"],
-        ["idling", "idling_before"],
+        ["idling"],
     ),
     "load-balancers": (
         DUAL_STACK_API,

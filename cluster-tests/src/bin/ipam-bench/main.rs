@@ -22,7 +22,7 @@ use tokio::time::sleep;
 
 use benchmarks::{
     backup, claims, compare, compare_builds, distance, import, leader_kill, plans, pods, publish,
-    reads,
+    reads, scale,
 };
 use machine::CpuTicks;
 use peers::BaselineSystem;
@@ -81,6 +81,8 @@ enum Benchmark {
     Publish,
     /// Lag and cost of the continuous backup, and the time to restore a log of a million claims
     Backup,
+    /// Memory, claims, search and restart with ten million claims; needs 12 GiB of memory
+    Scale,
 }
 
 #[tokio::main]
@@ -149,6 +151,7 @@ async fn main() -> Result<()> {
                 None => publish::benchmark_ipamctl_publish().await?,
             }],
             Benchmark::Backup => vec![backup::benchmark_continuous_backup().await?],
+            Benchmark::Scale => vec![scale::benchmark_scale(rounds).await?],
         };
         for table in tables {
             table.print();

@@ -124,7 +124,7 @@ impl Table {
     }
 }
 
-/// A table of results with optional budgets.
+/// A table of results with optional budgets. A budget is a size, or a ratio of two figures of one run.
 pub(crate) struct BudgetTable(Table);
 
 impl BudgetTable {
@@ -139,15 +139,9 @@ impl BudgetTable {
             .add_row([what.to_owned(), measured.into(), none.clone(), none]);
     }
 
-    /// Adds a time that should not exceed `budget`.
-    pub(crate) fn add_with_time_budget(
-        &mut self,
-        what: &str,
-        measured: Duration,
-        budget: Duration,
-    ) {
-        let [shown, p95] = [measured, budget].map(|time| format!("{} ms", format_millis(time)));
-        self.add_with_verdict(what, shown, p95, measured <= budget);
+    /// Adds a time. It has no budget, because it depends on the machine.
+    pub(crate) fn add_time(&mut self, what: &str, measured: Duration) {
+        self.add_without_budget(what, format!("{} ms", format_millis(measured)));
     }
 
     /// Adds a result that the caller has compared with its budget.

@@ -11,7 +11,6 @@ from .cases import wait
 from .controller_setup import Ipamd, kill, peak_memory, start_process
 from .installation import PATIENCE, Context, expect
 from .node_cidr_setup import Kubernetes, NodeHistory, check_no_overlap
-from .requests import released
 
 NODE_COUNT = 1000
 JOINS = 100
@@ -53,11 +52,6 @@ class NodeCidrsBenchmark:
         lists, memory = self._idle_lists(self._context.programs)
         expect(lists, 0, "lists")
         return memory
-
-    def idling_before(self) -> str:
-        """The agents of the previous release, for comparison"""
-        lists, memory = self._idle_lists(released(self._context.before))
-        return f"{lists} requests for a page of Nodes; {memory}"
 
     def _measure_joins(self, prefix: str) -> str:
         self._wait_until_quiet()

@@ -22,12 +22,11 @@ use crate::load::{
     CLAIM_NAME_SIZE, ClaimClient, IpamdClaimTarget, LoadClient, LoadTarget, OpenLoopConfig,
     run_closed_loop, run_open_loop,
 };
-use crate::report::{BudgetTable, Table, format_millis};
+use crate::report::{BudgetTable, Table};
 use crate::rounds::RoundsConfig;
 
 const LAG_CLAIMS_PER_SECOND: u32 = 1_000;
 const LAG_DURATION: Duration = Duration::from_secs(30);
-const LAG_P99_BUDGET: Duration = Duration::from_millis(200);
 /// A measured lag is too long by up to this.
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -41,7 +40,6 @@ const FULL_LOAD_ROUNDS: RoundsConfig = RoundsConfig {
 const RATE_RATIO_MIN: f64 = 0.85;
 
 const RESTORED_CLAIMS_MIN: u64 = 1_000_000;
-const RESTORE_TIME_BUDGET: Duration = Duration::from_mins(1);
 const FOLLOWER_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A running `ipamctl cluster backup --follow`.
@@ -110,7 +108,7 @@ pub(crate) async fn benchmark_continuous_backup() -> Result<Table> {
         }
     };
     let what = format!("restore of a log of {claim_count} claims");
-    verdicts.add_with_time_budget(&what, elapsed, RESTORE_TIME_BUDGET);
+    verdicts.add_time(&what, elapsed);
     Ok(verdicts.into_table())
 }
 
@@ -135,9 +133,9 @@ async fn measure_lag(verdicts: &mut BudgetTable) -> Result<()> {
 
     let [median, p99, longest] = tail.lags(result.responses())?.percentiles([50, 99, 100]);
     let what = format!("lag at {:.0} claims/s: p99", result.requests_per_second());
-    verdicts.add_with_time_budget(&what, p99, LAG_P99_BUDGET);
+    verdicts.add_time(&what, p99);
     for (what, lag) in [("the same: p50", median), ("the same: longest", longest)] {
-        verdicts.add_without_budget(what, format!("{} ms", format_millis(lag)));
+        verdicts.add_time(what, lag);
     }
     Ok(())
 }

@@ -252,8 +252,13 @@ impl BenchmarkResults {
             );
         }
         if let Some((ours, theirs)) = compare(single_pool_load(1)) {
-            let what = "one client: p50 of ipamd, of etcd";
-            verdicts.add_with_time_budget(what, ours.latencies[0], theirs.latencies[0]);
+            let times = ours.latencies[0].div_duration_f64(theirs.latencies[0]);
+            verdicts.add_with_verdict(
+                "p50 of one client against etcd",
+                format!("{} times", format_decimal(times, 2)),
+                "1 times".to_owned(),
+                times <= 1.0,
+            );
         }
         verdicts.into_table()
     }

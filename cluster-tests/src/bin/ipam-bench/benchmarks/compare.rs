@@ -17,7 +17,6 @@ const CLAIM_COUNT: u32 = 1_000_000;
 const NEIGHBOUR_COUNT: u32 = 100_000;
 /// How many of the neighbours have no claim.
 const UNCLAIMED_NEIGHBOUR_COUNT: u32 = 100;
-const COMPARE_TIME_BUDGET: Duration = Duration::from_secs(30);
 const MEMORY_BUDGET_MIB: u64 = 300;
 
 pub(crate) async fn benchmark_ipamctl_compare() -> Result<Table> {
@@ -62,7 +61,7 @@ pub(crate) async fn benchmark_ipamctl_compare() -> Result<Table> {
 
     let mut verdicts = BudgetTable::new("compare");
     let what = format!("{NEIGHBOUR_COUNT} addresses against {CLAIM_COUNT} claims");
-    verdicts.add_with_time_budget(&what, elapsed, COMPARE_TIME_BUDGET);
+    verdicts.add_time(&what, elapsed);
     verdicts.add_with_verdict(
         "peak resident memory of ipamctl",
         format!("{peak_mib} MiB"),

@@ -14,7 +14,7 @@ use crate::rounds::{RateAndLatencies, RoundsConfig};
 const CONNECTION_COUNTS: [usize; 3] = [1, 16, 64];
 
 /// The minimum ratio of this binary's throughput to the other's.
-const RATE_RATIO_MIN: f64 = 0.85;
+const RATE_RATIO_MIN: f64 = 0.95;
 /// The maximum ratio of this binary's p99 latency to the other's.
 const P99_RATIO_MAX: f64 = 1.5;
 

@@ -1,5 +1,5 @@
-//! Benchmark of claims when the nodes are in different zones or regions, compared with etcd. The clients are next to the
-//! leader, so that a claim needs one round trip.
+//! Benchmark of claims when the nodes are in different zones or regions, compared with etcd. A claim at the leader
+//! needs one round trip, and a claim at a follower two.
 
 use std::collections::HashSet;
 use std::net::Ipv4Addr;
@@ -25,12 +25,33 @@ use crate::topology::Topology;
 const ZONES_ROUND_TRIP: Duration = Duration::from_millis(2);
 const REGIONS_ROUND_TRIP: Duration = Duration::from_millis(30);
 
+/// The nodes that the clients connect to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Placement {
+    Leader,
+    /// Evenly, as behind a Kubernetes Service.
+    AllNodes,
+}
+
 /// The name of each load, its connections, and the longest pause of a connection between two claims.
-const LOADS: [(&str, usize, Duration); 3] = [
-    ("1", 1, Duration::ZERO),
-    ("64, with pauses", 64, Duration::from_millis(60)),
-    ("64, without pause", 64, Duration::ZERO),
+const LOADS: [(&str, usize, Duration, Placement); 5] = [
+    ("1 at the leader", 1, Duration::ZERO, Placement::Leader),
+    (
+        "64 at the leader, with pauses",
+        64,
+        PAUSE_MAX,
+        Placement::Leader,
+    ),
+    ("64 at the leader", 64, Duration::ZERO, Placement::Leader),
+    (
+        "64 at all nodes, with pauses",
+        64,
+        PAUSE_MAX,
+        Placement::AllNodes,
+    ),
+    ("64 at all nodes", 64, Duration::ZERO, Placement::AllNodes),
 ];
+const PAUSE_MAX: Duration = Duration::from_millis(60);
 
 /// The maximum ratio of ipamd's median latency to etcd's.
 const RATIO_TO_ETCD_MAX: f64 = 1.05;
@@ -64,7 +85,7 @@ pub(crate) async fn benchmark_distance(
         };
         let results = measure_topology(rounds, topology, etcd).await?;
         let one_client = results[0].0;
-        for ((load, connections, _), (ours, theirs)) in LOADS.into_iter().zip(results) {
+        for ((load, connections, _, placement), (ours, theirs)) in LOADS.into_iter().zip(results) {
             for (system, medians) in [("ipamd", Some(ours)), ("etcd", theirs)] {
                 let Some(medians) = medians else { continue };
                 let [p50, _, p99] = medians.latencies.map(format_millis);
@@ -83,7 +104,8 @@ pub(crate) async fn benchmark_distance(
             if let Some(theirs) = theirs {
                 judge("etcd", theirs, RATIO_TO_ETCD_MAX);
             }
-            if round_trip == REGIONS_ROUND_TRIP && connections > 1 {
+            if round_trip == REGIONS_ROUND_TRIP && connections > 1 && placement == Placement::Leader
+            {
                 judge("one client", one_client, RATIO_TO_ONE_CLIENT_MAX);
             }
         }
@@ -105,19 +127,23 @@ async fn measure_topology(
     };
     let (mut allocated, next_in_etcd) = (HashSet::new(), Arc::default());
     let mut results = Vec::new();
-    for (_, connections, pause_max) in LOADS {
+    for (_, connections, pause_max, placement) in LOADS {
         let load = ClosedLoopConfig {
             pause_max,
             ..rounds.closed_loop_config(connections)
         };
         let (mut ours, mut theirs) = (RoundResults::default(), RoundResults::default());
         for _ in 0..rounds.count {
-            let target = ipamd.claims_at_leader().await?;
+            let target = ipamd.claims_at(placement).await?;
             for address in run_round(target, load, &mut ours).await? {
                 ensure!(allocated.insert(address), "ipamd gave {address} twice");
             }
             if let Some(etcd) = &etcd {
-                let target = EtcdClaimTarget::new(&[etcd.leader().await?], &next_in_etcd);
+                let endpoints = match placement {
+                    Placement::Leader => vec![etcd.leader().await?],
+                    Placement::AllNodes => etcd.endpoints().to_vec(),
+                };
+                let target = EtcdClaimTarget::new(&endpoints, &next_in_etcd);
                 run_round(target, load, &mut theirs).await?;
             }
         }
@@ -193,16 +219,21 @@ impl IpamdCluster {
         })
     }
 
-    async fn claims_at_leader(&self) -> Result<IpamdClaimTarget> {
-        let status = send_json(&self.admin, "GET", "/v1/cluster", None).await?;
-        let leader = status["leader"].as_u64().context("a leader")?;
-        let leader = Endpoint {
-            address: self.cluster.address(leader),
+    async fn claims_at(&self, placement: Placement) -> Result<IpamdClaimTarget> {
+        let ids = match placement {
+            Placement::Leader => {
+                let status = send_json(&self.admin, "GET", "/v1/cluster", None).await?;
+                vec![status["leader"].as_u64().context("a leader")?]
+            }
+            Placement::AllNodes => self.cluster.ids(),
+        };
+        let endpoints = ids.into_iter().map(|id| Endpoint {
+            address: self.cluster.address(id),
             token: self.claim_token.clone(),
             ..self.admin.clone()
-        };
+        });
         let path = "/v1/tenants/bench/claims".to_owned();
-        Ok(IpamdClaimTarget::at(vec![leader], path, &["p"]))
+        Ok(IpamdClaimTarget::at(endpoints.collect(), path, &["p"]))
     }
 }
 

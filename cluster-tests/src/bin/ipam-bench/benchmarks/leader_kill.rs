@@ -24,9 +24,6 @@ const CLIENT_COUNT: usize = 8;
 const CLAIMS_PER_MEASUREMENT: usize = 200;
 const CLAIM_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The longest acceptable outage.
-const OUTAGE_BUDGET: Duration = Duration::from_secs(1);
-
 /// When claims were answered.
 type ResponseTimestamps = Arc<Mutex<Vec<Instant>>>;
 
@@ -43,12 +40,8 @@ pub(crate) async fn benchmark_failover() -> Result<Table> {
     let mut verdicts = BudgetTable::new("leader-kill");
     let what =
         format!("no claim is answered after `kill -9` of the leader, {LEADER_KILL_COUNT} times");
-    verdicts.add_with_time_budget(
-        &format!("{what}: median"),
-        median_duration(gaps),
-        OUTAGE_BUDGET,
-    );
-    verdicts.add_with_time_budget("the longest", worst, OUTAGE_BUDGET);
+    verdicts.add_time(&format!("{what}: median"), median_duration(gaps));
+    verdicts.add_time("the longest", worst);
     Ok(verdicts.into_table())
 }
 

@@ -11,3 +11,4 @@ pub(crate) mod plans;
 pub(crate) mod pods;
 pub(crate) mod publish;
 pub(crate) mod reads;
+pub(crate) mod scale;

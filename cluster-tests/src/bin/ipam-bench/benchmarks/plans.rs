@@ -20,7 +20,6 @@ const ROUND_DURATION: Duration = Duration::from_secs(2);
 /// The delay between the start of the claims and the change.
 const DELAY_BEFORE_PLAN_CHANGE: Duration = Duration::from_millis(500);
 const CLAIMS_PER_SECOND: u32 = 500;
-const CLAIM_LATENCY_BUDGET: Duration = Duration::from_millis(250);
 
 pub(crate) async fn benchmark_plan_changes() -> Result<Table> {
     let cluster = TestCluster::three_nodes().await?;
@@ -55,7 +54,7 @@ pub(crate) async fn benchmark_plan_changes() -> Result<Table> {
     let mut verdicts = BudgetTable::new("plans");
     for (what, waits) in waits {
         let what = format!("{what} with {MOVED_CLAIM_COUNT} claims: longest wait of another claim");
-        verdicts.add_with_time_budget(&what, median_duration(waits), CLAIM_LATENCY_BUDGET);
+        verdicts.add_time(&what, median_duration(waits));
     }
     Ok(verdicts.into_table())
 }

@@ -21,9 +21,7 @@ const EXISTING_ALLOCATION_COUNTS: [u32; 4] = [10, 300, 8_900, 1_000_000];
 /// host-local reads one file per allocation for each ADD.
 const HOST_LOCAL_ALLOCATIONS_MAX: u32 = 8_900;
 const SAMPLE_COUNT: u32 = 50;
-const CNI_ADD_LATENCY_BUDGET: Duration = Duration::from_millis(5);
 const CONCURRENT_ADD_COUNT: u32 = 100;
-const CONCURRENT_ADDS_BUDGET: Duration = Duration::from_millis(500);
 const MEBIBYTE: f64 = 1_048_576.0;
 const PLUGIN_SIZE_MIB_MAX: f64 = 8.0;
 
@@ -53,15 +51,8 @@ pub(crate) async fn benchmark_cni_add(host_local: Option<&Path>) -> Result<Table
             }
         }
         let [p50, p95] = own.percentiles([50, 95]);
-        verdicts.add_with_time_budget(
-            &format!("ipam-cni, {held} held: one more, p50"),
-            p50,
-            CNI_ADD_LATENCY_BUDGET,
-        );
-        verdicts.add_without_budget(
-            &format!("ipam-cni, {held} held: p95"),
-            format!("{} ms", format_millis(p95)),
-        );
+        verdicts.add_time(&format!("ipam-cni, {held} held: one more, p50"), p50);
+        verdicts.add_time(&format!("ipam-cni, {held} held: p95"), p95);
         if other.is_some() {
             let [p50, p95] = others.percentiles([50, 95]).map(format_millis);
             verdicts.add_without_budget(
@@ -71,10 +62,9 @@ pub(crate) async fn benchmark_cni_add(host_local: Option<&Path>) -> Result<Table
         }
     }
     let elapsed = plugin.time_concurrent_adds().await?;
-    verdicts.add_with_time_budget(
+    verdicts.add_time(
         &format!("{CONCURRENT_ADD_COUNT} at once, all done"),
         elapsed,
-        CONCURRENT_ADDS_BUDGET,
     );
     verdicts.add_with_verdict(
         "size of the stripped program",

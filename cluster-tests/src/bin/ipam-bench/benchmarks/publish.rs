@@ -21,13 +21,10 @@ const HOST_COUNT: u32 = 100_000;
 /// So many hosts have a static CNAME record and a further name.
 const ALIASED_HOST_COUNT: u32 = 1_000;
 const ROUND_COUNT: u32 = 3;
-const PUBLISH_LATENCY_BUDGET: Duration = Duration::from_secs(5);
 const PUBLISH_TIMEOUT: Duration = Duration::from_mins(3);
 /// Long enough for the follower to look at the files that it has written.
 const SETTLE_TIME: Duration = Duration::from_secs(12);
 const IDLE_TIME: Duration = Duration::from_secs(20);
-/// Half a percent of a core.
-const PUBLISHER_IDLE_CPU_BUDGET: Duration = Duration::from_millis(100);
 
 /// No commands, so that the servers' own times are not included. The follower writes dnsmasq's hosts last.
 const PUBLISH_CONFIG_TOML: &str = r#"
@@ -87,7 +84,7 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
             wait_for_published_hosts(&follower, count).await?;
             delays.push(started.elapsed());
         }
-        verdicts.add_with_time_budget(what, median_duration(delays), PUBLISH_LATENCY_BUDGET);
+        verdicts.add_time(what, median_duration(delays));
     }
 
     sleep(SETTLE_TIME).await;
@@ -95,7 +92,7 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     sleep(IDLE_TIME).await;
     let used = cpu_time(follower.id())?.saturating_sub(before);
     let what = format!("CPU time of an idle follower in {IDLE_TIME:?}");
-    verdicts.add_with_time_budget(&what, used, PUBLISHER_IDLE_CPU_BUDGET);
+    verdicts.add_time(&what, used);
     let peak_mib = peak_resident_mib(follower.id()).context("the follower has ended")?;
     verdicts.add_without_budget("peak resident memory", format!("{peak_mib} MiB"));
     Ok(verdicts.into_table())

@@ -91,7 +91,7 @@ async fn measure_round<T: LoadTarget>(
     Ok(())
 }
 
-fn format_medians(medians: RateAndLatencies) -> String {
+pub(super) fn format_medians(medians: RateAndLatencies) -> String {
     let [p50, _, p99] = medians.latencies.map(format_millis);
     let rate = format_decimal(medians.rate, 0);
     format!("{rate}/s, p50 {p50}, p99 {p99} ms")

@@ -29,7 +29,8 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           grep -Fx "version = \"$version\"" Cargo.toml
           grep -Fx "appVersion: $version" deploy/helm/ipamd/Chart.yaml
-          grep -F "## $version" CHANGELOG.md
+          awk -v version="$version" '$1 == "##" && $2 == version' CHANGELOG.md | grep -vi unreleased ||
+            { echo "::error::CHANGELOG.md has no heading for $version, or calls it unreleased"; exit 1; }
 
   tests:
     needs: version
@@ -142,4 +143,8 @@ jobs:
         run: |
           [[ -n $CARGO_REGISTRY_TOKEN ]] || { echo "::warning::The crates are not uploaded: CARGO_REGISTRY_TOKEN is not set"; exit; }
           sed -i "/^\[package\]/a repository = \"$REPOSITORY_URL\"" {types,allocator,api,client}/Cargo.toml
-          cargo publish --locked --allow-dirty --no-verify --package ipam-types --package ipam-allocator --package ipam-api --package ipam-client
+          for crate in ipam-types ipam-allocator ipam-api ipam-client; do
+            # An earlier run may have uploaded it. Without --registry, Cargo would find the workspace's own crate.
+            cargo info --quiet --registry crates-io "$crate@${GITHUB_REF_NAME#v}" ||
+              cargo publish --locked --allow-dirty --no-verify --package "$crate"
+          done

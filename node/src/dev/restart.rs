@@ -4,14 +4,16 @@ use std::future::pending;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::time::Duration;
 
+use rustix::io::ioctl_fionread;
 use rustix::process::{Signal, getpgrp};
 use rustix::termios::{QueueSelector, tcflush, tcgetpgrp};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 use tokio::signal::unix;
 
 use super::children::NodeProcess;
+
+const TERMINAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns only when every node has ended and there is no terminal to ask at. `requests` receives SIGUSR1.
 pub(super) async fn restart_on_request(
@@ -26,7 +28,7 @@ pub(super) async fn restart_on_request(
             biased;
             ended = wait_for_any_exit(nodes) => Some(ended?),
             _ = requests.recv() => None,
-            entered = wait_for_enter(), if offers_enter => entered.map(|()| None)?,
+            () = wait_for_enter(), if offers_enter => None,
         };
         let Some((index, status)) = ended else {
             offers_enter = false;
@@ -88,14 +90,10 @@ fn format_exit(node: &NodeProcess, status: ExitStatus) -> String {
     }
 }
 
-/// Waits without reading, because a blocked read could not be cancelled.
-async fn wait_for_enter() -> io::Result<()> {
-    let terminal = AsyncFd::with_interest(io::stdin(), Interest::READABLE)?;
-    terminal.readable().await?.retain_ready();
-    if discard_terminal_input() {
-        Ok(())
-    } else {
-        pending().await
+/// Polls, because a blocked read could not be cancelled. A terminal counts only complete lines as input.
+async fn wait_for_enter() {
+    while !(ioctl_fionread(io::stdin()).is_ok_and(|bytes| bytes > 0) && discard_terminal_input()) {
+        tokio::time::sleep(TERMINAL_POLL_INTERVAL).await;
     }
 }
 

@@ -79,12 +79,6 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
             bail!("the pod network's range {cidr} contains {address}, a Node or a Service");
         }
     }
-    if !arguments.pod_cidr.is_empty() {
-        // `kubectl apply` creates the config map of a first installation before this hook has run.
-        let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
-        let installed = members.as_ref().map(installed_ranges).unwrap_or_default();
-        arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
-    }
     let preflight = Preflight {
         flags: &arguments.preflight,
         kubernetes: &kubernetes,
@@ -92,6 +86,13 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     preflight
         .check(&arguments.hosts, &arguments.pod_cidr)
         .await?;
+    // Last, so that nobody removes a CNI for a change that is refused anyway.
+    if !arguments.pod_cidr.is_empty() {
+        // `kubectl apply` creates the config map of a first installation before this hook has run.
+        let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
+        let installed = members.as_ref().map(installed_ranges).unwrap_or_default();
+        arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
+    }
     let mut names = arguments.certificate_names.clone();
     if arguments.service {
         names.push(ensure_hosts_service(&kubernetes, arguments).await?);

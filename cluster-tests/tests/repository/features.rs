@@ -66,7 +66,7 @@ const REVIEWED_FEATURES: &[(&str, &str)] = &[
     ("linux-raw-sys", "if_ether net netlink prctl system xdp"),
     ("num-traits", "i128 libm"),
     ("rand", "small_rng"),
-    ("rustix", "net process system thread time"),
+    ("rustix", "net process system thread time termios"),
     ("sync_wrapper", "futures futures-core"),
     ("time", "formatting macros"),
     ("tokio", "fs io-std process"),

@@ -311,10 +311,10 @@ async fn unreachable_learner_is_not_promoted_and_writes_continue() {
         .await
         .expect("it is added");
     cluster
-        .wait_until("the learner has the whole log", |cluster| {
-            let status = cluster.replica(1).status();
-            let learner = status.members.iter().find(|member| member.id == 2)?;
-            (learner.matched_index == Some(status.last_log_index)).then_some(())
+        .wait_until("the learner has acknowledged the whole log", |cluster| {
+            // `Replica::status` also counts the learner's own report, which can arrive first.
+            let status = cluster.replica(1).inner.consensus.status();
+            (*status.matched.get(&2)? == status.last_log_index).then_some(())
         })
         .await;
     cluster.stop(2).await;

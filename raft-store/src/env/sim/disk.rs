@@ -129,6 +129,7 @@ impl SimDisk {
     }
 
     pub(super) fn apply_dir_entry_change(&mut self, change: DirEntryChange) {
+        self.finish_sync();
         change.apply(&mut self.names);
         self.journal.push(change);
     }

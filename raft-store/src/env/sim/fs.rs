@@ -6,7 +6,7 @@
 //!    (ordered across the whole file system, as in a journal).
 //! 3. After a failed sync, the affected writes stay readable but never become durable, even if a later sync succeeds.
 //! 4. A handle opened before a crash always fails afterwards.
-//! 5. The last sync in a worker's step becomes durable only after its simulated latency has elapsed.
+//! 5. A sync that ends a worker's step becomes durable only after its simulated latency has elapsed.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -501,5 +501,26 @@ impl File for SimFile {
 
     fn sync_all(&self) -> io::Result<()> {
         self.sync()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sync_is_complete_before_a_later_file_is_created() -> io::Result<()> {
+        for seed in 0..16 {
+            let fs = SimFs::new(seed);
+            let first = fs.create(Path::new("/first"))?;
+            fs.sync_dir(Path::new("/"))?;
+            fs.begin_worker_step();
+            first.write_at(0, b"synced")?;
+            first.sync_all()?;
+            fs.create(Path::new("/second"))?;
+            fs.crash();
+            assert_eq!(fs.open(Path::new("/first"))?.size()?, 6, "seed {seed}");
+        }
+        Ok(())
     }
 }

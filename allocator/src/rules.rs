@@ -8,7 +8,7 @@
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `VersionedRule::NodeRoleFieldAllowlist`, `VersionedRule::RecoveryTokenOnce`. `VersionedRule::WallTimeIsCorrected`. The memory alarm, and `VersionedRule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `VersionedRule::RetryAcceptsResolvedFields`. `Gateway::Off`. |
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
 //! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. Roles that are limited to pools, and bindings that name their JWT claim. |
-//! | 7 | A restore records up to when its state is complete, and the pools written last. The manager `LoadBalancers`, the `controllers` of a pool, `Command::SliceWrite`, `VersionedRule::NodeRoleEditsMetadata`, `VersionedRule::ReportedSubnetsKeepTheirEnds`, `VersionedRule::PoolsHaveVlans`, `VersionedRule::NameServersAreSkipped`, `VersionedRule::WidenedSubnetsKeepTheirEnds`, `VersionedRule::ExhaustionNamesDhcpRange`. Unreleased, so new rules and fields belong here. |
+//! | 7 | A restore records up to when its state is complete, and the pools written last. The manager `LoadBalancers`, the `controllers` of a pool, `Command::SliceWrite`, `VersionedRule::NodeRoleEditsMetadata`, `VersionedRule::ReportedSubnetsKeepTheirEnds`, `VersionedRule::PoolsHaveVlans`, `VersionedRule::NameServersAreSkipped`, `VersionedRule::WidenedSubnetsKeepTheirEnds`, `VersionedRule::ExhaustionNamesDhcpRange`, `VersionedRule::TakenInBlocksReturnOutsideAliases`. Unreleased, so new rules and fields belong here. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -123,6 +123,8 @@ rules! {
     WidenedSubnetsKeepTheirEnds => 7,
     /// The rejection of a claim that finds no free block names a DHCP range that is in the way.
     ExhaustionNamesDhcpRange => 7,
+    /// A taken-in block returns to its holder even if its pool has the requested name as an alias of other addresses.
+    TakenInBlocksReturnOutsideAliases => 7,
 }
 
 impl VersionedRule {

@@ -43,10 +43,10 @@ impl State {
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> bool {
-        let pool = self.tables.allocation(id).pool;
-        self.check_claim_against_pool(spec, pool)
+        let kept = self.tables.allocation(id);
+        self.check_claim_for_return(spec, kept, tenant)
             .is_ok_and(|wanted| {
-                self.find_reusable_grace_block(tenant, pool, spec, &wanted) == Some(id)
+                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted) == Some(id)
             })
     }
 

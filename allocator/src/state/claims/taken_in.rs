@@ -12,7 +12,9 @@ use crate::legacy;
 use crate::record::{Allocation, AllocationId, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::types::{ClaimSpec, Name, PoolRef};
+use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, Rejection};
+
+use super::decision::BlockRequest;
 
 impl State {
     /// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
@@ -59,9 +61,33 @@ impl State {
             .map(|id| self.tables.allocation(id));
         kept.filter(|kept| self.is_taken_in_block_requested(kept, spec, tenant))
             .find_map(|kept| {
-                let wanted = self.check_claim_against_pool(spec, kept.pool).ok()?;
+                let wanted = self.check_claim_for_return(spec, kept, tenant).ok()?;
                 self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
             })
+    }
+
+    /// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
+    /// also be an alias of that pool, whose addresses then do not limit the claim.
+    pub(super) fn check_claim_for_return(
+        &self,
+        spec: &ClaimSpec,
+        kept: &Allocation,
+        tenant: TenantId,
+    ) -> Result<BlockRequest, Rejection> {
+        let pool = &self.tables.pool(kept.pool).spec;
+        if let Some(named) = spec.pool()
+            && self.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
+            && !pool.matches_name_or_alias(&named.name, kept.block)
+            && self.is_taken_in_block_requested(kept, spec, tenant)
+        {
+            let mut direct = spec.clone();
+            direct.from = ClaimFrom::Pool(PoolRef {
+                tenant: Some(pool.tenant.clone()),
+                name: pool.name.clone(),
+            });
+            return self.check_claim_against_pool(&direct, kept.pool);
+        }
+        self.check_claim_against_pool(spec, kept.pool)
     }
 
     /// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.

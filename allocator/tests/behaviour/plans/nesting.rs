@@ -110,3 +110,29 @@ fn before_version_5_claims_prevent_pool_insertion_and_only_siblings_merge() {
     harness.assert_rejected(floor_pool_insert_change(), "plan_blocked");
     harness.assert_rejected(merge_change("lan", "lab"), "plan_blocked");
 }
+
+#[test]
+fn from_version_7_a_taken_in_block_returns_although_its_pool_has_the_name_for_other_addresses() {
+    for (version, returned) in [(6, "10.0.0.8/32"), (7, "10.0.0.0/32")] {
+        let mut harness = StateHarness::at_version(version);
+        let lab = root_pool_spec("lab", "10.0.0.0/27");
+        harness.create_pool(with_lifecycle(lab, grace_lifecycle(3_600)));
+        harness.claim(claim_request("host", "lab", "32"));
+        let split = PlanAction::Split {
+            length: 28,
+            routed: true,
+            names: vec![name("a"), name("b")],
+        };
+        for change in [
+            plan_change("lab", split),
+            insert_change("bench", place_under_parent("a"), "10.0.0.0/29"),
+            move_change("b", place_under_parent("a"), true),
+            merge_change("b", "bench"),
+        ] {
+            harness.apply_plan_change(change);
+        }
+        harness.release("host");
+        let claim = harness.claim(claim_request("host", "lab", "32"));
+        assert_eq!(claim.block, parse_cidr(returned), "version {version}");
+    }
+}

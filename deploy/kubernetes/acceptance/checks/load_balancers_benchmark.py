@@ -52,7 +52,10 @@ class LoadBalancersBenchmark:
         before = self._lists()
         expect(0 in before, False, f"a count that does not work among {before}")
         time.sleep(IDLE_SECONDS)
-        expect(self._lists(), before, "the lists of Services and of claims")
+        services, claims = (count - earlier for count, earlier in zip(self._lists(), before, strict=True))
+        # The API server lists the Services itself, every three minutes. A list by the controller would take 20 pages.
+        expect(services <= 1, True, f"{services} requests to list Services")
+        expect(claims, 0, "requests to list claims")
 
     def _lists(self) -> tuple[int, int]:
         with open(self._ipamd.settings["IPAMCTL_TOKEN_FILE"]) as token:

@@ -243,6 +243,9 @@ def resources_with_every_attribute():
         "dns": {"nameservers": ["10.1.0.53"], "domain": "example.org"},
         "mtu": 1400,
         "parameters": {"vlan_id": "7"},
+        "vlan": "next",
+        "vlan_domain": "berlin",
+        "vlan_ranges": ["7-20"],
         "dhcp_ranges": ["10.1.0.200-10.1.0.220"],
         "dhcp_grace_seconds": 60,
     }
@@ -258,6 +261,7 @@ def resources_with_every_attribute():
         ("tenant", "made", notes | {"quota": {"pools": 5, "claims": 5, "ipv4_addresses": 500, "ipv6_prefixes64": 70000}}),
         ("pool", "net", notes | network | sizes | policy | grace | limits),
         ("pool", "public", offer | {"cidrs": ["203.0.113.0/24"]}),
+        ("pool", "services", {"cidrs": ["198.51.100.0/24"], "controllers": ["west", "east"]}),
         ("pool", "rack", child | {"prefix_length": 24}),
         ("pool", "row", {"parent": "lan", "cidr": "10.0.200.0/24", "drain": True}),
         ("pool", "halves", {"parent": "lan", "cidrs": ["10.0.210.0/24", "10.0.220.0/24"]}),

@@ -82,12 +82,11 @@ class KubernetesApi:
     def following_the_documents(self) -> None:
         """The commands of docs/guides/kubectl.md work, and a move from Milo keeps every block"""
         reader = self._context.reader
-        self._ipamctl("tenant", "create", "acme")
         self._ipamctl("tenant", "create", "datum")
         known = "".join(f"export {name}={value}\n" for name, value in self._environment().items())
         (reader.folder / "web.yaml").write_text(run(CHECKOUT / ".ci/commands", "docs/guides/kubectl.md", "Claim a block", "yaml"))
         reader.follow("docs/guides/kubectl.md", "Connect directly", 1, known)
-        output = reader.follow("docs/guides/kubectl.md", "Claim a block", 1, "export KUBECONFIG=acme.kubeconfig")
+        output = reader.follow("docs/guides/kubectl.md", "Claim a block", 1, "export KUBECONFIG=platform.kubeconfig")
         expect("10.32.0.0/24" in output, True, "the block in the output")
 
         # The aggregated tenant stands for Milo. The blocks of these pools are not in the order of their names.

@@ -1,5 +1,6 @@
 """Terraform with a cluster that was restored from a backup that is older than the state."""
 
+import contextlib
 import json
 import socket
 import ssl
@@ -75,7 +76,7 @@ def assert_refused(tofu, *commands):
         assert [tofu.instances(kind) for kind in ("tenant", "pool", "claim")] == before
 
 
-def recover(tofu, *other_tenants):
+def recover(tofu, *other_tenants, while_ending=None):
     """Follows the error's advice. Plans are then empty, during the recovery and after it, and no claim has changed."""
 
     def claims():
@@ -87,7 +88,8 @@ def recover(tofu, *other_tenants):
     for name in tofu.tenant.name, *other_tenants:
         cluster.ipamctl(f"cluster recover --tenant {name} {path}")
     tofu.run("plan", "-detailed-exitcode")
-    cluster.request("POST", "cluster/recovery/end")
+    with while_ending or contextlib.nullcontext():
+        cluster.request("POST", "cluster/recovery/end")
     assert "No changes" in tofu.run("apply")
     assert claims() == before
 
@@ -279,6 +281,15 @@ def resources_with_every_attribute():
     ]
 
 
+@contextlib.contextmanager
+def without_controllers(tenant, pool):
+    """No controller runs here, and a silent one keeps the recovery from ending."""
+    controllers = tenant.request("GET", f"pools/{pool}")["controllers"]
+    tenant.request("PATCH", f"pools/{pool}", {"controllers": []})
+    yield
+    tenant.request("PATCH", f"pools/{pool}", {"controllers": controllers})
+
+
 @pytest.mark.long
 def test_a_state_with_every_attribute_is_recovered(tofu, tenant, cluster):
     tofu.provider["token_file"] = str(cluster.secrets / "admin.token")
@@ -293,7 +304,7 @@ def test_a_state_with_every_attribute_is_recovered(tofu, tenant, cluster):
         assert inputs == {name for kind, _, attributes in resources if type_name == f"ipamd_{kind}" for name in attributes}
     tofu.run("plan", "-detailed-exitcode")
     cluster.restore()
-    recover(tofu, "made")
+    recover(tofu, "made", while_ending=without_controllers(tenant, "services"))
 
 
 @pytest.mark.smoke

@@ -200,10 +200,9 @@ class Reinstallation(Installation):
         self._install(*WIDE_RANGE)
 
         def have_started() -> bool:
-            # The blocks of the former CNI's pods are empty, and are not recovered.
-            lost = {route for route in routes - _routes() if "10.244.0." in route}
-            expect(lost, set(), "lost routes")
-            return len(addresses_in_use()) == len(before) + 20
+            expect(routes - _routes(), set(), "lost routes")
+            # The kubelet reports an address some time after the pod has it.
+            return len(addresses_in_use()) == len(before) + 20 and all(pod_addresses().values())
 
         wait("the new pods start", have_started, PATIENCE, pause=1)
         expect(set(before) - set(addresses_in_use()), set(), "lost addresses")

@@ -114,6 +114,16 @@ fn a_first_domain_adopts_the_labels_and_parameters_of_an_earlier_release() {
 }
 
 #[test]
+fn merge_does_not_copy_a_label_that_a_parameter_overrides() {
+    check_in_site(
+        "pool a {IN,'vlan':20}
+        pool annex {'cidrs':['10.2.0.0/24'],'labels':{'vlan':'20'},'parameters':{'vlan':'21'}}
+        merge berlin {'pools':['annex']}
+        show berlin => /status/vlan=null",
+    );
+}
+
+#[test]
 fn no_change_of_the_plan_or_domain_joins_two_vlans() {
     check_in_site(
         "pool a {IN,'vlan':20}

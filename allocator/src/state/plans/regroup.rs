@@ -17,7 +17,7 @@ use crate::state::validation::{
 };
 use crate::types::{
     EventKind, Gateway, LABELS_MAX, Manager, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection,
-    len_to_u64,
+    VLAN_KEY, len_to_u64,
 };
 use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
@@ -183,7 +183,11 @@ impl State {
                 }
             } else {
                 self.check_pools_mergeable(id, other_id)?;
+                let had_vlan_label = spec.vlan_label().is_some();
                 add_missing_metadata(spec, &other.spec);
+                if !had_vlan_label && self.has_overridden_vlan_label(&other.spec) {
+                    spec.labels.remove(VLAN_KEY);
+                }
                 draft.blocks.extend_from_slice(&other.blocks);
             }
             if is_typed {

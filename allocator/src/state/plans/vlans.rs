@@ -14,7 +14,9 @@ use crate::state::store::index::vlans::{
     effective_vlan, effective_vlan_domain, effective_vlan_ranges,
 };
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings};
+use crate::types::{
+    Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings, vlan_id_in_text,
+};
 
 use super::draft::{PoolDraft, format_truncated_list};
 use super::placement::ValidatedPlan;
@@ -84,6 +86,12 @@ impl State {
             "The pool {} has VLAN {theirs}, and the pool {} has {ours}. Change or remove a VLAN first.",
             other.spec.name, spec.name
         )))
+    }
+
+    /// Whether a pool's parameter overrides its label. A merge copies no parameters, so that label would become the ID.
+    pub(super) fn has_overridden_vlan_label(&self, spec: &PoolSpec) -> bool {
+        self.is_rule_active(VersionedRule::PoolsHaveVlans)
+            && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
     }
 
     pub(super) fn plan_vlans_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {

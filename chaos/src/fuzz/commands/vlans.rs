@@ -6,6 +6,7 @@ use allocator::command::{Command, PoolSource, PoolSpec};
 use allocator::edit::PoolChange;
 use allocator::name::Name;
 use allocator::plan::PlanAction;
+use allocator::slice::SliceWrite;
 use allocator::view::PoolView;
 use allocator::vlan::VlanChoice;
 use serde_json::{Value, json};
@@ -53,7 +54,9 @@ pub(super) fn check_vlans(
             others.map(|(it, count)| count.saturating_sub(is.get(it).copied().unwrap_or(0)));
         let allowed = was.get(key).copied().or_else(|| arrived.max()).unwrap_or(0);
         if *count > allowed.max(1) && !may_share(command, before, *id) {
-            return Err(format!("VLAN {id} has {count} pools in {domain:?}"));
+            return Err(format!(
+                "VLAN {id} has {count} pools in {domain:?} after {command:?}"
+            ));
         }
     }
     Ok(())
@@ -91,6 +94,9 @@ fn may_share(command: &Command, before: &[PoolView], id: u16) -> bool {
         Command::PlanChange(change) => matches!(change.action, PlanAction::Split { .. }),
         Command::PoolCreate(spec) => {
             !spec.exported.is_empty() || shares(spec, spec.vlan.id.as_ref())
+        }
+        Command::SliceWrite(write) => {
+            matches!(&**write, SliceWrite::Create(spec, _) if may_share(&Command::PoolCreate(spec.clone()), before, id))
         }
         Command::PoolEdit(edit) => find(&edit.tenant, &edit.pool).iter().any(|pool| {
             let choice = edit.changes.iter().find_map(|it| match it {

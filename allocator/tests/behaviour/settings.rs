@@ -1,5 +1,6 @@
 //! Tests of the cluster settings that limit event retention.
 
+use crate::plans::{PlanAction, plan_change};
 use crate::prelude::*;
 
 fn settings_edit_command(edit: SettingsEdit) -> Command {
@@ -102,4 +103,28 @@ fn history_beyond_retention_is_reported_as_compacted() {
             .watch(EventId::end_of(oldest), &EventFilter::default(), 10)
             .is_ok()
     );
+}
+
+#[test]
+fn log_of_a_released_claim_ends_after_a_change_of_its_pool_has_left_the_history() {
+    let mut harness = StateHarness::new();
+    let lan = root_pool_spec("lan", "10.0.0.0/24");
+    harness.create_pool(with_lifecycle(lan, grace_lifecycle(86_400)));
+    harness.claim(claim_request("host", "lan", "32"));
+    harness.release("host");
+    let wider = PlanAction::Resize(vec![parse_cidr("10.0.0.0/23")]);
+    harness.ok(plan_change("lan", wider));
+    let changed = harness.state.revision();
+    harness.ok(Command::SettingsEdit(SettingsEdit {
+        events_max_age_seconds: SettingChange::To(60),
+        ..SettingsEdit::default()
+    }));
+    harness.advance_time(120_000);
+    harness.claim(claim_request("later", "lan", "32"));
+    let dropped = harness.state.history_reach().dropped;
+    assert!(dropped.is_some_and(|it| it.revision >= changed));
+    let log = harness
+        .state
+        .claim_changes(&name(TENANT), &name("host"), None, 10);
+    assert!(log.unwrap().items.is_empty());
 }

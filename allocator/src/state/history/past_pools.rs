@@ -98,6 +98,10 @@ impl State {
             let others = replaced.chain(parent).filter(has_block);
             let others = others.filter(|(_, it)| own.is_none() || it.parent_id() == Some(id));
             (id, pool) = others.chain(own).max_by_key(|(_, it)| it.depth)?;
+            if pool.replanned_revision >= change {
+                // The earlier records were dropped, so this is the oldest pool that is known.
+                break;
+            }
         }
         self.pool_at(id, revision)
     }

@@ -52,3 +52,19 @@ fn the_owner_still_sees_a_block_that_its_guest_has_moved_since() {
         assert_eq!(past.unwrap().lookup, read, "{later}");
     }
 }
+
+#[test]
+fn a_block_was_held_in_part_although_a_guest_has_moved_that_part_since() {
+    let carved = "edit lan {'sharedWith':['guest']}
+        guest: pool g {'parent':{'tenant':'acme','name':'lan'},'cidr':'10.3.0.64/27'}
+        guest: pool h {'parent':{'tenant':'acme','name':'lan'},'cidr':'10.3.0.96/28'}";
+    let now = check(&format!(
+        "{carved}
+        guest: move h {{'parent':'g','resizeParents':true}}
+        guest: resize g {{'cidrs':['10.3.0.64/26']}}"
+    ));
+    let [tenant, space] = ["acme", "default"].map(|it| Name::new(it).unwrap());
+    let (block, then) = ("10.3.0.96/27".parse().unwrap(), check(carved).revision());
+    let past = now.lookup_at(&tenant, &space, block, Moment::Revision(then));
+    assert!(past.unwrap().lookup.held_in_part);
+}

@@ -157,11 +157,7 @@ impl State {
     fn allocations_around(&self, asked: PastQuery<'_>) -> Vec<PastAllocation<'_>> {
         let records = self.records_around(asked);
         let then = |it| self.allocation_at(it, asked.revision);
-        // A guest may since have moved its child pool below another of its own, where only the guest finds the allocation.
-        let holders = records
-            .iter()
-            .filter_map(|it| self.tenant_of_child_pool(*it));
-        let guests: BTreeSet<Name> = holders.filter(|it| it != asked.tenant).collect();
+        let guests = self.guests_among(&records, asked.tenant);
         let of_guests = guests
             .iter()
             .flat_map(|tenant| self.records_around(PastQuery { tenant, ..asked }));
@@ -208,6 +204,15 @@ impl State {
             }
         }
         records
+    }
+
+    /// The other tenants whose child pools hold these records. A guest may have moved a child pool below another of its own, where
+    /// only the guest finds the allocation.
+    fn guests_among(&self, records: &[AllocationRecord<'_>], owner: &Name) -> BTreeSet<Name> {
+        let holders = records
+            .iter()
+            .filter_map(|it| self.tenant_of_child_pool(*it));
+        holders.filter(|it| it != owner).collect()
     }
 
     fn tenant_of_child_pool(&self, record: AllocationRecord<'_>) -> Option<Name> {
@@ -314,9 +319,25 @@ impl State {
         let (block, revision) = (asked.block, asked.revision);
         let owner = innermost.map_or(asked.tenant, |it| &it.0);
         let innermost = innermost.filter(|_| revision >= self.values_known_from());
-        let (mut live, mut removed) = (Vec::new(), Vec::new());
+        let (mut live, mut of_guests, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+        let around = self.records_around(PastQuery {
+            tenant: owner,
+            ..asked
+        });
+        let guests = self.guests_among(&around, owner);
         for space in self.later_spaces(asked) {
             self.collect_allocations_inside(PastQuery { space, ..asked }, owner, &mut live);
+            for tenant in &guests {
+                self.collect_allocations_inside(
+                    PastQuery {
+                        tenant,
+                        space,
+                        ..asked
+                    },
+                    tenant,
+                    &mut of_guests,
+                );
+            }
             let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
             let found = self
                 .index
@@ -331,10 +352,9 @@ impl State {
         }
         let ring = &self.tables.ended;
         let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
-        let count = numbers
-            .end
-            .saturating_sub(numbers.start)
-            .max(len_to_u64(live.len().max(removed.len())));
+        let count = numbers.end.saturating_sub(numbers.start).max(len_to_u64(
+            live.len().max(of_guests.len()).max(removed.len()),
+        ));
         let ended = numbers
             .take(LIST_ROWS_EXAMINED_MAX)
             .filter_map(|number| ring.get(number));
@@ -347,6 +367,7 @@ impl State {
             .filter_map(Replaced::allocation);
         let records = live
             .into_iter()
+            .chain(of_guests)
             .chain(removed)
             .map(AllocationRecord::Live)
             .chain(ended);

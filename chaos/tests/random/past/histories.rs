@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allocator::access::{Bearer, PresentedCredential, TokenHash};
 use allocator::command::{Command, Entry, Envelope, PoolSource, Position, Stamp};
+use allocator::edit::PoolChange;
 use allocator::filter::{ClaimFilter, PoolFilter};
 use allocator::name::Name;
 use allocator::prefix::{Family, Prefix};
@@ -196,8 +197,15 @@ impl History {
 
     fn apply(&mut self, command: Command) {
         self.entries += 1;
-        self.had_closed_pool |=
-            self.state.is_recovering() || matches!(command, Command::PoolOpen { .. });
+        self.had_closed_pool |= self.state.is_recovering()
+            || match &command {
+                Command::PoolOpen { .. } => true,
+                Command::PoolEdit(edit) => {
+                    self.state.has_roll_call(&edit.tenant)
+                        && edit.changes.contains(&PoolChange::Drain(false))
+                }
+                _ => false,
+            };
         let (mono_ms, end) = (self.entries * 1_000, self.state.events_end());
         let stamp = Stamp {
             clock_term: 1,

@@ -34,7 +34,15 @@ pub fn ipamd_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamd",
         variable: IPAMD_PATH_ENV_VAR,
-        sources: &["allocator", "raft-store", "api", "backup-dir", "node"],
+        sources: &[
+            "types",
+            "allocator",
+            "heap",
+            "raft-store",
+            "api",
+            "backup-dir",
+            "node",
+        ],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {
@@ -52,7 +60,7 @@ pub fn ipamctl_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamctl",
         variable: IPAMCTL_PATH_ENV_VAR,
-        sources: &["allocator", "api", "backup-dir", "client", "ctl"],
+        sources: &["types", "api", "backup-dir", "client", "ctl"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {
@@ -70,7 +78,7 @@ pub fn ipam_cni_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipam-cni",
         variable: IPAM_CNI_PATH_ENV_VAR,
-        sources: &["allocator", "api", "client", "cni"],
+        sources: &["types", "api", "client", "cni"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {

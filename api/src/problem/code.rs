@@ -132,7 +132,7 @@ catalogue! {
     AlreadyFormed "already_formed" 409 false "The cluster is already initialized"
         "The cluster id is generated only once; `clusterId` is its value. Nothing is left to do.";
     Compacted "compacted" 410 false "The revision has been compacted"
-        "The revision is older than the history that this node retains; `oldestRevision` is the oldest one available. Continue from there. Watch clients must list again first.";
+        "The revision is older than the history that this node retains; `oldestRevision` is the oldest one available. Continue from there. Watch clients must list again first. A continuous backup needs a new full backup instead.";
     RevisionMismatch "revision_mismatch" 412 false "The object has changed"
         "`If-Revision` does not match the object's revision, which is `current`. Read the object again.";
     GenerationStale "generation_stale" 412 false "The generation does not match"
@@ -166,11 +166,11 @@ catalogue! {
     NoLeader "no_leader" 503 true "The cluster has no leader"
         "This node found no leader with a majority. Nothing was changed; try another node, or retry after `Retry-After` seconds.";
     Stale "stale" 503 true "This node's state is stale or damaged"
-        "The node's state is older than `If-Min-Revision` or `maxStalenessMs` allow, or it is damaged. Try another node, or retry after `Retry-After` seconds.";
+        "The node's state is older than `If-Min-Revision` or `maxStalenessMs` allow, or is damaged, or the node cannot reach a JWT issuer. Try another node, or retry after `Retry-After` seconds.";
     PoolClosed "pool_closed" 503 true "The pool is closed after a restore"
         "Blocks may have been reallocated after the backup was taken, so the pool accepts only releases and claims with `recovery: true`. Keep using your block and try again later; leases do not expire meanwhile. An operator opens the pool with `ipamctl cluster recover`.";
     BackupFailed "backup_failed" 503 true "The backup failed"
-        "The node could not encode its state; its log has the cause. Try another node.";
+        "The node could not read or encode the backup; its log has the cause. Try another node.";
     Stopping "stopping" 503 true "This node is stopping"
         "The node accepts no new requests. Nothing was changed; try another node.";
     OutcomeUnknown "outcome_unknown" 504 true "The outcome is unknown"

@@ -48,7 +48,7 @@ pub struct ServeFlags {
     /// With --cluster-dns: the stateful set's `spec.ordinals.start` [default: 0]
     #[arg(long, env = "IPAMD_ORDINALS_START", value_name = "N")]
     pub ordinals_start: Option<u64>,
-    /// URL at which clients reach this node [default: http:// and the address of --listen]
+    /// URL at which clients reach this node [default: the address of --listen, with this node's peer host in place of a wildcard]
     #[arg(long, env = "IPAMD_ADVERTISE", value_name = "URL")]
     pub advertise: Option<String>,
     /// Serve HTTPS with this certificate chain, or with a directory that contains tls.crt and tls.key

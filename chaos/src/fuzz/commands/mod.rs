@@ -35,6 +35,7 @@ pub(crate) use node_commands::ADMIN_TOKEN;
 use node_commands::random_node_or_admin_command;
 use replicas::StateMachinePair;
 pub use request::TenantRequest;
+pub(crate) use requests::REPORTER;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
 pub(crate) use single::{COMMANDS_PER_HISTORY, is_known_to};
 pub use single::{random_command, setup_commands};

@@ -19,7 +19,7 @@ pub const OWNER_TENANT: &str = "a";
 /// The tenant that uses the shared ones.
 pub const GUEST_TENANT: &str = "b";
 /// The host that reports after a restore, which is also the load balancer controller of some pools.
-pub(super) const REPORTER: &str = "n0";
+pub(crate) const REPORTER: &str = "n0";
 
 /// Creates the tenants, a pool and the classes.
 pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<TenantRequest> {

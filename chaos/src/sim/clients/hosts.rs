@@ -16,6 +16,7 @@ use rand::seq::IndexedRandom;
 
 use super::SimClient;
 use super::pools::{self, parse_name};
+use crate::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, REPORTER};
 use crate::sim::ledger::{DisasterRecoveryStage, POD_COUNT, POD_HOST_COUNT, PodState};
 
 /// The tenant of all pods.
@@ -231,27 +232,19 @@ impl SimClient {
         let Some(restore) = applied.read(|state| state.restores().last().copied()) else {
             return Ok(());
         };
-        let report = RecoveryReport {
-            tenant: parse_name(POD_TENANT)?,
-            node: host_name(host)?,
-            restore_revision: restore.revision,
-            recovered: 0,
-            conflicts: Vec::new(),
-            details: HostDetails::default(),
-            roll_call: None,
-        };
+        let report = report_command(POD_TENANT, host_name(host)?, restore.revision)?;
         let open = Command::PoolOpen {
             tenant: parse_name(POD_TENANT)?,
             pool: parse_name(POD_POOLS[0].0)?,
         };
-        for command in [
-            Command::RecoveryReport(Box::new(report)),
-            open,
-            Command::RecoveryEnd,
-        ] {
+        for command in [report, open, Command::RecoveryEnd] {
+            let is_end = matches!(command, Command::RecoveryEnd);
             let Some(answer) = self.send_as_admin(command).await? else {
                 return Ok(());
             };
+            if is_end && matches!(answer.result, Err(Rejection::PlanBlocked(_))) {
+                return self.report_as_controller(restore.revision).await;
+            }
             ensure!(answer.result.is_ok(), "the recovery ends: {answer:?}");
         }
         let ledger = &mut self.oracle.lock().ledger;
@@ -260,6 +253,29 @@ impl SimClient {
         }
         Ok(())
     }
+
+    /// Generated pools may list a controller, and the recovery cannot end before its report. A later step tries again, and
+    /// the world fails if the recovery never ends.
+    async fn report_as_controller(&mut self, restore_revision: u64) -> Result<()> {
+        for tenant in [OWNER_TENANT, GUEST_TENANT] {
+            let report = report_command(tenant, parse_name(REPORTER)?, restore_revision)?;
+            self.send_as_admin(report).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A report without conflicts.
+fn report_command(tenant: &str, node: Name, restore_revision: u64) -> Result<Command> {
+    Ok(Command::RecoveryReport(Box::new(RecoveryReport {
+        tenant: parse_name(tenant)?,
+        node,
+        restore_revision,
+        recovered: 0,
+        conflicts: Vec::new(),
+        details: HostDetails::default(),
+        roll_call: None,
+    })))
 }
 
 /// The credential of a token.

@@ -112,20 +112,21 @@ pub async fn check_recovery_from_exports(
             let has_node = names_controller(&terminal.run_ok(&tenant, "export claims")?);
             let command = format!("cluster recover --release-unlisted {files}");
             let dry = terminal.run(&tenant, &format!("{command} --dry-run"))?;
-            let real = terminal.run_ok(&tenant, &command);
+            let real = terminal.run(&tenant, &command)?;
             ensure!(
-                (dry.code == 0) == real.is_ok(),
+                (dry.code == 0) == (real.code == 0),
                 "the dry run decided otherwise: {dry:?}, {real:?}"
             );
-            if let Err(error) = real {
+            let text = format!("{}{}", real.stdout, real.stderr);
+            if real.code != 0 {
                 // An export without claims looks like one that failed, so no pool is replaced on its word.
-                let text = format!("{error:#}");
                 let is_empty = text.contains("it is empty") || text.contains("it has no rows");
-                let is_documented =
-                    (is_empty || has_node) && text.contains("needs the export of the claims");
-                return if is_documented { Ok(()) } else { Err(error) };
+                let is_documented = (is_empty || has_node) && has_kept_pool_conflict(&text);
+                ensure!(is_documented, "{tenant}: ipamctl {command}: {text}");
+                return Ok(());
             }
-            check_recovered_contents(&original, &terminal.tenant_contents(&tenant).await?)
+            let recovered = terminal.tenant_contents(&tenant).await?;
+            check_recovered_contents(&original, &without_announced_draining(&recovered, &text))
         };
         failures.extend(
             check
@@ -135,6 +136,31 @@ pub async fn check_recovery_from_exports(
         );
     }
     Ok(failures)
+}
+
+/// Whether a pool that could not be replaced has another layout than in the export, another space, or the place of another pool.
+fn has_kept_pool_conflict(report: &str) -> bool {
+    report.contains("needs the export of the claims")
+        || report.contains("repeat the move")
+        || report.contains("For a separate network with the same addresses")
+}
+
+/// A pool that stays closed keeps the backup's draining, if the report says so.
+fn without_announced_draining(contents: &BTreeSet<String>, report: &str) -> BTreeSet<String> {
+    let announced: Vec<String> = report
+        .split("keeps draining until 'ipamctl pool drain ")
+        .skip(1)
+        .filter_map(|rest| rest.split(' ').next())
+        .map(|pool| format!(r#""name":"{pool}""#))
+        .collect();
+    let undrained = |line: &String| {
+        if announced.iter().any(|name| line.contains(name)) {
+            line.replace(r#""drain":true,"#, "")
+        } else {
+            line.clone()
+        }
+    };
+    contents.iter().map(undrained).collect()
 }
 
 fn names_controller(text: &str) -> bool {

@@ -78,3 +78,18 @@ async fn recovery_replaces_ended_reservations_and_updates_range_claims() -> Resu
     }
     Ok(())
 }
+
+/// In the first history, a parent's new routes give a child pool a former gateway outside its CIDR. In the others, a pool
+/// with a controller's claim cannot be replaced, and a shared pool keeps draining.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_restores_inherited_routes_and_reports_what_it_keeps() -> Result<()> {
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
+    for seed in [1_798_966_391, 1_798_966_021, 1_798_966_226] {
+        assert_no_failures(
+            &exports::check_recovery_from_exports(&cluster, seed..seed + 1, 7).await?,
+        );
+    }
+    Ok(())
+}

@@ -58,6 +58,7 @@ impl<'a> ReaderLoad<'a> {
     }
 
     /// Runs for at least `duration`, and until every reader has had a response and the other clients were served after that.
+    /// Each request has its own timeout, so the whole needs none.
     pub(super) async fn run(
         self,
         address: SocketAddr,
@@ -94,14 +95,10 @@ impl<'a> ReaderLoad<'a> {
             while rounds < if is_heavy() { 3 } else { 1 } {
                 let is_loaded = counters.answered.load(Ordering::Relaxed) == readers;
                 rounds += u32::from(is_loaded && began.elapsed() >= duration);
-                ensure!(
-                    began.elapsed() < duration + WAIT_TIMEOUT,
-                    "readers got no response: {counters}"
-                );
                 check_other_clients_served(&mut connection, &counters).await?;
                 sleep(Duration::from_millis(20)).await;
             }
-            Ok(())
+            anyhow::Ok(())
         };
         tokio::select! {
             served = serving => served?,

@@ -159,6 +159,32 @@ async fn export_frees_no_former_range_without_release_unlisted() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_edits_a_pool_and_the_parent_whose_routes_it_inherits() -> Result<()> {
+    let (_lost, mut terminal) = start(&[
+        LAN,
+        "pool create kid --parent lan --cidr 10.3.0.160/28; claim create k --pool kid",
+        "pool edit lan --route 10.50.0.0/16,gw=10.3.0.3",
+        BACKUP,
+        "pool edit lan --no-routes; pool edit kid --exclude-nothing",
+        "pool edit kid --dhcp-range 10.3.0.168-10.3.0.171",
+    ])
+    .await?;
+    let files = terminal.export("t", "csv")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+    check_transcript(
+        &terminal,
+        &format!(
+            "
+        cluster recover --dry-run {files} | 0 | 2 replaced
+        cluster recover {files} | 0 | 2 replaced
+        pool show kid | 0 | 10.3.0.168-10.3.0.171
+        pool show kid | 0 | 10.3.0.3 stays reserved as a former gateway"
+        ),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sheet_keeps_routers_fixed_hosts_and_managers() -> Result<()> {
     let (_lost, mut terminal) = start(&[
         LAN,

@@ -8,6 +8,7 @@ mod terraform;
 mod unlisted;
 mod vlans;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::fields::{ClaimPurpose, PoolRef};
@@ -194,6 +195,10 @@ impl<'a> RecoveryDiff<'a> {
     /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
     /// only if the files cover that pool, too.
     pub(crate) fn finish(&mut self) {
+        // Children first: each patch is computed from the restored pool, to which an ancestor's edit can add former gateways.
+        self.early_edits.sort_by_cached_key(|(_, pool, _)| {
+            Reverse(self.inventory.pool_and_ancestors(pool.as_str()).count())
+        });
         self.matched_claims.extend(&self.mentioned_claims);
         self.compare_seen_macs();
         self.compare_sheet_vlans();

@@ -273,10 +273,6 @@ impl RecoveryDiff<'_> {
             owner: row.owner.clone(),
             detail: format!("the backup's pool differs in {}", fields.join(" and ")),
         });
-        // An ancestor's edit may turn a next hop into a former gateway first, whose exclusion is not valid on its own.
-        if self.exact_pools.contains_key(&known.name) && patch.contains_key("formerAddresses") {
-            patch.insert("exclude".to_owned(), json!(row.exclude));
-        }
         let edits = if reserved::is_typed_export(row) {
             &mut self.early_edits
         } else {

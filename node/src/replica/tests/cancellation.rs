@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::select_all;
 use tokio::time::timeout;
 
 use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
@@ -15,21 +16,31 @@ async fn cancelled_leader_removal_leaves_the_cluster_writable() {
     for point in CANCEL_DELAYS_MS {
         let cluster = TestCluster::start_new(3).await;
         cluster.create_tenant_and_pool().await;
-        // Once for each node, or one that is healthy could cover for the others.
-        for _ in 1..=3 {
-            let leader = cluster.leader().await;
-            let removal = cluster
-                .replica(leader)
-                .member_change(MemberChange::remove(leader), TEST_REQUEST_TIMEOUT);
-            let given_up = timeout(Duration::from_millis(point), removal).await;
-            if given_up.is_ok() {
-                break;
-            }
-            let writes = cluster.claim_block(leader, "a");
-            timeout(TEST_REQUEST_TIMEOUT, writes)
-                .await
-                .expect("a write succeeds");
+        // A removal that has reached the next leader completes without its caller, and the removed node cannot write.
+        let removed = cluster.wait_until("a removal ends the rounds", |cluster| {
+            (1..=3).find(|id| cluster.replica(*id).status().members.len() < 3)
+        });
+        tokio::select! {
+            () = cancel_removals_and_write(&cluster, Duration::from_millis(point)) => {}
+            _ = removed => {}
         }
+        select_all((1..=3).map(|id| Box::pin(cluster.claim_block(id, "b")))).await;
+    }
+}
+
+/// Once for each node, or one that is healthy could cover for the others.
+async fn cancel_removals_and_write(cluster: &TestCluster, delay: Duration) {
+    for _ in 1..=3 {
+        let leader = cluster.leader().await;
+        let removal = cluster
+            .replica(leader)
+            .member_change(MemberChange::remove(leader), TEST_REQUEST_TIMEOUT);
+        if timeout(delay, removal).await.is_ok() {
+            break;
+        }
+        timeout(TEST_REQUEST_TIMEOUT, cluster.claim_block(leader, "a"))
+            .await
+            .expect("a write succeeds");
     }
 }
 

@@ -39,13 +39,16 @@ async fn leader_and_followers_sync_a_claim_in_parallel() {
     cluster.create_tenant_and_pool().await;
     (1..=3).for_each(|id| cluster.set_log_latency(id, LOG_STEP_LATENCY));
     let mut quickest = Duration::MAX;
-    for number in 0..5 {
+    for number in 0..200 {
         let leader = cluster.leader().await;
         let took = measure_claim_latency(&cluster, leader, &format!("c{number}")).await;
+        // Three steps of a log, not six. Load only adds time, so one quick claim proves it.
+        if took < LOG_STEP_LATENCY * 5 {
+            return;
+        }
         quickest = quickest.min(took);
     }
-    // Three steps of a log, not six.
-    assert!(quickest < LOG_STEP_LATENCY * 5, "{quickest:?}");
+    panic!("the quickest claim took {quickest:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

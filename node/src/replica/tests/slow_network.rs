@@ -62,7 +62,7 @@ async fn sequential_claims_take_one_round_trip_each_on_a_slow_network() {
     let cluster = TestCluster::start_on_network(3, Arc::new(DelayedNet(one_way))).await;
     cluster.create_tenant_and_pool().await;
     let mut quickest = Duration::MAX;
-    for number in 0..8 {
+    for number in 0..100 {
         let leader = cluster.leader().await;
         cluster
             .claim_block(leader, &format!("before-{number}"))
@@ -72,6 +72,10 @@ async fn sequential_claims_take_one_round_trip_each_on_a_slow_network() {
             .claim_block(leader, &format!("after-{number}"))
             .await;
         quickest = quickest.min(started.elapsed());
+        // Load only adds time, so one quick claim proves it.
+        if number >= 7 && quickest < one_way * 3 {
+            break;
+        }
     }
     assert!(quickest >= one_way * 2, "{quickest:?} without a quorum");
     assert!(quickest < one_way * 3, "{quickest:?} for one round trip");

@@ -10,7 +10,9 @@ import pytest
 from cluster import Cluster
 from playwright.sync_api import expect, sync_playwright
 
-expect.set_options(timeout=20_000)
+# Only a failing test waits this long. On a busy machine, loading the page through the load balancer takes 20 s.
+TIMEOUT_MS = 90_000
+expect.set_options(timeout=TIMEOUT_MS)
 serial = itertools.count(1)
 
 
@@ -39,6 +41,7 @@ def serve_from_disk(route):
 def context(browser):
     """A browser profile. An uncaught exception or a violation of the Content-Security-Policy fails the test."""
     profile = browser.new_context(viewport={"width": 1440, "height": 900}, ignore_https_errors=True)
+    profile.set_default_timeout(TIMEOUT_MS)
     errors = []
     if os.environ.get("IPAM_CONSOLE_FROM_DISK"):
         profile.route(lambda url: urlsplit(url).path.startswith("/ui/"), serve_from_disk)

@@ -48,6 +48,8 @@ settings.configure(
     PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],
     OAUTH2_PROVIDER={
         "OIDC_ENABLED": True,
+        # The default is a minute, and a test keeps a code for several page loads.
+        "AUTHORIZATION_CODE_EXPIRE_SECONDS": 3600,
         "COMPLIANT_BCP_RFC9700_AUTHZ_RESPONSE_ISS": True,
         "OIDC_ISS_ENDPOINT": issuer,
         "OIDC_RSA_PRIVATE_KEY": jwk.JWK.generate(kty="RSA", size=2048).export_to_pem(True, None).decode(),

@@ -155,10 +155,11 @@ def test_a_response_without_the_promised_iss_and_a_token_of_another_client_are_r
 
 
 def test_a_half_filled_form_survives_the_expiry_of_the_token(context, site, binding):
-    with context.expect_event("response", lambda it: it.request.method == "POST" and "v1/sign-in" in it.url) as exchanged:
-        page = sign_in(context, site, "late", "#/demo/pools/pods")
+    responses = []
+    context.on("response", lambda response: responses.append(response))
+    page = sign_in(context, site, "late", "#/demo/pools/pods")
     expect(page.get_by_role("alert")).to_contain_text("it has expired")
-    expired = exchanged.value.json()["idToken"]
+    (expired,) = [it.json()["idToken"] for it in responses if it.request.method == "POST" and "v1/sign-in" in it.url]
     context.clear_cookies()
     press(page, CONTINUE)
     log_in(page, "dana")

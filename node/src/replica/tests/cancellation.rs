@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::select_all;
+use raft_store::BackgroundOptions;
 use tokio::time::timeout;
 
 use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
@@ -70,7 +71,7 @@ async fn cancelled_leadership_transfer_is_undone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_change_completes_after_its_caller_is_cancelled() {
-    let mut cluster = TestCluster::start_new(1).await;
+    let mut cluster = TestCluster::start_stable(1, BackgroundOptions::default()).await;
     cluster.create_tenant_and_pool().await;
     cluster.add_node(2);
     cluster.start(2).await;

@@ -51,6 +51,7 @@ pub(super) struct TestCluster {
     initial_members: BTreeMap<u64, String>,
     net: Arc<dyn Net>,
     background: BackgroundOptions,
+    timers: Timers,
 }
 
 impl TestCluster {
@@ -63,6 +64,7 @@ impl TestCluster {
             initial_members: BTreeMap::new(),
             net: Arc::new(TokioNet),
             background: BackgroundOptions::default(),
+            timers: Timers::Fast,
         };
         for id in 1..=count {
             let address = cluster.add_node(id);
@@ -80,11 +82,7 @@ impl TestCluster {
     pub(super) async fn start_on_network(count: u64, net: Arc<dyn Net>) -> TestCluster {
         let mut cluster = TestCluster::new(count);
         cluster.net = net;
-        for id in 1..=count {
-            cluster.start(id).await;
-        }
-        cluster.wait_until_all_ready().await;
-        cluster
+        cluster.start_all().await
     }
 
     /// A running cluster with the given checkpoint and snapshot options.
@@ -94,11 +92,23 @@ impl TestCluster {
     ) -> TestCluster {
         let mut cluster = TestCluster::new(count);
         cluster.background = background;
-        for id in 1..=count {
-            cluster.start(id).await;
+        cluster.start_all().await
+    }
+
+    /// A running cluster for tests that need a stable leader. On a busy host, the lease of `Timers::Fast` expires at any time.
+    pub(super) async fn start_stable(count: u64, background: BackgroundOptions) -> TestCluster {
+        let mut cluster = TestCluster::new(count);
+        (cluster.background, cluster.timers) = (background, Timers::SlowDisk);
+        cluster.start_all().await
+    }
+
+    async fn start_all(mut self) -> TestCluster {
+        let ids: Vec<u64> = self.nodes.keys().copied().collect();
+        for id in ids {
+            self.start(id).await;
         }
-        cluster.wait_until_all_ready().await;
-        cluster
+        self.wait_until_all_ready().await;
+        self
     }
 
     /// Members know each other by these names, which the network looks up.
@@ -191,7 +201,7 @@ impl TestCluster {
             },
             cluster: self.initial_members.clone(),
             http_url: format!("http://node-{id}"),
-            timers: Timers::Fast,
+            timers: self.timers,
             queue_commands_max: 4_096,
             placement: Placement::OwnThread,
             allow_log_reversion: false,

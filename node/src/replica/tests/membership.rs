@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use raft_store::BackgroundOptions;
+
 use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
 use crate::replica::{MemberChange, MemberError, MemberRole};
 
@@ -117,20 +119,25 @@ async fn fourth_node_joins_as_a_learner_and_is_promoted_through_any_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_leader_transfers_leadership_first() {
-    let cluster = TestCluster::start_new(3).await;
+    let cluster = TestCluster::start_stable(3, BackgroundOptions::default()).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
-    cluster
+    let removed = cluster
         .replica(leader)
         .member_change(MemberChange::remove(leader), TEST_REQUEST_TIMEOUT)
-        .await
-        .expect("it is removed");
-    let rest = (1..=3).find(|id| *id != leader).expect("there are three");
+        .await;
+    // The next leader closes the connection at the removed node's next request, which can come before its reply.
     assert!(
-        member_roles_seen_by(&cluster, rest)
-            .iter()
-            .all(|(id, _)| *id != leader)
+        matches!(removed, Ok(()) | Err(MemberError::OutcomeUnknown)),
+        "{removed:?}"
     );
+    let rest = (1..=3).find(|id| *id != leader).expect("there are three");
+    cluster
+        .wait_until("the others no longer list it", |cluster| {
+            let members = member_roles_seen_by(cluster, rest);
+            members.iter().all(|(id, _)| *id != leader).then_some(())
+        })
+        .await;
     cluster.claim_block(rest, "a").await;
     cluster
         .wait_until("the removed node says so", |cluster| {

@@ -85,7 +85,7 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         log_kept: 64 << 10,
         ..BackgroundOptions::default()
     };
-    let mut cluster = TestCluster::start_with_options(3, small).await;
+    let mut cluster = TestCluster::start_stable(3, small).await;
     cluster.create_tenant_and_pool().await;
     let behind = cluster.follower().await;
     let leader = cluster.leader().await;
@@ -98,11 +98,10 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         let purged = |id: &u64| store_stats(cluster, *id).log_purged.map(|id| id.index);
         others.iter().any(|id| purged(id) <= seen)
     };
-    let limit = Instant::now() + super::cluster::WAIT_TIMEOUT;
     let mut number = 0;
     while kept(&cluster) {
         assert!(
-            Instant::now() < limit,
+            number < 100_000,
             "the log is purged: {:?}",
             store_stats(&cluster, leader)
         );

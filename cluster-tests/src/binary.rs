@@ -134,7 +134,10 @@ impl WorkspaceBinary {
             .args(["build", "--workspace", "--bin", self.name, "--target-dir"])
             .arg(target);
         // A profile's directory is named after it, except for `dev`.
-        if !profile.ends_with("debug") {
+        if profile.ends_with("debug") {
+            // As `cargo test --workspace` does, whose binary this one replaces.
+            cargo.args(["--features", "ipamd/planted-bugs"]);
+        } else {
             let name = profile.file_name().context("the name of the profile")?;
             cargo.arg("--profile").arg(name);
         }
@@ -152,12 +155,14 @@ impl WorkspaceBinary {
     }
 }
 
-/// The time of the latest change of a Rust file under `folder`.
+/// The time of the latest change of a Rust file under `folder`, other than a test file.
 fn newest_source_mtime(folder: &Path) -> Result<Option<SystemTime>> {
     let mut latest = None;
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
-        let changed = if path.is_dir() {
+        let changed = if path.file_stem().is_some_and(|stem| stem == "tests") {
+            None
+        } else if path.is_dir() {
             newest_source_mtime(&path)?
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             Some(path.metadata()?.modified()?)

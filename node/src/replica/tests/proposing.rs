@@ -1,9 +1,10 @@
 //! Tests of proposing commands on the leader and on followers: results, retries, size limits and dry runs.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use allocator::answer::Outcome;
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use super::cluster::{
     TEST_REQUEST_TIMEOUT, TestCluster, create_claim_command, create_tenant_command,

@@ -47,7 +47,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: rustup toolchain install
@@ -62,7 +62,7 @@ jobs:
       - name: Leave the files that both architectures share to the other job
         run: rm "$RUNNER_TEMP"/release/{ipamd-ipam-*,*SHA256SUMS,*_manifest.json}
         if: runner.arch != 'X64'
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.runner }}
           path: ${{ runner.temp }}/release
@@ -78,7 +78,7 @@ jobs:
       - run: rustup toolchain install
       - run: deploy/packaging/macos "$RUNNER_TEMP/release"
       - run: target/aarch64-apple-darwin/dist/ipamctl --version
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         with:
           name: macos
           path: ${{ runner.temp }}/release
@@ -95,7 +95,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v7
         with:
           path: ${{ runner.temp }}/release
           merge-multiple: true
@@ -121,7 +121,7 @@ jobs:
     needs: publish
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v7
         with:
           name: ubuntu-24.04
       - env:

@@ -4,7 +4,7 @@ description: Installs the tools that .ci/run and .ci/long do not install themsel
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - name: Install the toolchain of rust-toolchain.toml

@@ -69,6 +69,9 @@ pub enum OpenError {
     /// It is not this node's, or cannot be used.
     #[error(transparent)]
     Identity(#[from] IdentityError),
+    /// sled panics if the wall clock is before 1970, and its healthy files would then be moved aside.
+    #[error("the host's clock is set before 1970; correct the clock, and start the node again")]
+    ClockBefore1970,
     /// The log cannot be read.
     #[error("the log cannot be used; {}", replace_member_hint(*node))]
     Log {
@@ -145,6 +148,10 @@ fn format_log_id(id: Option<LogId>) -> String {
 /// # Errors
 /// The directory belongs to another node, is unusable, or is corrupt beyond automatic repair.
 pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenError> {
+    let uses_sled = options.applied.is_none();
+    if uses_sled && env.wall_ms() == 0 {
+        return Err(OpenError::ClockBefore1970);
+    }
     let directory = lock_and_init_directory(env, &options)?;
     let StoreOptions {
         dir,

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use expect_test::{Expect, expect};
+use raft_store::env::sim::{SimEnv, SimFs};
 use raft_store::env::{Env, Fs, RealEnv};
 use raft_store::{OpenError, StoreOptions, open};
 
@@ -33,6 +34,19 @@ fn directory_of_another_node_is_rejected() {
             r#"the data directory /node/data belongs to node 1, but this is node 2; start it with --node-id 1, or give this node a directory of its own"#
         ]],
     );
+}
+
+#[test]
+fn clock_before_1970_is_rejected_before_sled_is_opened() {
+    let directory = tempfile::tempdir().expect("a directory");
+    run_simulated_process(async {
+        let env = SimEnv::new(1, SimFs::new(1));
+        env.wall_jump_ms(i64::MIN / 2);
+        let env: Arc<dyn Env> = Arc::new(env);
+        let opened = open(&env, StoreOptions::new(directory.path().join("data"), 1));
+        assert!(matches!(opened, Err(OpenError::ClockBefore1970)));
+    });
+    assert!(!directory.path().join("data").exists());
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::faults::kinds::FaultKind;
 /// The statistics of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SimulationStats {
-    /// Faults by kind; each counts once when it begins.
+    /// Faults by kind. A disk error or a full disk counts only if it failed a write or a sync.
     pub faults: BTreeMap<FaultKind, u64>,
     /// Leaderships: pairs of term and leader.
     pub elections: u64,

@@ -70,6 +70,7 @@ fn failed_write_or_full_disk_stops_the_log() {
             append_entries(&mut store, [sample_entry(1, 1)]).await;
             advance_time(Duration::from_secs(1)).await;
             fault(&host);
+            assert!(!host.disk.take_injected_error(), "nothing was written yet");
             let mut acknowledged = 1;
             while store
                 .log
@@ -80,6 +81,7 @@ fn failed_write_or_full_disk_stops_the_log() {
                 acknowledged += 1;
                 assert!(acknowledged < 100, "the disk is full at some time");
             }
+            assert!(host.disk.take_injected_error(), "fault {number}");
             assert!(
                 matches!(store.control.failure(), Some(StoreFailure::Log { .. })),
                 "fault {number}"

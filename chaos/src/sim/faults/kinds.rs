@@ -90,4 +90,12 @@ impl FaultKind {
             Self::LeaderCrash | Self::PowerLoss | Self::LongAbsence
         )
     }
+
+    /// Whether the fault has an effect only if the node writes or syncs while it lasts.
+    pub(super) fn is_disk_error(self) -> bool {
+        matches!(
+            self,
+            Self::WriteError | Self::ShortWrite | Self::SyncError | Self::DiskFull
+        )
+    }
 }

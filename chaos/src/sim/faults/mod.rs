@@ -177,7 +177,9 @@ impl FaultInjector {
         let Some((lasts, nodes, undo)) = self.inject(run, kind) else {
             return;
         };
-        run.stats.count_fault(kind);
+        if !kind.is_disk_error() {
+            run.stats.count_fault(kind);
+        }
         run.trace_event(&format!("{kind} of {nodes:?} for {lasts:?}"));
         self.active.push(ActiveFault {
             kind,
@@ -475,7 +477,12 @@ fn undo_fault(run: &mut SimulationRun<'_>, over: &ActiveFault) {
             run.start_nodes(&[*node]);
         }
         FaultUndoAction::Reconnect(cut) => run.links.reconnect(&run.sim, cut),
-        FaultUndoAction::HealDisk(node) => heal_disk(run, *node),
+        FaultUndoAction::HealDisk(node) => {
+            if kind.is_disk_error() && run.world.host(*node).disk().take_injected_error() {
+                run.stats.count_fault(*kind);
+            }
+            heal_disk(run, *node);
+        }
         FaultUndoAction::ResetDiskAndNetwork(node) => {
             heal_disk(run, *node);
             run.world

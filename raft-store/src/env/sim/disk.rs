@@ -53,6 +53,8 @@ pub(super) struct SimDisk {
     pub(super) writes_to_tear: u32,
     pub(super) capacity: Option<u64>,
     pub(super) syncs: u64,
+    /// Whether an injected fault has failed a write or a sync.
+    pub(super) has_injected_error: bool,
 }
 
 #[derive(Debug, Clone)]

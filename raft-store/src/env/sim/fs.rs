@@ -39,6 +39,7 @@ impl SimFs {
             latency: Latency::default(),
             pending_latency: Duration::ZERO,
             syncs_to_fail: 0,
+            has_injected_error: false,
             writes_to_fail: 0,
             removals_to_fail: 0,
             in_step: false,
@@ -130,6 +131,11 @@ impl SimFs {
     /// How many syncs have succeeded or failed so far, of files and directories.
     pub fn syncs(&self) -> u64 {
         self.0.lock().syncs
+    }
+
+    /// Whether an injected fault has failed a write or a sync since the last call.
+    pub fn take_injected_error(&self) -> bool {
+        std::mem::take(&mut self.0.lock().has_injected_error)
     }
 
     /// An independent copy of this disk.
@@ -298,6 +304,7 @@ impl Fs for SimFs {
         disk.syncs += 1;
         if disk.syncs_to_fail > 0 {
             disk.syncs_to_fail -= 1;
+            disk.has_injected_error = true;
             return Err(io::Error::other("simulated EIO"));
         }
         let made_again = disk
@@ -391,12 +398,14 @@ impl SimFile {
         disk.add_random_latency(latency);
         if disk.writes_to_fail > 0 {
             disk.writes_to_fail -= 1;
+            disk.has_injected_error = true;
             return Err(io::Error::other("simulated EIO"));
         }
         if let FileContentChange::Write { offset, bytes } = &change
             && disk.writes_to_tear > 0
         {
             disk.writes_to_tear -= 1;
+            disk.has_injected_error = true;
             let size = usize::try_from(disk.rng.below(bytes.len() as u64)).unwrap_or(0);
             let part = FileContentChange::Write {
                 offset: *offset,
@@ -422,6 +431,7 @@ impl SimFile {
                     part.apply(&mut inode.current);
                     inode.pending.push(part);
                 }
+                disk.has_injected_error = true;
                 return Err(io::ErrorKind::StorageFull.into());
             }
         }
@@ -441,6 +451,7 @@ impl SimFile {
         let mut inode = self.inode.lock();
         if disk.syncs_to_fail > 0 {
             disk.syncs_to_fail -= 1;
+            disk.has_injected_error = true;
             // Invariant 3: the kernel marks the pages clean and forgets them.
             inode.pending.clear();
             inode.syncing = 0;

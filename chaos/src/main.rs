@@ -62,6 +62,7 @@ fn check_history_file(path: &Path, html: Option<&Path>) -> Result<()> {
     if let Some(html) = html {
         let page = report::html_report(&name.to_string(), &lines, &verdict);
         std::fs::write(html, page).with_context(|| format!("{}", html.display()))?;
+        report::print_result_line(&format!("the report is in {}", html.display()));
     }
     ensure!(verdict.is_ok(), "{name} failed the checks");
     Ok(())

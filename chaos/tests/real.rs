@@ -33,14 +33,21 @@ fn spawn_fault_test(
     duration: &str,
     faults: &str,
 ) -> Result<Process> {
+    let mut command = fault_test_command(folder, nodes, duration, faults);
+    Process::start(&mut command, &folder.path().join("log"))
+}
+
+fn fault_test_command(folder: &TempDir, nodes: &str, duration: &str, faults: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ipam-chaos"));
     command
         .args(["run", "--seed", "2026", "--nodes", nodes])
         .args(["--duration", duration])
         .args(["--faults", faults])
         .arg("--history")
-        .arg(folder.path().join("history.jsonl"));
-    Process::start(&mut command, &folder.path().join("log"))
+        .arg(folder.path().join("history.jsonl"))
+        .arg("--runs-dir")
+        .arg(folder.path().join("runs"));
+    command
 }
 
 /// Waits until a run has injected a fault.
@@ -73,6 +80,22 @@ async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
     let folder = TempDir::new()?;
     let mut run = spawn_fault_test(&folder, "3", "16s", "kill-leader,power-loss-all")?;
     expect_successful_exit(&mut run).await?;
+
+    let mut runs = std::fs::read_dir(folder.path().join("runs"))?;
+    let saved = runs.next().context("the run's directory")??.path();
+    ensure!(
+        run.output()
+            .contains(&format!("are in {}", saved.display()))
+    );
+    for name in [
+        "history.jsonl",
+        "report.html",
+        "node-1.log",
+        "node-2.log",
+        "node-3.log",
+    ] {
+        ensure!(saved.join(name).metadata()?.len() > 0, "{name}");
+    }
 
     let lines = read_recorded_history(&folder)?;
     ensure!(
@@ -115,6 +138,35 @@ async fn three_connected_voters_of_five_replace_a_leader_that_reaches_one_of_the
     ensure!(
         run.output().contains("served again after"),
         "no write during the fault"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
+async fn overlapping_faults_are_active_together() -> Result<()> {
+    require(SANDBOX_REQUIREMENTS)?;
+    let _serial = SERIAL_TEST_LOCK.lock().await;
+    let folder = TempDir::new()?;
+    let mut command = fault_test_command(&folder, "3", "16s", "kill-one,clock-steps");
+    let mut run = Process::start(command.arg("--overlap=2"), &folder.path().join("log"))?;
+    expect_successful_exit(&mut run).await?;
+    let stages = read_recorded_history(&folder)?
+        .into_iter()
+        .filter_map(|line| match line.what {
+            HistoryEvent::Fault { stage, .. } => Some(stage),
+            _ => None,
+        });
+    let first: Vec<FaultStage> = stages.take(4).collect();
+    ensure!(
+        first
+            == [
+                FaultStage::Begins,
+                FaultStage::Begins,
+                FaultStage::Ends,
+                FaultStage::Ends
+            ],
+        "{first:?}"
     );
     Ok(())
 }

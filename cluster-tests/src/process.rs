@@ -63,11 +63,15 @@ impl Process {
 
     /// Waits until it exits.
     pub async fn wait_for_exit(&mut self, within: Duration) -> Result<ExitStatus> {
-        let child = std::cell::RefCell::new(&mut self.child);
-        wait::until("the process has ended", within, || async {
-            child.borrow_mut().try_wait().ok().flatten()
+        wait::until("the process has ended", within, || {
+            std::future::ready(self.exit_status())
         })
         .await
+    }
+
+    /// The exit status, or `None` while the process runs.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok().flatten()
     }
 
     /// Whether it still runs.

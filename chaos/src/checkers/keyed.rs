@@ -77,10 +77,7 @@ pub(super) fn check_key_linearizable<M: SequentialModel>(
         |task: &TimedOperation<M>| task.operation.map(|index| &input.history.operations[index]);
     match result {
         SearchResult::Linearizable => {}
-        SearchResult::Contradiction {
-            culprit,
-            segment_start,
-        } => {
+        SearchResult::Contradiction { culprit } => {
             let last = &tasks[culprit];
             let describe = match operation(last) {
                 Some(operation) => operation.describe(),
@@ -90,7 +87,7 @@ pub(super) fn check_key_linearizable<M: SequentialModel>(
                 ),
             };
             let message = format!("{what} is inconsistent: {describe} cannot be linearized");
-            let around = (segment_start..tasks.len())
+            let around = (0..tasks.len())
                 .filter(|index| *index != culprit && tasks[*index].from <= last.to)
                 .rev()
                 .take(CONTEXT_OPERATIONS_MAX);

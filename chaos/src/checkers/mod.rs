@@ -20,6 +20,7 @@ mod answers_fit;
 mod digests;
 mod final_lists;
 mod generations;
+mod harness;
 mod keyed;
 mod linearizable_blocks;
 mod linearizable_names;
@@ -88,6 +89,9 @@ pub fn run_all_checkers(lines: &[HistoryLine]) -> Verdict {
     let input = CheckInput::new(&history);
     for checker in CHECKERS {
         verdict.add(checker(&input));
+    }
+    if let Some(recorded) = harness::recorded_violations(lines) {
+        verdict.add(recorded);
     }
     verdict
 }

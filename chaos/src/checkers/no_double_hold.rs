@@ -6,7 +6,7 @@
 
 use super::CheckInput;
 use super::allocation::ObservedAllocation;
-use super::verdict::Findings;
+use super::verdict::{EvidenceLine, Findings};
 
 const CHECKER_NAME: &str = "no_double_hold";
 
@@ -22,20 +22,23 @@ pub(super) fn check_no_double_allocation(input: &CheckInput<'_>) -> Findings {
             |one, other| {
                 reported.push((one.generation, other.generation));
                 let message = format!(
-                    "{} was seen at revision {}, and {} at revision {}; each was held by the one at all revisions in between",
+                    "{} was seen at revision {}, and {} at revision {}; each allocation lasted through its range, so the two overlap",
                     describe_allocation(one),
                     format_interval(one.revisions),
                     describe_allocation(other),
                     format_interval(other.revisions),
                 );
                 let proof = [one, other].map(ObservedAllocation::revision_range_evidence);
-                notes.report_violation(message, proof.concat());
+                notes.report_violation(
+                    message,
+                    proof.concat().into_iter().chain(claims_of(one, other)),
+                );
             },
         );
         for_each_overlapping_pair(held, held_time_interval, |one, other| {
             if !reported.contains(&(one.generation, other.generation)) {
                 let message = format!(
-                    "{} and {} were held at the same time: nothing can have ended the first before the second was shown",
+                    "{} and {} were held at the same time: no release or expiry came between the two allocations",
                     describe_allocation(one),
                     describe_allocation(other)
                 );
@@ -43,7 +46,8 @@ pub(super) fn check_no_double_allocation(input: &CheckInput<'_>) -> Findings {
                     message,
                     one.evidence_lines()
                         .into_iter()
-                        .chain(other.evidence_lines()),
+                        .chain(other.evidence_lines())
+                        .chain(claims_of(one, other)),
                 );
             }
         });
@@ -81,6 +85,14 @@ fn for_each_overlapping_pair<'h, 'a>(
         }
         lasting.push(((from, to), allocation));
     }
+}
+
+/// The responses to the claims that got the two allocations. A watch may have shown an allocation first.
+fn claims_of(one: &ObservedAllocation<'_>, other: &ObservedAllocation<'_>) -> Vec<EvidenceLine> {
+    let claims = one.creations.iter().chain(&other.creations);
+    claims
+        .map(|claim| claim.answered.evidence_for_operation(claim.id))
+        .collect()
 }
 
 fn describe_allocation(allocation: &ObservedAllocation<'_>) -> String {

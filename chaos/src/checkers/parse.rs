@@ -75,7 +75,9 @@ impl<'a> HistoryParser<'_, 'a> {
                 }
             }
             HistoryEvent::Unknown { id, .. } => drop(self.mark_request_completed(at, *id)),
-            HistoryEvent::Fault { .. } | HistoryEvent::Leader { .. } => {}
+            HistoryEvent::Fault { .. }
+            | HistoryEvent::Leader { .. }
+            | HistoryEvent::Violation { .. } => {}
             HistoryEvent::Watching {
                 watch,
                 from_revision,

@@ -66,11 +66,8 @@ pub(super) struct LinearizationReport {
 pub(super) enum SearchResult {
     /// There is an order.
     Linearizable,
-    /// There is no order: the first response that does not fit, and the start of its segment.
-    Contradiction {
-        culprit: usize,
-        segment_start: usize,
-    },
+    /// There is no order: the first response that does not fit.
+    Contradiction { culprit: usize },
     /// The search between these operations exceeded its limit.
     Undecided { first: usize, last: usize },
 }
@@ -106,7 +103,6 @@ fn search_with_step_limit<M: SequentialModel>(
             },
             LinearizationResult::NotLinearizable => SearchResult::Contradiction {
                 culprit: range.start + first_non_linearizable::<M>(&state, segment, bound),
-                segment_start: range.start,
             },
         };
         return searched;
@@ -380,13 +376,7 @@ mod tests {
             timed_register_op(8, 9, RegisterOp::Read(3)),
         ];
         let searched = search_linearization(&mut tasks);
-        assert_eq!(
-            searched.result,
-            SearchResult::Contradiction {
-                culprit: 3,
-                segment_start: 1
-            }
-        );
+        assert_eq!(searched.result, SearchResult::Contradiction { culprit: 3 });
     }
 
     #[test]

@@ -68,6 +68,14 @@ pub enum HistoryEvent {
         nodes: Vec<u64>,
         /// Whether it begins, ends, or does both at once.
         stage: FaultStage,
+        /// Set at the end of a fault that no node noticed, such as a full disk that needed no space.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        no_effect: bool,
+    },
+    /// The harness saw a violation that no operation shows, such as a node that exited by itself.
+    Violation {
+        /// What the harness saw.
+        message: String,
     },
     /// A node was observed to be the leader.
     Leader {

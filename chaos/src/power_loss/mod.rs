@@ -45,7 +45,7 @@ pub fn run_power_loss_test(rounds: u32) -> Result<()> {
 }
 
 async fn run_power_loss_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
-    let mut disks: Vec<DataVolume> = (1..=3)
+    let disks: Vec<DataVolume> = (1..=3)
         .map(|id| {
             DataVolume::on_loop_device(Path::new(inside::SANDBOX_WORK_DIR), &format!("disk-{id}"))
         })
@@ -73,7 +73,7 @@ async fn run_power_loss_rounds(rounds: u32, shutdown: &CancellationToken) -> Res
         data_volume::shut_down_fs_without_flush(disks.iter().map(DataVolume::mount_point))?;
         cluster.kill_all()?;
         let acknowledged = running.join_and_count_acknowledged().await?;
-        for disk in &mut disks {
+        for disk in &disks {
             disk.remount().await?;
         }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use cluster_tests::http::Connection;
 use cluster_tests::wait;
 use futures::future::join_all;
@@ -27,10 +27,15 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// The nodes, none started.
-    pub(super) fn new(folder: &Path, count: u64, recorder: RunRecorder) -> Result<Self> {
+    /// Creates the nodes without starting them. Their disks are in `folder`, and their logs in `logs`.
+    pub(super) fn new(
+        folder: &Path,
+        logs: &Path,
+        count: u64,
+        recorder: RunRecorder,
+    ) -> Result<Self> {
         let library = preload::compile_preload_library(folder)?;
-        let nodes = (1..=count).map(|id| Node::new(folder, &library, id, count));
+        let nodes = (1..=count).map(|id| Node::new(folder, logs, &library, id, count));
         Ok(Self {
             nodes: nodes.collect::<Result<_>>()?,
             recorder,
@@ -43,11 +48,6 @@ impl Cluster {
 
     pub(super) fn node(&self, id: u64) -> &Node {
         let found = self.nodes.iter().find(|node| node.id == id);
-        found.expect("a node of this cluster")
-    }
-
-    pub(super) fn node_mut(&mut self, id: u64) -> &mut Node {
-        let found = self.nodes.iter_mut().find(|node| node.id == id);
         found.expect("a node of this cluster")
     }
 
@@ -70,14 +70,14 @@ impl Cluster {
     }
 
     /// Starts some nodes, without waiting for them.
-    pub(super) fn start_nodes(&mut self, ids: &[u64]) -> Result<()> {
-        ids.iter().try_for_each(|id| self.node_mut(*id).start())
+    pub(super) fn start_nodes(&self, ids: &[u64]) -> Result<()> {
+        ids.iter().try_for_each(|id| self.node(*id).start())
     }
 
     /// Kills some nodes with `SIGKILL`, so that none sees another die first.
-    pub(super) fn kill_nodes(&mut self, ids: &[u64]) -> Result<()> {
+    pub(super) fn kill_nodes(&self, ids: &[u64]) -> Result<()> {
         self.signal_nodes(ids, Signal::KILL)?;
-        ids.iter().try_for_each(|id| self.node_mut(*id).kill())
+        ids.iter().try_for_each(|id| self.node(*id).kill())
     }
 
     /// Sends a signal to some nodes.
@@ -87,7 +87,7 @@ impl Cluster {
 
     /// Cuts the power to some nodes' disks at once, after suspending the nodes so that they acknowledge nothing more.
     /// Then kills them and remounts the disks.
-    pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
+    pub(super) async fn lose_power(&self, ids: &[u64]) -> Result<()> {
         self.signal_nodes(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).volume);
         data_volume::shut_down_fs_without_flush(
@@ -97,14 +97,14 @@ impl Cluster {
         )?;
         self.kill_nodes(ids)?;
         for id in ids {
-            self.node_mut(*id).volume.remount().await?;
+            self.node(*id).volume.remount().await?;
         }
         Ok(())
     }
 
     /// Restarts nodes that exited unexpectedly, and reports that as a violation.
-    pub(super) async fn report_and_restart_exited(&mut self, when: &str) -> Result<()> {
-        for node in &mut self.nodes {
+    pub(super) async fn report_and_restart_exited(&self, when: &str) -> Result<()> {
+        for node in &self.nodes {
             if let Some(status) = node.wait_for_exit(Duration::ZERO).await {
                 self.recorder.report_violation(&format!(
                     "node {} ended by itself ({status}) {when}\n{}",
@@ -124,10 +124,10 @@ impl Cluster {
     ///
     /// # Errors
     /// A node does not recover, so the run cannot continue.
-    pub(super) async fn wait_until_all_ready(&mut self, after: &str) -> Result<()> {
+    pub(super) async fn wait_until_all_ready(&self, after: &str) -> Result<()> {
         self.report_and_restart_exited(&format!("during or after {after}"))
             .await?;
-        for node in &mut self.nodes {
+        for node in &self.nodes {
             if let Err(error) = wait_until_ready(node.id, READY_TIMEOUT).await {
                 let ended = node.wait_for_exit(Duration::ZERO).await;
                 let how = ended.map_or_else(|| "it runs".to_owned(), |status| status.to_string());
@@ -140,9 +140,9 @@ impl Cluster {
     }
 
     /// Removes all faults, and starts any node that is not running.
-    pub(super) async fn heal(&mut self) -> Result<()> {
-        for node in &mut self.nodes {
-            firewall::clear_firewall_rules(node.id)?;
+    pub(super) async fn heal(&self) -> Result<()> {
+        for node in &self.nodes {
+            firewall::clear_all_firewall_rules(node.id)?;
             node.control.heal()?;
             node.volume.remove_filler_file()?;
             // The healed fault may have stopped it already, so there may be no process to resume.
@@ -174,18 +174,6 @@ impl Cluster {
                     .report_violation(&format!("node {}: {line}", node.id));
             }
         }
-    }
-
-    /// Keeps the nodes' logs.
-    pub(super) fn save_logs_to(&self, folder: &Path) -> Result<()> {
-        for node in &self.nodes {
-            std::fs::write(
-                folder.join(format!("node-{}.log", node.id)),
-                node.log_output(),
-            )
-            .with_context(|| folder.display().to_string())?;
-        }
-        Ok(())
     }
 }
 

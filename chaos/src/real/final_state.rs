@@ -31,7 +31,7 @@ const WATCH_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// # Errors
 /// A node did not recover, or the nodes did not converge.
 pub(super) async fn heal_and_record_final_state(
-    testbed: &mut Testbed,
+    testbed: &Testbed,
     load: RunningWorkload,
     watchers: Watchers,
     tenant: &Tenant,
@@ -230,7 +230,11 @@ mod tests {
             let mut compared = FirstNodeFinalState::default();
             compared.record_first_or_compare(1, "7 aa", &[held("a")], &recorder);
             compared.record_first_or_compare(2, digest, &claims, &recorder);
-            assert_eq!(recorder.findings().len(), findings, "{digest} {claims:?}");
+            assert_eq!(
+                recorder.history_lines().len(),
+                findings,
+                "{digest} {claims:?}"
+            );
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Drops or redirects a node's packets with nftables rules in its network namespace.
 //!
-//! All rules are in one table that is replaced as a whole, so two faults never mix and clearing the table restores the
-//! network.
+//! Each fault has its own table, so one partition can end while another continues.
 
 use std::io::Write as _;
 use std::net::Ipv4Addr;
@@ -10,6 +9,7 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 
 use super::world::{self, PEER_PORT};
+use crate::sandbox::tools::run_command;
 
 /// The packets to drop at one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl FirewallRules {
         }
     }
 
-    fn to_nft_script(&self) -> String {
+    fn to_nft_script(&self, table: &str) -> String {
         let ports: &[String] = if self.only_peer_port {
             &["dport", "sport"].map(|side| format!("tcp {side} {PEER_PORT} "))
         } else {
@@ -42,20 +42,22 @@ impl FirewallRules {
             let each = |address| {
                 ports
                     .iter()
-                    .map(move |port| format!("ip {side} {address} {port}drop"))
+                    .map(move |port| format!("ip {side} {address} {port}counter drop"))
             };
             addresses.iter().flat_map(each).collect()
         };
-        nft_table_script(&[
-            format_nft_chain("filter", "input", 0, &drops("saddr", &self.drop_from)),
-            format_nft_chain("filter", "output", 0, &drops("daddr", &self.drop_to)),
-        ])
+        nft_table_script(
+            table,
+            &[
+                format_nft_chain("filter", "input", 0, &drops("saddr", &self.drop_from)),
+                format_nft_chain("filter", "output", 0, &drops("daddr", &self.drop_to)),
+            ],
+        )
     }
 }
 
-/// An nftables script that replaces the whole table.
-fn nft_table_script(chains: &[String]) -> String {
-    format!("flush ruleset\ntable ip chaos {{\n{}}}\n", chains.concat())
+fn nft_table_script(table: &str, chains: &[String]) -> String {
+    format!("table ip {table} {{\n{}}}\n", chains.concat())
 }
 
 fn format_nft_chain(kind: &str, hook: &str, priority: i32, rules: &[String]) -> String {
@@ -63,14 +65,14 @@ fn format_nft_chain(kind: &str, hook: &str, priority: i32, rules: &[String]) -> 
     format!("chain {kind}-{hook} {{ type {kind} hook {hook} priority {priority};\n{rules}}}\n")
 }
 
-/// Replaces a node's rules.
-pub(super) fn apply_firewall_rules(id: u64, rules: &FirewallRules) -> Result<()> {
-    run_nft_script(id, &rules.to_nft_script())
+/// Adds a table with these rules to a node.
+pub(super) fn apply_firewall_rules(id: u64, table: &str, rules: &FirewallRules) -> Result<()> {
+    run_nft_script(id, &rules.to_nft_script(table))
 }
 
 /// Redirects a node's new peer connections to other ports on the bridge, and cuts off its existing ones. `ports` maps
 /// each peer to a port.
-pub(super) fn redirect_peer_traffic(id: u64, ports: &[(u64, u16)]) -> Result<()> {
+pub(super) fn redirect_peer_traffic(id: u64, table: &str, ports: &[(u64, u16)]) -> Result<()> {
     let bridge = world::BRIDGE_ADDRESS;
     let to = |peer| {
         format!(
@@ -91,11 +93,20 @@ pub(super) fn redirect_peer_traffic(id: u64, ports: &[(u64, u16)]) -> Result<()>
         format_nft_chain("nat", "output", -100, &diverted),
         format_nft_chain("filter", "output", 0, &direct),
     ];
-    run_nft_script(id, &nft_table_script(&chains))
+    run_nft_script(id, &nft_table_script(table, &chains))
+}
+
+/// Removes one table of a node, and returns whether its rules dropped any packet.
+pub(super) fn remove_firewall_table(id: u64, table: &str) -> Result<bool> {
+    let mut list = world::command_in_node_netns(id, "nft");
+    let listing = run_command(list.args(["list", "table", "ip", table]))?;
+    run_nft_script(id, &format!("delete table ip {table}\n"))?;
+    let mut counters = listing.split("counter packets ").skip(1);
+    Ok(counters.any(|count| !count.starts_with("0 ")))
 }
 
 /// Removes all of a node's rules.
-pub(super) fn clear_firewall_rules(id: u64) -> Result<()> {
+pub(super) fn clear_all_firewall_rules(id: u64) -> Result<()> {
     run_nft_script(id, "flush ruleset\n")
 }
 
@@ -125,17 +136,17 @@ mod tests {
             only_peer_port: true,
         };
         assert_eq!(
-            rules.to_nft_script(),
-            "flush ruleset\ntable ip chaos {\n\
+            rules.to_nft_script("split"),
+            "table ip split {\n\
              chain filter-input { type filter hook input priority 0;\n\
-             ip saddr 10.77.0.2 tcp dport 7401 drop\n\
-             ip saddr 10.77.0.2 tcp sport 7401 drop\n}\n\
+             ip saddr 10.77.0.2 tcp dport 7401 counter drop\n\
+             ip saddr 10.77.0.2 tcp sport 7401 counter drop\n}\n\
              chain filter-output { type filter hook output priority 0;\n\
-             ip daddr 10.77.0.3 tcp dport 7401 drop\n\
-             ip daddr 10.77.0.3 tcp sport 7401 drop\n}\n}\n"
+             ip daddr 10.77.0.3 tcp dport 7401 counter drop\n\
+             ip daddr 10.77.0.3 tcp sport 7401 counter drop\n}\n}\n"
         );
-        let all = FirewallRules::isolate_from(vec![world::BRIDGE_ADDRESS]).to_nft_script();
-        assert!(all.contains("ip saddr 10.77.0.254 drop\n"), "{all}");
-        assert!(all.contains("ip daddr 10.77.0.254 drop\n"), "{all}");
+        let all = FirewallRules::isolate_from(vec![world::BRIDGE_ADDRESS]).to_nft_script("split");
+        assert!(all.contains("ip saddr 10.77.0.254 counter drop\n"), "{all}");
+        assert!(all.contains("ip daddr 10.77.0.254 counter drop\n"), "{all}");
     }
 }

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anyhow::Result;
 use cluster_tests::http::Connection;
-use cluster_tests::wait;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -20,8 +18,6 @@ const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long a node's response stays valid.
 const LEADER_REPORT_TTL: Duration = Duration::from_millis(600);
-/// The deadline for a leader to be elected.
-const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The latest response of each node. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -48,21 +44,14 @@ impl LeaderTracker {
         leaders
     }
 
-    /// Waits until a node leads, the one of the highest term; the node and its term.
-    pub(super) async fn wait_for_leader(&self) -> Result<(u64, u64)> {
-        wait::until("a node leads", LEADER_WAIT_TIMEOUT, || async {
-            self.current_leader()
-        })
-        .await
-    }
-
-    fn current_leader(&self) -> Option<(u64, u64)> {
+    /// The node that recently said that it leads, or the one with the highest term if several did.
+    pub(super) fn current_leader(&self) -> Option<u64> {
         let reports = self.lock();
         let fresh = reports
             .iter()
             .filter(|(_, reports)| reports.at.elapsed() < LEADER_REPORT_TTL);
         let led = fresh.filter_map(|(node, reports)| Some((reports.leader_term?, *node)));
-        led.max().map(|(term, node)| (node, term))
+        led.max().map(|(_, node)| node)
     }
 
     async fn poll_node(self, node: u64, recorder: RunRecorder) {

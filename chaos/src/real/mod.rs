@@ -7,7 +7,7 @@
 //! Invariants:
 //! 1. A run leaves no process, interface, namespace, mount or loop device behind, however it ends. It never changes the
 //!    host's network, clock or disks.
-//! 2. Between two faults, all nodes must become ready and a write must succeed in time, or the run fails.
+//! 2. Between two rounds of faults, all nodes must become ready and a write must succeed in time, or the run fails.
 //! 3. A node may exit only because of a fault that requires it, and only with the expected exit code.
 //! 4. An operation is recorded before it is sent, and is marked as failed only if it certainly had no effect.
 
@@ -22,28 +22,23 @@ mod options;
 mod preload;
 mod proxy;
 mod recorder;
+mod run_directory;
 mod stats;
 mod world;
 
 use std::fs::File;
-use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
-use cluster_tests::cluster::KEEP_FILES_ENV_VAR;
+use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
-use cluster_tests::requirements::print_uncaptured;
-
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
-use tokio_util::sync::CancellationToken;
 
 use crate::checkers;
-use crate::history::{self, HistoryEvent, HistoryLine};
+use crate::history::HistoryEvent;
 use crate::report;
 pub use crate::sandbox::outside::SANDBOX_REQUIREMENTS;
 use crate::sandbox::{inside, outside};
@@ -55,6 +50,7 @@ use load::{RunningWorkload, Watchers};
 pub use options::FaultTestOptions;
 use proxy::FaultProxy;
 use recorder::RunRecorder;
+use run_directory::{HISTORY_FILE, REPORT_FILE, RunDirectory};
 use stats::RunCoverage;
 
 /// The duration of the load before the first fault.
@@ -70,6 +66,7 @@ pub fn run_real_cluster_test(options: &FaultTestOptions) -> Result<()> {
     if inside::is_in_sandbox() {
         return run_inside_sandbox(options);
     }
+    options.check_overlap()?;
     let options = FaultTestOptions {
         seed: Some(options.seed.unwrap_or_else(rand::random)),
         ..options.clone()
@@ -88,157 +85,137 @@ pub fn run_real_cluster_test(options: &FaultTestOptions) -> Result<()> {
 }
 
 fn run_inside_sandbox(options: &FaultTestOptions) -> Result<()> {
-    // Create it before a mount can hide its path.
-    let history = options.history.as_deref().map(create_file).transpose()?;
-    let page = options.html.as_deref().map(create_file).transpose()?;
+    let seed = options.seed.context("a seed")?;
+    // Create the copies before a mount can hide their paths.
+    let mut copies = Vec::new();
+    for (name, path) in [
+        (HISTORY_FILE, &options.history),
+        (REPORT_FILE, &options.html),
+    ] {
+        if let Some(path) = path {
+            copies.push((
+                name,
+                File::create(path).with_context(|| path.display().to_string())?,
+            ));
+        }
+    }
+    let directory = RunDirectory::create(&options.runs_dir, seed)?;
     inside::prepare_sandbox()?;
     world::create_virtual_network(options.nodes)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREAD_COUNT)
         .enable_all()
         .build()?;
-    runtime.block_on(async {
-        let recorder = RunRecorder::start_now();
-        let mut cluster = None;
-        let run_test = run_cluster_under_faults(options, &recorder, &mut cluster).await;
-        if let Err(error) = &run_test {
-            recorder.report_violation(&format!("the run could not continue: {error:#}"));
-        }
-        let lines = recorder.history_lines();
-        if let Some(history) = history {
-            history::write_history(&lines, BufWriter::new(history))?;
-        }
-        check_history(&lines, &options.enabled_fault_kinds(), &recorder, page)?;
-        let findings = recorder.findings();
-        if !findings.is_empty() || std::env::var_os(KEEP_FILES_ENV_VAR).is_some() {
-            save_history_and_logs(&lines, cluster.as_ref())?;
-        }
-        if findings.is_empty() {
-            report::print_result_line("no violations found");
-            return Ok(());
-        }
-        bail!("found {} violations", findings.len())
-    })
-}
+    let recorder = RunRecorder::start_now();
+    if let Err(error) = runtime.block_on(run_cluster_under_faults(
+        options, seed, &directory, &recorder,
+    )) {
+        recorder.report_violation(&format!("the run could not continue: {error:#}"));
+    }
+    check_coverage(options, &recorder);
 
-/// Runs all checks on a finished history, and reports their findings.
-fn check_history(
-    lines: &[HistoryLine],
-    asked: &[FaultKind],
-    recorder: &RunRecorder,
-    page: Option<File>,
-) -> Result<()> {
-    let stats = RunCoverage::from_history(lines);
-    for shortcoming in stats.reasons_run_is_insufficient() {
-        recorder.report_violation(&shortcoming);
+    let lines = recorder.history_lines();
+    directory.save_history(&lines)?;
+    let verdict = checkers::run_all_checkers(&lines);
+    report::print_result_line(&report::text_report(&lines, &verdict));
+    directory.save_report(&report::html_report("ipamd under faults", &lines, &verdict))?;
+    for (name, mut copy) in copies {
+        std::io::copy(&mut File::open(directory.path().join(name))?, &mut copy)?;
     }
-    let kinds = asked.iter().map(|kind| kind.name());
-    let left_out: Vec<String> = kinds
-        .filter(|kind| !stats.faults.contains(kind.as_str()))
-        .collect();
-    if !left_out.is_empty() {
-        report::print_result_line(&format!("no time for {}", left_out.join(", ")));
-    }
-    let verdict = checkers::run_all_checkers(lines);
-    report::print_result_line(&report::text_report(lines, &verdict));
-    if let Some(mut page) = page {
-        let html = report::html_report("A run of real processes", lines, &verdict);
-        page.write_all(html.as_bytes())?;
-    }
-    for finding in &verdict.findings {
-        recorder.report_violation(&finding.to_string());
-    }
-    if verdict.findings.is_empty() && !verdict.is_ok() {
-        recorder.report_violation("the checkers could not decide about everything");
-    }
+    report::print_result_line(&format!(
+        "the history, the nodes' logs and {REPORT_FILE} are in {}",
+        directory.path().display()
+    ));
+    ensure!(verdict.is_ok(), "the history failed the checks");
+    directory.mark_passed_and_prune()?;
+    report::print_result_line("no violations found");
     Ok(())
 }
 
-/// Runs the test from the start of the nodes until they converge. The cluster is left in `kept`, for its logs.
+/// Reports a violation if the run proves too little, and prints the enabled faults that it lacks.
+fn check_coverage(options: &FaultTestOptions, recorder: &RunRecorder) {
+    let lines = recorder.history_lines();
+    let coverage = RunCoverage::from_history(&lines);
+    for shortcoming in coverage.reasons_run_is_insufficient() {
+        recorder.report_violation(&shortcoming);
+    }
+    let kinds = options
+        .enabled_fault_kinds()
+        .into_iter()
+        .map(FaultKind::name);
+    let missing: Vec<String> = kinds
+        .filter(|kind| !coverage.faults.contains(kind.as_str()))
+        .collect();
+    if !missing.is_empty() {
+        report::print_result_line(&format!(
+            "not injected, for lack of time or effect: {}",
+            missing.join(", ")
+        ));
+    }
+}
+
+/// Runs the test from the start of the nodes until they converge.
 async fn run_cluster_under_faults(
     options: &FaultTestOptions,
+    seed: u64,
+    directory: &RunDirectory,
     recorder: &RunRecorder,
-    kept: &mut Option<Cluster>,
 ) -> Result<()> {
-    let shutdown = inside::shutdown_token()?;
-    let seed = options.seed.context("a seed")?;
-    let mut random = StdRng::seed_from_u64(seed);
-    let mut cluster = Cluster::new(
-        Path::new(inside::SANDBOX_WORK_DIR),
-        options.nodes,
-        recorder.clone(),
-    )?;
-    let ids = cluster.ids();
     recorder.record_event(HistoryEvent::Run {
         format: 1,
         seed,
-        nodes: ids.clone(),
+        nodes: (1..=options.nodes).collect(),
         pools: load::pool_configs(),
     });
+    let shutdown = inside::shutdown_token()?;
+    let mut random = StdRng::seed_from_u64(seed);
+    let work_dir = Path::new(inside::SANDBOX_WORK_DIR);
+    let cluster = Cluster::new(work_dir, directory.path(), options.nodes, recorder.clone())?;
+    let ids = cluster.ids();
     cluster.start_nodes(&ids)?;
     cluster.wait_until_all_ready("the first start").await?;
     let (tenant, revision) =
         load::create_tenant_and_pools(&mut Connection::new(world::node_http_address(1))).await?;
-    recorder.print_progress(&format!("{} nodes are ready", ids.len()));
+    recorder.print_progress(&format!(
+        "{} nodes are ready, and log to {}",
+        ids.len(),
+        directory.path().display()
+    ));
 
     let mut tasks = JoinSet::new();
     let leaders = LeaderTracker::start_polling(&ids, recorder, &mut tasks);
     let proxy = FaultProxy::start(&ids, &mut random).await?;
     let watchers = Watchers::start(&ids, &tenant, revision, recorder, &mut random).await?;
     let load = RunningWorkload::start(&ids, &tenant, recorder, &mut random);
-    let faults_random = StdRng::from_rng(&mut random);
-    let mut testbed = Testbed::new(cluster, leaders, proxy, recorder.clone(), faults_random);
-    let schedule = FaultSchedule::new(&options.enabled_fault_kinds(), seed);
-    let injected =
-        inject_faults_for_duration(&mut testbed, schedule, options.duration, &shutdown).await;
-    let ended = match injected {
-        Ok(()) => {
-            final_state::heal_and_record_final_state(&mut testbed, load, watchers, &tenant).await
+    let testbed = Testbed::new(cluster, leaders, proxy, recorder.clone());
+    let injecting = inject_faults_for_duration(&testbed, options, seed, &mut random);
+    let ended = match shutdown.run_until_cancelled(injecting).await {
+        Some(Err(error)) => Err(error),
+        Some(Ok(())) | None => {
+            final_state::heal_and_record_final_state(&testbed, load, watchers, &tenant).await
         }
-        failed => failed,
     };
     testbed.cluster.report_logged_panics();
-    *kept = Some(testbed.cluster);
     ended
 }
 
-/// Injects one fault after another, until the time is up or the run is interrupted.
+/// Injects one round of faults after another, until the time is up.
 async fn inject_faults_for_duration(
-    testbed: &mut Testbed,
-    mut schedule: FaultSchedule,
-    duration: Duration,
-    shutdown: &CancellationToken,
+    testbed: &Testbed,
+    options: &FaultTestOptions,
+    seed: u64,
+    random: &mut StdRng,
 ) -> Result<()> {
-    let end = Instant::now() + duration;
-    let strikes = async {
-        sleep(WARM_UP_DURATION).await;
-        while let Some(kind) = schedule.next(end.saturating_duration_since(Instant::now())) {
-            testbed.inject_and_await_recovery(kind).await?;
+    let end = Instant::now() + options.duration;
+    let mut schedule = FaultSchedule::new(&options.enabled_fault_kinds(), seed);
+    sleep(WARM_UP_DURATION).await;
+    loop {
+        let left = end.saturating_duration_since(Instant::now());
+        let round = schedule.next_round(options.overlap.into(), options.node_count(), left);
+        if round.is_empty() {
+            sleep_until(end).await;
+            return Ok(());
         }
-        sleep_until(end).await;
-        Ok(())
-    };
-    shutdown
-        .run_until_cancelled(strikes)
-        .await
-        .unwrap_or(Ok(()))
-}
-
-fn create_file(path: &Path) -> Result<File> {
-    File::create(path).with_context(|| path.display().to_string())
-}
-
-/// Keeps the evidence: the history and the nodes' logs.
-fn save_history_and_logs(lines: &[HistoryLine], cluster: Option<&Cluster>) -> Result<()> {
-    let folder = TempDir::with_prefix("ipam-chaos-")?.keep();
-    let history = create_file(&folder.join("history.jsonl"))?;
-    history::write_history(lines, BufWriter::new(history))?;
-    if let Some(cluster) = cluster {
-        cluster.save_logs_to(&folder)?;
+        faults::inject_round(testbed, &round, random).await?;
     }
-    print_uncaptured(&format!(
-        "the history and the logs of the nodes are kept in {}",
-        folder.display()
-    ));
-    Ok(())
 }

@@ -1,12 +1,13 @@
 //! One node in a fault test: its `ipamd` process, its file system, and its injected clock and sync faults.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::binary;
 use cluster_tests::process::Process;
+use cluster_tests::{binary, wait};
 use rustix::process::Signal;
 
 use super::preload::PreloadControlFile;
@@ -28,12 +29,19 @@ pub(super) struct Node {
     pub(super) control: PreloadControlFile,
     log: PathBuf,
     members: String,
-    process: Option<Process>,
+    /// In a cell, because overlapping faults share the cluster.
+    process: RefCell<Option<Process>>,
 }
 
 impl Node {
-    /// Creates one node of a cluster, without starting it.
-    pub(super) fn new(folder: &Path, library: &Path, id: u64, nodes: u64) -> Result<Self> {
+    /// Creates one node of a cluster, without starting it. Its disk is in `folder`, and its log in `logs`.
+    pub(super) fn new(
+        folder: &Path,
+        logs: &Path,
+        library: &Path,
+        id: u64,
+        nodes: u64,
+    ) -> Result<Self> {
         let name = format!("node-{id}");
         // One node's disk can fill up; the others can lose power.
         let volume = if id == nodes {
@@ -48,15 +56,15 @@ impl Node {
             id,
             volume,
             control: PreloadControlFile::new(library, folder.join(format!("{name}.control")))?,
-            log: folder.join(format!("{name}.log")),
+            log: logs.join(format!("{name}.log")),
             members: members.join(","),
-            process: None,
+            process: RefCell::new(None),
         })
     }
 
     /// Starts it, without waiting for it.
-    pub(super) fn start(&mut self) -> Result<()> {
-        ensure!(self.process.is_none(), "node {} runs already", self.id);
+    pub(super) fn start(&self) -> Result<()> {
+        ensure!(!self.is_started(), "node {} runs already", self.id);
         let mut command = world::command_in_node_netns(self.id, binary::ipamd_path()?);
         command
             .arg("serve")
@@ -74,25 +82,28 @@ impl Node {
             // Faults do not wait for each other.
             .env("IPAMD_STOP_WAIT_MS", "0");
         self.control.set_preload_env(&mut command);
-        self.process = Some(Process::start(&mut command, &self.log)?);
+        *self.process.borrow_mut() = Some(Process::start(&mut command, &self.log)?);
         Ok(())
     }
 
     /// Whether it has been started and was not ended by us since.
     pub(super) fn is_started(&self) -> bool {
-        self.process.is_some()
+        self.process.borrow().is_some()
     }
 
     /// Its exit status, if it exits by itself within the time. It then no longer counts as started.
-    pub(super) async fn wait_for_exit(&mut self, within: Duration) -> Option<ExitStatus> {
-        let process = self.process.as_mut()?;
-        let status = process.wait_for_exit(within).await.ok()?;
-        self.process = None;
+    pub(super) async fn wait_for_exit(&self, within: Duration) -> Option<ExitStatus> {
+        let exited = || self.process.borrow_mut().as_mut()?.exit_status();
+        let status = wait::until("the node has exited", within, || {
+            std::future::ready(exited())
+        });
+        let status = status.await.ok()?;
+        self.process.take();
         Some(status)
     }
 
     /// `kill -9`, if it runs.
-    pub(super) fn kill(&mut self) -> Result<()> {
+    pub(super) fn kill(&self) -> Result<()> {
         self.process
             .take()
             .map_or(Ok(()), |mut process| process.kill())
@@ -100,6 +111,7 @@ impl Node {
 
     pub(super) fn signal(&self, signal: Signal) -> Result<()> {
         self.process
+            .borrow()
             .as_ref()
             .with_context(|| format!("node {} runs", self.id))?
             .signal(signal)
@@ -123,7 +135,7 @@ impl Node {
         Ok(numbers)
     }
 
-    /// Its output since its first start.
+    /// The node's output since its first start.
     pub(super) fn log_output(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::ensure;
 use clap::{Args, ValueEnum};
 
 use super::faults::FaultKind;
@@ -23,10 +24,17 @@ pub struct FaultTestOptions {
     /// Inject only these faults, separated by commas
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<FaultKind>,
-    /// Write the history to this file, as JSON lines
+    /// Maximum number of faults that are active at once: 1, 2 or 3
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = parse_overlap)]
+    pub overlap: u8,
+    /// Save the history, the nodes' logs and the report in a new directory in this one; of the runs that passed, only
+    /// the latest five are kept
+    #[arg(long, value_name = "DIR", default_value = "chaos-runs")]
+    pub runs_dir: PathBuf,
+    /// Also write the history to this file, as JSON lines
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Write an HTML report with a timeline to this file
+    /// Also write the HTML report to this file
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 }
@@ -48,6 +56,10 @@ impl FaultTestOptions {
             let names: Vec<String> = self.faults.iter().map(|kind| kind.name()).collect();
             args.extend(["--faults".into(), names.join(",").into()]);
         }
+        if self.overlap > 1 {
+            args.extend(["--overlap".into(), self.overlap.to_string().into()]);
+        }
+        args.extend(["--runs-dir".into(), self.runs_dir.clone().into()]);
         let files = [("--history", &self.history), ("--html", &self.html)];
         for (flag, file) in files {
             if let Some(file) = file {
@@ -55,6 +67,25 @@ impl FaultTestOptions {
             }
         }
         args
+    }
+
+    pub(super) fn node_count(&self) -> usize {
+        usize::try_from(self.nodes).expect("3 or 5")
+    }
+
+    /// Refuses `--overlap` if no two of the enabled faults can be active together.
+    pub(super) fn check_overlap(&self) -> anyhow::Result<()> {
+        let kinds = self.enabled_fault_kinds();
+        let has_partner = |kind: &FaultKind| {
+            kinds
+                .iter()
+                .any(|other| other.can_join(&[*kind], self.node_count()))
+        };
+        ensure!(
+            self.overlap == 1 || kinds.iter().any(has_partner),
+            "--overlap has no effect, because no two faults in --faults can be active together (docs/internals/chaos.md)"
+        );
+        Ok(())
     }
 
     /// The kinds of faults that are enabled.
@@ -89,6 +120,11 @@ fn parse_node_count(text: &str) -> Result<u64, String> {
     }
 }
 
+fn parse_overlap(text: &str) -> Result<u8, String> {
+    let count = text.parse().ok().filter(|count| (1..=3).contains(count));
+    count.ok_or_else(|| "1, 2 or 3".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -108,6 +144,8 @@ mod tests {
             nodes: 5,
             seed: Some(7),
             faults: vec![FaultKind::KillLeader, FaultKind::ClockSteps],
+            overlap: 3,
+            runs_dir: "runs".into(),
             history: Some("h.jsonl".into()),
             html: Some(PathBuf::from("/tmp/h.html")),
         };
@@ -117,6 +155,19 @@ mod tests {
                 .options,
             options
         );
+    }
+
+    #[test]
+    fn overlap_needs_two_faults_that_can_be_active_together() {
+        for (faults, is_accepted) in [
+            ("kill-all,rolling-restart", false),
+            ("kill-all,split", true),
+            ("kill-one", true),
+        ] {
+            let line = ["run", "--duration=1m", "--overlap=2", "--faults", faults];
+            let options = TestCommandLine::parse_from(line).options;
+            assert_eq!(options.check_overlap().is_ok(), is_accepted, "{faults}");
+        }
     }
 
     #[test]

@@ -15,10 +15,15 @@
 #include <time.h>
 #include <unistd.h>
 
+struct fault {
+	_Atomic int64_t value; /* 0 while the fault is off */
+	_Atomic int64_t hits;  /* the calls that the fault has changed, which the harness reads */
+};
+
 struct control {
-	_Atomic int64_t clock_offset_s; /* added to the wall clock */
-	_Atomic int64_t sync_delay_ms;  /* how long each sync takes at least */
-	_Atomic int64_t sync_fails;     /* each sync fails, where it is not 0 */
+	struct fault clock_offset_s; /* added to the wall clock */
+	struct fault sync_delay_ms;  /* how long each sync takes at least */
+	struct fault sync_fails;     /* each sync fails */
 };
 
 static struct control calm;
@@ -30,13 +35,22 @@ __attribute__((constructor)) static void begin(void)
 	real_clock_gettime =
 		(int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
 	const char *path = getenv("IPAM_CHAOS_CONTROL");
-	int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+	int file = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
 	if (file < 0)
 		return;
-	void *mapped = mmap(NULL, sizeof(struct control), PROT_READ, MAP_SHARED, file, 0);
+	void *mapped = mmap(NULL, sizeof(struct control), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
 	if (mapped != MAP_FAILED)
 		control = mapped;
 	close(file);
+}
+
+/* Returns the fault's value, and counts the call if the fault is on. */
+static int64_t hit(struct fault *fault)
+{
+	int64_t value = atomic_load_explicit(&fault->value, memory_order_relaxed);
+	if (value)
+		atomic_fetch_add_explicit(&fault->hits, 1, memory_order_relaxed);
+	return value;
 }
 
 static int real_clock(clockid_t clock, struct timespec *now)
@@ -51,7 +65,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 {
 	int failed = real_clock(clock, now);
 	if (!failed && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE))
-		now->tv_sec += atomic_load_explicit(&control->clock_offset_s, memory_order_relaxed);
+		now->tv_sec += hit(&control->clock_offset_s);
 	return failed;
 }
 
@@ -79,13 +93,13 @@ time_t time(time_t *into)
 /* Takes its time; whether the sync is to fail. */
 static int spoiled(void)
 {
-	int64_t delay = atomic_load_explicit(&control->sync_delay_ms, memory_order_relaxed);
+	int64_t delay = hit(&control->sync_delay_ms);
 	if (delay > 0) {
 		struct timespec left = { delay / 1000, delay % 1000 * 1000000 };
 		while (nanosleep(&left, &left) && errno == EINTR)
 			;
 	}
-	if (!atomic_load_explicit(&control->sync_fails, memory_order_relaxed))
+	if (!hit(&control->sync_fails))
 		return 0;
 	errno = EIO;
 	return 1;

@@ -13,11 +13,25 @@ use crate::sandbox::tools::run_command;
 
 /// The environment variable that passes a node's control file to the library.
 const CONTROL_FILE_ENV_VAR: &str = "IPAM_CHAOS_CONTROL";
-/// Three numbers of eight bytes: see `struct control`.
-const CONTROL_FILE_BYTES: u64 = 24;
-const CLOCK_SKEW_FIELD_OFFSET: u64 = 0;
-const SYNC_DELAY_FIELD_OFFSET: u64 = 8;
-const SYNC_FAILS_FIELD_OFFSET: u64 = 16;
+/// The size of `struct fault`: its value and its hits, of eight bytes each.
+const FAULT_BYTES: u64 = 16;
+const HITS_OFFSET: u64 = 8;
+
+/// A fault that the library injects, in the order of the fields of `struct control`.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum PreloadFault {
+    ClockOffset,
+    SyncDelay,
+    SyncFailure,
+}
+
+impl PreloadFault {
+    const ALL: [Self; 3] = [Self::ClockOffset, Self::SyncDelay, Self::SyncFailure];
+
+    fn file_offset(self) -> u64 {
+        self as u64 * FAULT_BYTES
+    }
+}
 
 /// Compiles the library into `folder`.
 pub(super) fn compile_preload_library(folder: &Path) -> Result<PathBuf> {
@@ -44,8 +58,8 @@ pub(super) struct PreloadControlFile {
 impl PreloadControlFile {
     /// Creates the file, with no faults.
     pub(super) fn new(library: &Path, path: PathBuf) -> Result<Self> {
-        let file = File::create(&path).with_context(|| path.display().to_string())?;
-        file.set_len(CONTROL_FILE_BYTES)?;
+        let file = File::create_new(&path).with_context(|| path.display().to_string())?;
+        file.set_len(PreloadFault::ALL.len() as u64 * FAULT_BYTES)?;
         Ok(Self {
             preloaded: library.to_owned(),
             path,
@@ -62,31 +76,35 @@ impl PreloadControlFile {
 
     /// Shifts the wall clock by this many seconds.
     pub(super) fn set_clock_offset(&self, seconds: i64) -> Result<()> {
-        self.write_field(CLOCK_SKEW_FIELD_OFFSET, seconds)
+        self.set(PreloadFault::ClockOffset, seconds)
     }
 
     pub(super) fn set_sync_delay(&self, delay: Duration) -> Result<()> {
-        self.write_field(SYNC_DELAY_FIELD_OFFSET, i64::try_from(delay.as_millis())?)
+        self.set(PreloadFault::SyncDelay, i64::try_from(delay.as_millis())?)
     }
 
     pub(super) fn set_sync_fails(&self) -> Result<()> {
-        self.write_field(SYNC_FAILS_FIELD_OFFSET, 1)
+        self.set(PreloadFault::SyncFailure, 1)
+    }
+
+    /// Removes one fault, and returns whether it changed any call since it was last removed.
+    pub(super) fn remove(&self, fault: PreloadFault) -> Result<bool> {
+        self.set(fault, 0)?;
+        let (mut hits, offset) = ([0; 8], fault.file_offset() + HITS_OFFSET);
+        self.file.read_exact_at(&mut hits, offset)?;
+        self.file.write_all_at(&[0; 8], offset)?;
+        Ok(hits != [0; 8])
     }
 
     /// Removes all faults.
     pub(super) fn heal(&self) -> Result<()> {
-        [
-            CLOCK_SKEW_FIELD_OFFSET,
-            SYNC_DELAY_FIELD_OFFSET,
-            SYNC_FAILS_FIELD_OFFSET,
-        ]
-        .into_iter()
-        .try_for_each(|field| self.write_field(field, 0))
+        let mut faults = PreloadFault::ALL.into_iter();
+        faults.try_for_each(|fault| self.remove(fault).map(drop))
     }
 
-    fn write_field(&self, field: u64, value: i64) -> Result<()> {
+    fn set(&self, fault: PreloadFault, value: i64) -> Result<()> {
         self.file
-            .write_all_at(&value.to_ne_bytes(), field)
+            .write_all_at(&value.to_ne_bytes(), fault.file_offset())
             .with_context(|| self.path.display().to_string())
     }
 }
@@ -152,7 +170,11 @@ print('slow' if shortest >= 0.2 else 'quick', *results, *[round((clock - true) /
             run_preload_probe(&control)?,
             "slow,synced,synced,0,-1000,-1000,-1000"
         );
-        control.heal()?;
+        assert!(control.remove(PreloadFault::ClockOffset)?);
+        assert!(control.remove(PreloadFault::SyncDelay)?);
+        assert!(!control.remove(PreloadFault::SyncDelay)?);
+        control.set_sync_fails()?;
+        assert!(!control.remove(PreloadFault::SyncFailure)?, "nothing ran");
         control.set_sync_fails()?;
         assert_eq!(
             run_preload_probe(&control)?,

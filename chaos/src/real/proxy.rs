@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -41,6 +42,8 @@ struct ProxyState {
     conditions: LinkConditions,
     /// Connections from an earlier epoch are closed.
     epoch: u64,
+    /// Whether the proxy has delayed, stalled or closed anything in this epoch.
+    has_interfered: AtomicBool,
 }
 
 /// The proxy. Its tasks end with it.
@@ -76,12 +79,23 @@ impl FaultProxy {
             .send_modify(|state| state.conditions = conditions);
     }
 
-    /// Removes all faults, and closes the connections through the proxy.
-    pub(super) fn clear_faults(&self) {
+    /// Removes all faults, and closes the connections through the proxy. Returns whether the faults affected any traffic.
+    pub(super) fn clear_faults(&self) -> bool {
+        let mut has_interfered = false;
         self.state.send_modify(|state| {
             state.conditions = LinkConditions::default();
             state.epoch += 1;
+            has_interfered = std::mem::take(state.has_interfered.get_mut());
         });
+        has_interfered
+    }
+}
+
+impl ProxyState {
+    /// Returns `interferes`, and remembers if it is true.
+    fn note(&self, interferes: bool) -> bool {
+        self.has_interfered.fetch_or(interferes, Ordering::Relaxed);
+        interferes
     }
 }
 
@@ -146,11 +160,13 @@ async fn proxy_connection(
         state: state.clone(),
     };
     let seeds = [random.random(), random.random()];
+    let shared = state.clone();
     let ends = async {
         match lifetime {
             Some((least, most)) => sleep(random.random_range(least..=most)).await,
             None => std::future::pending().await,
         }
+        shared.borrow().note(true);
     };
     // The first task to end drops the others and closes the sockets.
     tokio::select! {
@@ -176,7 +192,9 @@ impl ProxyDirection {
         let state = self.state.clone();
         let mut random: StdRng = rand::SeedableRng::seed_from_u64(seed);
         let delay = move || {
-            let (least, most) = state.borrow().conditions.delay;
+            let now = state.borrow();
+            let (least, most) = now.conditions.delay;
+            now.note(!most.is_zero());
             random.random_range(least..=most)
         };
         tokio::join!(
@@ -191,7 +209,7 @@ impl ProxyDirection {
             let way = (self.from, self.to);
             let clear = self
                 .state
-                .wait_for(|now| !now.conditions.stalled.contains(&way));
+                .wait_for(|now| !now.note(now.conditions.stalled.contains(&way)));
             if clear.await.is_err() || write.write_all(&bytes).await.is_err() {
                 return;
             }

@@ -26,7 +26,7 @@ struct RunRecords {
     recorder: HistoryRecorder,
     /// The request and acknowledgement times of writes, sorted by the latter.
     acknowledged: Vec<(u64, u64)>,
-    findings: Vec<String>,
+    violation_count: usize,
 }
 
 /// A request that awaits its response.
@@ -112,21 +112,20 @@ impl RunRecorder {
             .min()
     }
 
-    /// Reports a violation. It is printed at once, and fails the run at its end.
+    /// Prints a violation at once, and records it in the history, which then fails the checks.
     pub(super) fn report_violation(&self, what: &str) {
+        self.record_event(HistoryEvent::Violation {
+            message: what.to_owned(),
+        });
         let number = {
-            let findings = &mut self.lock().findings;
-            findings.push(what.to_owned());
-            findings.len()
+            let count = &mut self.lock().violation_count;
+            *count += 1;
+            *count
         };
         // A violation often repeats many times.
         if number <= FINDINGS_PRINTED_MAX {
             self.print_progress(&format!("FOUND: {what}"));
         }
-    }
-
-    pub(super) fn findings(&self) -> Vec<String> {
-        self.lock().findings.clone()
     }
 
     pub(super) fn history_lines(&self) -> Vec<HistoryLine> {

@@ -18,7 +18,7 @@ pub(super) struct RunCoverage<'a> {
     /// Operations with a known outcome.
     known_outcomes: u64,
     contended: u64,
-    /// Kinds of faults.
+    /// The kinds of the faults that had an effect.
     pub(super) faults: BTreeSet<&'a str>,
 }
 
@@ -34,7 +34,8 @@ impl<'a> RunCoverage<'a> {
                 HistoryEvent::Ok { .. } | HistoryEvent::Fail { .. } => stats.known_outcomes += 1,
                 HistoryEvent::Fault {
                     kind,
-                    stage: FaultStage::Begins | FaultStage::Happens,
+                    stage: FaultStage::Ends | FaultStage::Happens,
+                    no_effect: false,
                     ..
                 } => drop(stats.faults.insert(kind)),
                 _ => {}
@@ -49,7 +50,10 @@ impl<'a> RunCoverage<'a> {
         let unknown = all - self.known_outcomes;
         let mut shortcomings = Vec::new();
         if self.faults.is_empty() {
-            shortcomings.push("nothing was broken: there was no time for any fault".to_owned());
+            shortcomings.push(
+                "nothing was broken: no fault had an effect, or there was no time for one"
+                    .to_owned(),
+            );
         }
         if unknown * 100 >= all * UNKNOWN_OUTCOME_PERCENT_MAX {
             shortcomings.push(format!(
@@ -95,12 +99,26 @@ mod tests {
         let fault = history_line_at_time_zero(HistoryEvent::Fault {
             kind: "kill-all".to_owned(),
             nodes: vec![1],
-            stage: FaultStage::Begins,
+            stage: FaultStage::Ends,
+            no_effect: false,
         });
         std::iter::once(fault)
             .chain((0..reads).map(invoke))
             .chain((0..answered).map(ok))
             .collect()
+    }
+
+    #[test]
+    fn fault_without_effect_does_not_make_a_run_conclusive() {
+        let mut lines = sample_history(100, 30, 100);
+        if let HistoryEvent::Fault { no_effect, .. } = &mut lines[0].what {
+            *no_effect = true;
+        }
+        let reasons = RunCoverage::from_history(&lines).reasons_run_is_insufficient();
+        assert!(
+            matches!(&reasons[..], [one] if one.starts_with("nothing was broken")),
+            "{reasons:?}"
+        );
     }
 
     #[test]

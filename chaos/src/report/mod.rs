@@ -1,9 +1,13 @@
 //! The report of a fault test, as text or as an HTML page with a timeline.
 //!
-//! The page is self-contained: it loads no scripts, styles or images. Its data is aggregated into intervals, so its
-//! size does not grow with the length of the run.
+//! The page is self-contained: it loads no scripts, styles or images. Operations that fall on the same spot of a
+//! chart are drawn once, so the page of a long run stays small.
 
+mod describe;
+mod drawing;
+mod evidence;
 mod faults;
+mod latency;
 mod outages;
 mod page;
 mod stats;
@@ -20,9 +24,9 @@ pub fn text_report(lines: &[HistoryLine], verdict: &Verdict) -> String {
     text::render_text_report(&stats::HistoryStats::from_history(lines), verdict)
 }
 
-/// Renders them as an HTML page, with a timeline of operations, faults and leaders.
+/// Renders them as an HTML page, with a timeline and a drawing of each violation.
 pub fn html_report(title: &str, lines: &[HistoryLine], verdict: &Verdict) -> String {
-    page::render_html_report(title, &stats::HistoryStats::from_history(lines), verdict)
+    page::render_html_report(title, lines, verdict)
 }
 
 /// Prints a line of results to standard output. Progress goes to standard error.

@@ -1,7 +1,7 @@
 //! Measures write unavailability after each fault that affected the leader.
 //!
 //! The outage is the longest gap between two consecutive acknowledged writes, looking no further than the next fault or
-//! [`FAULT_ATTRIBUTION_WINDOW_US`].
+//! [`FAULT_ATTRIBUTION_WINDOW_US`]. Overlapping faults share one outage, because the history does not show which caused it.
 
 use super::faults::FaultInterval;
 use super::units::percentile;
@@ -9,7 +9,10 @@ use super::units::percentile;
 /// Later gaps are not attributed to the fault.
 const FAULT_ATTRIBUTION_WINDOW_US: u64 = 20_000_000;
 
-/// The outage after one fault.
+/// The `kind` of an outage after overlapping faults.
+pub(super) const OVERLAPPING_FAULTS: &str = "(overlapping faults)";
+
+/// The outage after one fault, or after overlapping ones.
 #[derive(Debug, Clone)]
 pub(super) struct WriteOutage {
     pub(super) kind: String,
@@ -31,9 +34,25 @@ pub(super) fn find_write_outages(
     last_us: u64,
 ) -> Vec<WriteOutage> {
     let mut outages = Vec::new();
-    for hit in faults.iter().filter(|fault| fault.hits_leader) {
-        let later = faults.iter().map(|fault| fault.from_us);
-        let next_us = later.filter(|from_us| *from_us > hit.from_us).min();
+    let mut rest = faults;
+    while let [hit, ..] = rest {
+        let mut healed_us = hit.to_us;
+        let overlapping = rest[1..].iter().take_while(|later| {
+            let overlaps = later.from_us <= healed_us;
+            healed_us = healed_us.max(later.to_us);
+            overlaps
+        });
+        let (together, later) = rest.split_at(1 + overlapping.count());
+        rest = later;
+        if !together.iter().any(|fault| fault.hits_leader) {
+            continue;
+        }
+        let kind = if together.len() == 1 {
+            &hit.kind
+        } else {
+            OVERLAPPING_FAULTS
+        };
+        let next_us = later.first().map(|fault| fault.from_us);
         let end_us = next_us
             .unwrap_or(u64::MAX)
             .min(hit.from_us.saturating_add(FAULT_ATTRIBUTION_WINDOW_US))
@@ -49,7 +68,7 @@ pub(super) fn find_write_outages(
         let longest = gaps.max_by_key(|(from, to)| to.saturating_sub(*from));
         if let Some((from_us, to_us)) = longest.filter(|(from, to)| from <= to) {
             outages.push(WriteOutage {
-                kind: hit.kind.clone(),
+                kind: kind.to_owned(),
                 from_us,
                 to_us,
             });
@@ -78,6 +97,7 @@ mod tests {
             from_us,
             to_us: from_us,
             hits_leader,
+            had_effect: true,
         }
     }
 
@@ -101,6 +121,16 @@ mod tests {
             [(300, 900)],
             "another fault has begun"
         );
+        let long = FaultInterval {
+            to_us: 1_500,
+            ..sample_kill_fault(310, true)
+        };
+        let shared = find_write_outages(&[long, sample_kill_fault(1_060, true)], &writes, 2_500);
+        let shared: Vec<_> = shared
+            .iter()
+            .map(|one| (one.kind.as_str(), one.from_us, one.to_us))
+            .collect();
+        assert_eq!(shared, [(OVERLAPPING_FAULTS, 1_050, 2_000)]);
         assert_eq!(gaps(&[sample_kill_fault(310, false)]), []);
         assert_eq!(
             gaps(&[sample_kill_fault(2_005, true)]),

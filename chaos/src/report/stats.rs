@@ -31,7 +31,9 @@ pub(super) struct HistoryStats {
     /// Operations on names and exact blocks that more than one client asked for.
     pub(super) contended: u64,
     pub(super) completed: Vec<OperationTimelinePoint>,
+    /// The faults that had an effect.
     pub(super) faults: Vec<FaultInterval>,
+    pub(super) faults_without_effect: usize,
     pub(super) leaderships: Vec<LeadershipInterval>,
     pub(super) outages: Vec<WriteOutage>,
 }
@@ -58,11 +60,11 @@ pub(super) enum OperationOutcome {
 /// One operation, for the timeline.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OperationTimelinePoint {
-    /// When its outcome became known or, if it never did, when it was sent.
+    /// When its outcome became known or, if it never did, the end of the run.
     pub(super) at_us: u64,
     pub(super) outcome: OperationOutcome,
-    /// Set only if it was answered.
-    pub(super) latency_us: Option<u64>,
+    /// The time from the request until the response, the failure or the client's timeout.
+    pub(super) latency_us: u64,
     /// It was a write, and the state machine answered it.
     pub(super) is_write: bool,
 }
@@ -76,6 +78,12 @@ pub(super) struct LeadershipInterval {
     pub(super) to_us: u64,
 }
 
+impl OperationTimelinePoint {
+    pub(super) fn sent_us(&self) -> u64 {
+        self.at_us - self.latency_us
+    }
+}
+
 impl OperationOutcome {
     pub(super) const ALL: [Self; 4] = [Self::Done, Self::Refused, Self::Failed, Self::Unknown];
 
@@ -85,6 +93,20 @@ impl OperationOutcome {
             Self::Refused => "refused",
             Self::Failed => "failed",
             Self::Unknown => "unknown",
+        }
+    }
+
+    /// The outcome that a line records, with the ID of its operation.
+    pub(super) fn of_event(event: &HistoryEvent) -> Option<(u64, Self)> {
+        match event {
+            HistoryEvent::Ok {
+                id,
+                reply: Reply::Refused { .. },
+            } => Some((*id, Self::Refused)),
+            HistoryEvent::Ok { id, .. } => Some((*id, Self::Done)),
+            HistoryEvent::Fail { id, .. } => Some((*id, Self::Failed)),
+            HistoryEvent::Unknown { id, .. } => Some((*id, Self::Unknown)),
+            _ => None,
         }
     }
 
@@ -111,6 +133,10 @@ impl HistoryStats {
         stats.tally_operations(lines);
         stats.leaderships = extract_leaderships(lines, stats.end_us);
         stats.faults = extract_faults(lines, stats.end_us);
+        stats.faults_without_effect = stats
+            .faults
+            .extract_if(.., |fault| !fault.had_effect)
+            .count();
         let mut writes: Vec<u64> = stats
             .completed
             .iter()
@@ -118,7 +144,11 @@ impl HistoryStats {
             .map(|done| done.at_us)
             .collect();
         writes.sort_unstable();
-        let last_us = stats.completed.iter().map(|done| done.at_us).max();
+        let last_us = stats
+            .completed
+            .iter()
+            .map(OperationTimelinePoint::sent_us)
+            .max();
         stats.outages = find_write_outages(&stats.faults, &writes, last_us.unwrap_or(0));
         stats
     }
@@ -155,24 +185,15 @@ impl HistoryStats {
         let mut clients = BTreeSet::new();
         for line in lines {
             let at_us = line.at_us;
-            let (id, outcome) = match &line.what {
-                HistoryEvent::Invoke { id, client, op, .. } => {
-                    open.insert(*id, (at_us, op));
-                    clients.insert(*client);
-                    for what in targeted_names_and_blocks(op) {
-                        clients_of.entry(what).or_default().insert(*client);
-                    }
-                    continue;
+            if let HistoryEvent::Invoke { id, client, op, .. } = &line.what {
+                open.insert(*id, (at_us, op));
+                clients.insert(*client);
+                for what in targeted_names_and_blocks(op) {
+                    clients_of.entry(what).or_default().insert(*client);
                 }
-                HistoryEvent::Ok { id, reply } => match reply {
-                    Reply::Refused { .. } => (*id, OperationOutcome::Refused),
-                    _ => (*id, OperationOutcome::Done),
-                },
-                HistoryEvent::Fail { id, .. } => (*id, OperationOutcome::Failed),
-                HistoryEvent::Unknown { id, .. } => (*id, OperationOutcome::Unknown),
-                _ => continue,
-            };
-            if let Some((asked_us, op)) = open.remove(&id) {
+            } else if let Some((id, outcome)) = OperationOutcome::of_event(&line.what)
+                && let Some((asked_us, op)) = open.remove(&id)
+            {
                 let kind = &mut kinds[operation_kind_index(op)];
                 self.completed
                     .push(kind.record_completion(op, (asked_us, at_us), outcome));
@@ -182,7 +203,7 @@ impl HistoryStats {
             let kind = &mut kinds[operation_kind_index(op)];
             self.completed.push(kind.record_completion(
                 op,
-                (asked_us, asked_us),
+                (asked_us, self.end_us),
                 OperationOutcome::Unknown,
             ));
         }
@@ -227,8 +248,8 @@ impl OperationKindStats {
     ) -> OperationTimelinePoint {
         self.outcomes[outcome.index()] += 1;
         let is_answered = matches!(outcome, OperationOutcome::Done | OperationOutcome::Refused);
-        let latency_us = is_answered.then(|| at_us.saturating_sub(asked_us));
-        self.latencies_us.extend(latency_us);
+        let latency_us = at_us.saturating_sub(asked_us);
+        self.latencies_us.extend(is_answered.then_some(latency_us));
         OperationTimelinePoint {
             at_us,
             outcome,

@@ -1,57 +1,43 @@
-//! Draws a fault test's timeline as SVG: operations per second by outcome, latency, leaders, outages and faults.
+//! Draws a fault test's timeline as SVG: faults, latency, operations per second, leaders and outages.
 //!
 //! All charts share one time axis. Bars that are too close to distinguish are merged.
 
-use std::fmt::Write;
-
 use api::plural::counted;
 
+use super::drawing::{
+    DRAWING_WIDTH, shorten, svg_element, svg_line, svg_rect, svg_text, text_width,
+};
 use super::faults::FaultInterval;
+use super::latency::{LatencyScale, latency_dots};
 use super::stats::{HistoryStats, OperationOutcome};
 use super::timeline::Timeline;
 use super::units::{format_count, format_duration, format_time_since_start};
 use crate::checkers::{Finding, Verdict};
 
-/// Lengths in tenths of the drawing's unit, so that whole numbers will do.
-const CHART_WIDTH: u64 = 12_000;
-const LEFT_MARGIN: u64 = 1_500;
-const RIGHT_MARGIN: u64 = 200;
-const OPERATIONS_CHART_HEIGHT: u64 = 1_700;
-const LATENCY_CHART_HEIGHT: u64 = 600;
-const TALL_LANE_HEIGHT: u64 = 200;
-const LANE_HEIGHT: u64 = 150;
-const CHART_VERTICAL_GAP: u64 = 190;
+/// The edges of the charts. All lengths are in tenths of a pixel.
+const LEFT: u64 = 1_350;
+const RIGHT: u64 = DRAWING_WIDTH - 200;
+const LATENCY_CHART_HEIGHT: u64 = 3_000;
+const OPERATIONS_CHART_HEIGHT: u64 = 800;
+const LANE_HEIGHT: u64 = 160;
+const LANE_GAP: u64 = 40;
+const CHART_GAP: u64 = 240;
 /// The minimum width of a bar.
 const BAR_WIDTH_MIN: u64 = 15;
-/// Maximum number of marked findings.
-const MARKED_FINDINGS_MAX: usize = 60;
+/// If a run has more faults than this, each is narrower than a pixel, and their shading is merged.
+const SHADES_MAX: usize = 1_000;
+/// The shortest gap between two answered writes that is drawn. Under load, writes are about 15 ms apart.
+const WRITE_GAP_US_MIN: u64 = 300_000;
+/// If the faults' names need more rows than this, each kind of fault gets a lane instead.
+const FAULT_LABEL_ROWS_MAX: usize = 8;
 
 /// An SVG under construction.
 struct TimelineSvg<'a> {
     stats: &'a HistoryStats,
     timeline: Timeline,
-    text: String,
+    elements: Vec<String>,
     /// The current vertical offset.
     y: u64,
-}
-
-/// Renders the timeline as an `svg` element.
-pub(super) fn render_timeline_svg(stats: &HistoryStats, verdict: &Verdict) -> String {
-    let mut drawing = TimelineSvg {
-        stats,
-        timeline: Timeline::from_stats(stats),
-        text: String::new(),
-        y: 100,
-    };
-    drawing
-        .draw_all(verdict)
-        .expect("writing to a string does not fail");
-    let height = format_tenths(drawing.y);
-    format!(
-        "<svg viewBox=\"0 0 {} {height}\" role=\"img\" aria-label=\"timeline\">\n{}</svg>",
-        format_tenths(CHART_WIDTH),
-        drawing.text
-    )
 }
 
 /// An interval on a lane.
@@ -62,285 +48,330 @@ struct TimelineBar {
     tooltip: String,
 }
 
-impl TimelineSvg<'_> {
-    fn draw_all(&mut self, verdict: &Verdict) -> std::fmt::Result {
-        self.draw_findings(&verdict.findings)?;
-        self.draw_operations()?;
-        self.draw_latencies()?;
-        self.draw_leaders()?;
-        self.draw_outages()?;
-        let kinds: Vec<String> = self
-            .stats
-            .fault_counts()
-            .into_keys()
-            .map(str::to_owned)
-            .collect();
-        for kind in kinds {
-            self.draw_fault_lane(&kind)?;
+/// Renders the timeline as an `svg` element.
+pub(super) fn render_timeline_svg(stats: &HistoryStats, verdict: &Verdict) -> String {
+    let mut drawing = TimelineSvg::new(stats);
+    drawing.draw_findings(&verdict.findings);
+    let label_rows = drawing.fault_label_rows();
+    if let Some(rows) = &label_rows {
+        drawing.draw_fault_labels(rows);
+    }
+    drawing.draw_latencies();
+    drawing.draw_operations();
+    drawing.draw_leaders_and_write_gaps();
+    drawing.draw_time_axis();
+    if label_rows.is_none() {
+        for kind in stats.fault_counts().into_keys() {
+            drawing.draw_fault_lane(kind);
         }
-        self.draw_time_axis()
+    }
+    svg_element("timeline of the run", drawing.y, &drawing.elements)
+}
+
+impl<'a> TimelineSvg<'a> {
+    fn new(stats: &'a HistoryStats) -> Self {
+        Self {
+            stats,
+            timeline: Timeline::from_stats(stats),
+            elements: Vec::new(),
+            y: 60,
+        }
     }
 
-    fn draw_findings(&mut self, findings: &[Finding]) -> std::fmt::Result {
-        let marked: Vec<(u64, &Finding)> = findings
-            .iter()
-            .filter_map(|finding| Some((finding.proof.last()?.at_us, finding)))
-            .take(MARKED_FINDINGS_MAX)
-            .collect();
-        if marked.is_empty() {
-            return Ok(());
-        }
-        self.draw_label("findings", TALL_LANE_HEIGHT)?;
-        let bottom = self.y + TALL_LANE_HEIGHT;
-        for (us, finding) in marked {
-            let (x, top) = (self.time_to_x(us), self.y);
-            writeln!(
-                self.text,
-                "<path class=\"mark\" d=\"M{} {}L{} {}H{}Z\"><title>{}: {}</title></path>",
-                format_tenths(x),
-                format_tenths(bottom),
-                format_tenths(x - 60),
-                format_tenths(top + 40),
-                format_tenths(x + 60),
-                escape_html(finding.checker),
-                escape_html(&finding.message)
-            )?;
-        }
-        self.y = bottom + CHART_VERTICAL_GAP;
-        Ok(())
-    }
-
-    fn draw_operations(&mut self) -> std::fmt::Result {
-        let most = self.timeline.max_operations_per_bucket();
-        let per_second = |count: u64| {
-            let rate = count * 1_000_000 / self.timeline.width_us;
-            if rate > 0 {
-                super::units::format_count(rate)
-            } else {
-                "< 1".to_owned()
-            }
+    fn draw_findings(&mut self, findings: &[Finding]) {
+        let mark = |finding: &Finding| {
+            let at_us = finding.proof.last()?.at_us;
+            Some(self.bar((at_us, at_us), "mark", finding.to_string()))
         };
-        let labels = [per_second(most), per_second(most / 2)];
-        self.draw_grid("operations / s", OPERATIONS_CHART_HEIGHT, &labels)?;
-        let bottom = self.y + OPERATIONS_CHART_HEIGHT;
-        let (mut from_us, width_us) = (0, self.timeline.width_us);
-        for bucket in self.timeline.buckets.clone() {
-            let (left, right) = (self.time_to_x(from_us), self.time_to_x(from_us + width_us));
-            let mut title = format!(
-                "{} to {}:",
-                format_time_since_start(from_us),
-                format_time_since_start(from_us + width_us)
+        let marks: Vec<TimelineBar> = findings.iter().filter_map(mark).collect();
+        let widen = |bar: TimelineBar| TimelineBar {
+            from: bar.from - 20,
+            to: bar.to + 20,
+            ..bar
+        };
+        self.draw_lane("violations", marks.into_iter().map(widen).collect());
+    }
+
+    /// The row of each fault's name, such that no two names touch. `None` if the names need too many rows.
+    fn fault_label_rows(&self) -> Option<Vec<u64>> {
+        let mut row_ends = [0; FAULT_LABEL_ROWS_MAX];
+        let place = |fault: &FaultInterval| {
+            let start = self.fault_label_x(fault);
+            let row = row_ends.iter().position(|end| *end <= start)?;
+            row_ends[row] = self
+                .time_to_x(fault.to_us)
+                .max(start + text_width(&fault.kind))
+                + 60;
+            Some(row as u64)
+        };
+        self.stats.faults.iter().map(place).collect()
+    }
+
+    fn fault_label_x(&self, fault: &FaultInterval) -> u64 {
+        let last_start = DRAWING_WIDTH.saturating_sub(text_width(&fault.kind));
+        self.time_to_x(fault.from_us).min(last_start)
+    }
+
+    fn draw_fault_labels(&mut self, rows: &[u64]) {
+        let Some(last_row) = rows.iter().max() else {
+            return;
+        };
+        self.draw_label("faults");
+        let row_height = LANE_HEIGHT + 70;
+        for (fault, row) in self.stats.faults.iter().zip(rows) {
+            let (bar, y) = (
+                self.fault_bar(fault, "fault"),
+                self.y + row * row_height + 120,
             );
-            let mut rects = String::new();
+            self.elements.extend([
+                svg_text("mono", [self.fault_label_x(fault), y], &fault.kind),
+                svg_rect(
+                    &bar.class,
+                    [bar.from, y + 35, bar.to - bar.from, 40],
+                    &bar.tooltip,
+                ),
+            ]);
+        }
+        self.y += (last_row + 1) * row_height + LANE_GAP;
+    }
+
+    fn draw_latencies(&mut self) {
+        let (operations, top) = (&self.stats.completed, self.y);
+        // The shading is translucent, so overlapping faults are darker.
+        let mut shades: Vec<TimelineBar> = self
+            .stats
+            .faults
+            .iter()
+            .map(|fault| self.fault_bar(fault, "shade"))
+            .collect();
+        if shades.len() > SHADES_MAX {
+            shades = merge_adjacent_bars(shades)
+                .into_iter()
+                .map(|(bar, _)| bar)
+                .collect();
+        }
+        for bar in shades {
+            let bounds = [bar.from, top, bar.to - bar.from, LATENCY_CHART_HEIGHT];
+            self.elements
+                .push(svg_rect(&bar.class, bounds, &bar.tooltip));
+        }
+        let scale = LatencyScale::covering(operations, LATENCY_CHART_HEIGHT);
+        self.draw_grid(
+            ["latency", "(log scale)"],
+            LATENCY_CHART_HEIGHT,
+            scale.ticks(),
+        );
+        // The commonest outcome comes first, so that it hides no other.
+        for outcome in OperationOutcome::ALL {
+            let dots = latency_dots(operations, outcome, (scale, top), |us| self.time_to_x(us));
+            self.elements.push(dots);
+        }
+        self.y += LATENCY_CHART_HEIGHT + CHART_GAP;
+    }
+
+    fn draw_operations(&mut self) {
+        let (most, width_us) = (
+            self.timeline.max_operations_per_bucket(),
+            self.timeline.width_us,
+        );
+        let rate_max = format_count((most * 1_000_000).div_ceil(width_us));
+        let ticks = [(rate_max, 0), ("0".to_owned(), OPERATIONS_CHART_HEIGHT)];
+        self.draw_grid(
+            ["operations", "per second"],
+            OPERATIONS_CHART_HEIGHT,
+            ticks.into_iter(),
+        );
+        let bottom = self.y + OPERATIONS_CHART_HEIGHT;
+        for (bucket, index) in self.timeline.buckets.iter().zip(0..) {
+            let (from_us, to_us) = (index * width_us, (index + 1) * width_us);
+            let (left, right) = (self.time_to_x(from_us), self.time_to_x(to_us));
             let mut below = 0;
             for outcome in OperationOutcome::ALL {
                 let number = bucket.count_with_outcome(outcome);
                 if number == 0 {
                     continue;
                 }
-                write!(title, " {} {},", format_count(number), outcome.name())?;
-                let (low, high) = (
-                    below * OPERATIONS_CHART_HEIGHT / most,
-                    (below + number) * OPERATIONS_CHART_HEIGHT / most,
-                );
+                let [low, high] =
+                    [below, below + number].map(|count| count * OPERATIONS_CHART_HEIGHT / most);
                 below += number;
-                let width = (right - left).saturating_sub(5).max(5);
-                let bounds = [left, bottom - high, width, (high - low).max(3)];
-                rects.push_str(&svg_rect(outcome.name(), bounds, ""));
-            }
-            if below > 0 {
-                let title = title.trim_end_matches(',');
-                writeln!(self.text, "<g>{rects}<title>{title}</title></g>")?;
-            }
-            from_us += width_us;
-        }
-        self.y = bottom + CHART_VERTICAL_GAP;
-        Ok(())
-    }
-
-    fn draw_latencies(&mut self) -> std::fmt::Result {
-        let buckets = self.timeline.buckets.clone();
-        let most = buckets.iter().filter_map(|bucket| bucket.latency_us).max();
-        let most = most.unwrap_or(0).max(1);
-        self.draw_grid(
-            "p99 of answers",
-            LATENCY_CHART_HEIGHT,
-            &[format_duration(most), format_duration(most / 2)],
-        )?;
-        let bottom = self.y + LATENCY_CHART_HEIGHT;
-        let (mut from_us, width_us) = (0, self.timeline.width_us);
-        for bucket in buckets {
-            let (left, right) = (self.time_to_x(from_us), self.time_to_x(from_us + width_us));
-            if let Some(latency_us) = bucket.latency_us {
-                let high = (latency_us * LATENCY_CHART_HEIGHT / most).max(5);
-                let width = (right - left).saturating_sub(5).max(5);
                 let tooltip = format!(
-                    "{}: {}",
-                    format_time_since_start(from_us),
-                    format_duration(latency_us)
+                    "{} {} {}",
+                    format_count(number),
+                    outcome.name(),
+                    format_span(from_us, to_us)
                 );
-                let bounds = [left, bottom - high, width, high];
-                writeln!(self.text, "{}", svg_rect("latency", bounds, &tooltip))?;
+                let bounds = [
+                    left,
+                    bottom - high,
+                    (right - left).saturating_sub(5).max(5),
+                    (high - low).max(3),
+                ];
+                self.elements
+                    .push(svg_rect(outcome.name(), bounds, &tooltip));
             }
-            from_us += width_us;
         }
-        self.y = bottom + CHART_VERTICAL_GAP;
-        Ok(())
+        self.y = bottom + LANE_HEIGHT;
     }
 
-    fn draw_leaders(&mut self) -> std::fmt::Result {
-        let bars: Vec<TimelineBar> = self
-            .stats
-            .leaderships
-            .iter()
-            .map(|leadership| TimelineBar {
-                from: self.time_to_x(leadership.from_us),
-                to: self.time_to_x(leadership.to_us),
-                class: format!("node n{}", leadership.node % 6),
-                tooltip: format!(
-                    "node {} leads in term {} from {} to {}",
-                    leadership.node,
-                    leadership.term,
-                    format_time_since_start(leadership.from_us),
-                    format_time_since_start(leadership.to_us)
-                ),
-            })
-            .collect();
-        self.draw_lane("leader", TALL_LANE_HEIGHT, bars)
-    }
-
-    fn draw_outages(&mut self) -> std::fmt::Result {
-        let bars: Vec<TimelineBar> = self
-            .stats
-            .outages
-            .iter()
-            .map(|outage| TimelineBar {
-                from: self.time_to_x(outage.from_us),
-                to: self.time_to_x(outage.to_us),
-                class: "outage".to_owned(),
-                tooltip: format!(
-                    "no write was acknowledged for {} from {} on, after {}",
-                    format_duration(outage.length_us()),
-                    format_time_since_start(outage.from_us),
-                    outage.kind
-                ),
-            })
-            .collect();
-        if bars.is_empty() {
-            return Ok(());
-        }
-        self.draw_lane("no writes", LANE_HEIGHT, bars)
-    }
-
-    fn draw_fault_lane(&mut self, kind: &str) -> std::fmt::Result {
-        let faults = self.stats.faults.iter().filter(|fault| fault.kind == kind);
-        let bars: Vec<TimelineBar> = faults
-            .map(|fault| TimelineBar {
-                from: self.time_to_x(fault.from_us),
-                to: self.time_to_x(fault.to_us),
-                class: "fault".to_owned(),
-                tooltip: fault_tooltip(fault),
-            })
-            .collect();
-        self.draw_lane(kind, LANE_HEIGHT, bars)
-    }
-
-    fn draw_lane(&mut self, name: &str, height: u64, bars: Vec<TimelineBar>) -> std::fmt::Result {
-        self.draw_label(name, height)?;
-        let bounds = [
-            LEFT_MARGIN,
-            self.y,
-            CHART_WIDTH - LEFT_MARGIN - RIGHT_MARGIN,
-            height,
-        ];
-        writeln!(self.text, "{}", svg_rect("lane", bounds, ""))?;
-        for (bar, number) in merge_adjacent_bars(bars) {
-            let mut tooltip = escape_html(&bar.tooltip);
-            if number > 1 {
-                write!(tooltip, " ({} here)", counted(number, "time"))?;
-            }
-            let bounds = [bar.from, self.y, bar.to - bar.from, height];
-            writeln!(self.text, "{}", svg_rect(&bar.class, bounds, &tooltip))?;
-        }
-        self.y += height + 40;
-        Ok(())
-    }
-
-    /// The frame of a diagram: its name, its greatest value and the half of it.
-    fn draw_grid(&mut self, name: &str, height: u64, labels: &[String; 2]) -> std::fmt::Result {
-        for (label, y) in labels.iter().zip([self.y, self.y + height / 2]) {
-            writeln!(
-                self.text,
-                "<path class=\"grid\" d=\"M{} {}H{}\"/><text class=\"value\" x=\"{}\" y=\"{}\">{label}</text>",
-                format_tenths(LEFT_MARGIN),
-                format_tenths(y),
-                format_tenths(CHART_WIDTH - RIGHT_MARGIN),
-                format_tenths(LEFT_MARGIN - 50),
-                format_tenths(y + 35)
-            )?;
-        }
-        writeln!(
-            self.text,
-            "<path class=\"base\" d=\"M{} {}H{}\"/><text class=\"name\" x=\"0\" y=\"{}\">{name}</text>",
-            format_tenths(LEFT_MARGIN),
-            format_tenths(self.y + height),
-            format_tenths(CHART_WIDTH - RIGHT_MARGIN),
-            format_tenths(self.y + height)
-        )
-    }
-
-    fn draw_label(&mut self, name: &str, height: u64) -> std::fmt::Result {
-        // If the label does not fit, the table of faults has the details.
-        let short: String = name.chars().take(22).collect();
-        let short = if short == name {
-            short
+    fn draw_leaders_and_write_gaps(&mut self) {
+        let leaders = self.stats.leaderships.iter().map(|leadership| {
+            let (node, span) = (leadership.node, (leadership.from_us, leadership.to_us));
+            let tooltip = format!(
+                "node {node} leads in term {} {}",
+                leadership.term,
+                format_span(span.0, span.1)
+            );
+            self.bar(span, &format!("n{}", node % 6), tooltip)
+        });
+        let leaders: Vec<TimelineBar> = leaders.collect();
+        // The history records only when a leadership starts. Blanks keep a dead leader from appearing to lead on.
+        let top = self.y;
+        let blanks = if leaders.is_empty() {
+            Vec::new()
         } else {
-            format!("{short}…")
+            self.write_gaps()
         };
-        writeln!(
-            self.text,
-            "<text class=\"name\" x=\"0\" y=\"{}\">{}</text>",
-            format_tenths(self.y + height / 2 + 40),
-            escape_html(&short)
-        )
+        self.draw_lane("serving leader", leaders);
+        for (gap, _) in merge_adjacent_bars(blanks) {
+            self.elements.push(svg_rect(
+                "lane",
+                [gap.from, top, gap.to - gap.from, LANE_HEIGHT],
+                "",
+            ));
+        }
+        self.draw_lane("no writes", self.write_gaps());
     }
 
-    fn draw_time_axis(&mut self) -> std::fmt::Result {
-        let step_us = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1_800, 3_600, 36_000]
-            .map(|seconds: u64| seconds * 1_000_000)
-            .into_iter()
-            .find(|step| self.timeline.length_us / step <= 12)
-            .unwrap_or(self.timeline.length_us / 12 + 1);
-        let mut us = 0;
-        while us <= self.timeline.length_us {
-            let x = self.time_to_x(us);
-            writeln!(
-                self.text,
-                "<path class=\"base\" d=\"M{0} {1}V{2}\"/><text class=\"tick\" x=\"{0}\" y=\"{3}\">{4} s</text>",
-                format_tenths(x),
-                format_tenths(self.y),
-                format_tenths(self.y + 50),
-                format_tenths(self.y + 160),
-                us / 1_000_000
-            )?;
-            us += step_us;
+    /// The periods in which no write was answered.
+    fn write_gaps(&self) -> Vec<TimelineBar> {
+        let writes = self.stats.completed.iter().filter(|one| one.is_write);
+        let times: Vec<u64> = writes.map(|one| one.at_us).collect();
+        let gaps = times.windows(2).map(|pair| (pair[0], pair[1]));
+        let long =
+            gaps.filter(|(from_us, to_us)| to_us.saturating_sub(*from_us) >= WRITE_GAP_US_MIN);
+        let bar = |(from_us, to_us): (u64, u64)| {
+            let length = format_duration(to_us - from_us);
+            let tooltip = format!(
+                "no write was answered for {length}, {}",
+                format_span(from_us, to_us)
+            );
+            self.bar((from_us, to_us), "outage", tooltip)
+        };
+        long.map(bar).collect()
+    }
+
+    fn draw_fault_lane(&mut self, kind: &str) {
+        let faults = self.stats.faults.iter().filter(|fault| fault.kind == kind);
+        let bars = faults.map(|fault| self.fault_bar(fault, "fault")).collect();
+        self.draw_lane(kind, bars);
+    }
+
+    /// Draws a lane unless it is empty.
+    fn draw_lane(&mut self, name: &str, bars: Vec<TimelineBar>) {
+        if bars.is_empty() {
+            return;
         }
-        self.y += 220;
-        Ok(())
+        self.draw_label(name);
+        self.elements.push(svg_rect(
+            "lane",
+            [LEFT, self.y, RIGHT - LEFT, LANE_HEIGHT],
+            "",
+        ));
+        for (bar, number) in merge_adjacent_bars(bars) {
+            let tooltip = match number {
+                1 => bar.tooltip,
+                _ => format!("{} ({} here)", bar.tooltip, counted(number, "time")),
+            };
+            let bounds = [bar.from, self.y, bar.to - bar.from, LANE_HEIGHT];
+            self.elements.push(svg_rect(&bar.class, bounds, &tooltip));
+        }
+        self.y += LANE_HEIGHT + LANE_GAP;
+    }
+
+    /// Draws a chart's name of two lines, and a labelled line at each tick's distance from the top.
+    fn draw_grid(
+        &mut self,
+        name: [&str; 2],
+        height: u64,
+        ticks: impl Iterator<Item = (String, u64)>,
+    ) {
+        for (label, distance) in ticks {
+            let y = self.y + distance;
+            self.elements.extend([
+                svg_line("grid", [LEFT, y], [RIGHT, y]),
+                svg_text("value", [LEFT - 60, y + 40], &label),
+            ]);
+        }
+        let middle = self.y + height / 2;
+        self.elements.extend([
+            svg_text("name", [0, middle - 30], name[0]),
+            svg_text("note", [0, middle + 120], name[1]),
+        ]);
+    }
+
+    fn draw_label(&mut self, name: &str) {
+        // If the label does not fit, the table of faults has the whole name.
+        self.elements
+            .push(svg_text("name", [0, self.y + 120], &shorten(name, 20)));
+    }
+
+    fn draw_time_axis(&mut self) {
+        let length_us = self.timeline.length_us;
+        let step_ms = [
+            1, 10, 100, 1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000, 600_000,
+        ]
+        .into_iter()
+        .find(|step_ms| length_us / (step_ms * 1_000) <= 15)
+        .unwrap_or((length_us / 12_000_000 + 1) * 1_000);
+        for ms in (0..=length_us / 1_000 / step_ms).map(|index| index * step_ms) {
+            let label = if step_ms < 1_000 {
+                format!("{ms} ms")
+            } else {
+                format!("{} s", ms / 1_000)
+            };
+            let x = self.time_to_x(ms * 1_000);
+            self.elements.extend([
+                svg_line("base", [x, self.y], [x, self.y + 50]),
+                svg_text("tick", [x, self.y + 180], &label),
+            ]);
+        }
+        self.y += CHART_GAP + LANE_GAP;
+    }
+
+    fn fault_bar(&self, fault: &FaultInterval, class: &str) -> TimelineBar {
+        let leader = if fault.hits_leader {
+            ", including the leader,"
+        } else {
+            ""
+        };
+        let tooltip = format!(
+            "{}{leader} {}",
+            fault.label(),
+            format_span(fault.from_us, fault.to_us)
+        );
+        self.bar((fault.from_us, fault.to_us), class, tooltip)
+    }
+
+    fn bar(&self, (from_us, to_us): (u64, u64), class: &str, tooltip: String) -> TimelineBar {
+        let from = self.time_to_x(from_us);
+        TimelineBar {
+            from,
+            to: self.time_to_x(to_us).max(from + BAR_WIDTH_MIN),
+            class: class.to_owned(),
+            tooltip,
+        }
     }
 
     fn time_to_x(&self, us: u64) -> u64 {
-        let plot = CHART_WIDTH - LEFT_MARGIN - RIGHT_MARGIN;
-        LEFT_MARGIN + us.min(self.timeline.length_us) * plot / self.timeline.length_us
+        LEFT + us.min(self.timeline.length_us) * (RIGHT - LEFT) / self.timeline.length_us
     }
 }
 
-/// Bars of one kind that touch are one; each is long enough to be seen.
+/// Bars of one kind that touch are one.
 fn merge_adjacent_bars(mut bars: Vec<TimelineBar>) -> Vec<(TimelineBar, usize)> {
     bars.sort_by_key(|bar| bar.from);
     let mut merged: Vec<(TimelineBar, usize)> = Vec::new();
-    for mut bar in bars {
-        bar.to = bar.to.max(bar.from + BAR_WIDTH_MIN);
+    for bar in bars {
         match merged.last_mut() {
             Some((last, number)) if bar.from < last.to && bar.class == last.class => {
                 last.to = last.to.max(bar.to);
@@ -352,56 +383,13 @@ fn merge_adjacent_bars(mut bars: Vec<TimelineBar>) -> Vec<(TimelineBar, usize)> 
     merged
 }
 
-fn fault_tooltip(fault: &FaultInterval) -> String {
-    let nodes: Vec<String> = fault.nodes.iter().map(u64::to_string).collect();
-    let when = if fault.from_us == fault.to_us {
-        format!("at {}", format_time_since_start(fault.from_us))
+fn format_span(from_us: u64, to_us: u64) -> String {
+    let [from, to] = [from_us, to_us].map(format_time_since_start);
+    if from == to {
+        format!("at {from}")
     } else {
-        format!(
-            "from {} to {}",
-            format_time_since_start(fault.from_us),
-            format_time_since_start(fault.to_us)
-        )
-    };
-    let leader = if fault.hits_leader {
-        ", the leader among them"
-    } else {
-        ""
-    };
-    format!("{} of {}{leader}, {when}", fault.kind, nodes.join(", "))
-}
-
-/// A rectangle with a tooltip.
-fn svg_rect(class: &str, bounds: [u64; 4], tooltip: &str) -> String {
-    let [x, y, width, height] = bounds.map(format_tenths);
-    let bounds = format!("x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\"");
-    match tooltip {
-        "" => format!("<rect class=\"{class}\" {bounds}/>"),
-        _ => format!("<rect class=\"{class}\" {bounds}><title>{tooltip}</title></rect>"),
+        format!("from {from} to {to}")
     }
-}
-
-/// Tenths as a number with one digit behind the point.
-fn format_tenths(tenths: u64) -> String {
-    match tenths % 10 {
-        0 => (tenths / 10).to_string(),
-        rest => format!("{}.{rest}", tenths / 10),
-    }
-}
-
-/// Escapes text for HTML.
-pub(super) fn escape_html(text: &str) -> String {
-    let mut escaped = String::new();
-    for letter in text.chars() {
-        match letter {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            other => escaped.push(other),
-        }
-    }
-    escaped
 }
 
 #[cfg(test)]
@@ -414,9 +402,9 @@ mod tests {
         let draw = |operations: u64, seconds: u64| {
             let end_us = seconds * 1_000_000;
             let done = (0..operations).map(|number| OperationTimelinePoint {
-                at_us: number * end_us / operations,
+                at_us: (number * end_us / operations).max(1 << 21),
                 outcome: OperationOutcome::ALL[usize::try_from(number % 4).unwrap_or(0)],
-                latency_us: Some(number % 1_000),
+                latency_us: 1 << (number % 21),
                 is_write: true,
             });
             let fault = |number: u64| FaultInterval {
@@ -425,6 +413,7 @@ mod tests {
                 from_us: number * 10_000,
                 to_us: number * 10_000 + 5_000,
                 hits_leader: true,
+                had_effect: true,
             };
             let leadership = |number: u64| LeadershipInterval {
                 node: number % 3,
@@ -457,16 +446,38 @@ mod tests {
             tooltip: String::new(),
         };
         let bars = merge_adjacent_bars(vec![
-            bar(500, 500, "a"),
-            bar(10, 20, "a"),
+            bar(500, 515, "a"),
+            bar(10, 25, "a"),
             bar(22, 90, "a"),
-            bar(80, 85, "b"),
+            bar(80, 95, "b"),
         ]);
         let spans: Vec<(u64, u64, usize)> = bars
             .iter()
             .map(|(bar, number)| (bar.from, bar.to, *number))
             .collect();
         assert_eq!(spans, [(10, 90, 2), (80, 95, 1), (500, 515, 1)]);
-        assert_eq!(escape_html("a<b>&\"c\""), "a&lt;b&gt;&amp;&quot;c&quot;");
+    }
+
+    #[test]
+    fn each_fault_is_shaded_and_labels_do_not_collide() {
+        let fault = |from_s: u64, to_s: u64| FaultInterval {
+            kind: "split".to_owned(),
+            nodes: vec![1],
+            from_us: from_s * 1_000_000,
+            to_us: to_s * 1_000_000,
+            hits_leader: false,
+            had_effect: true,
+        };
+        let stats = HistoryStats {
+            end_us: 60_000_000,
+            faults: vec![fault(1, 20), fault(5, 6), fault(6, 7), fault(30, 31)],
+            ..HistoryStats::default()
+        };
+        assert_eq!(
+            TimelineSvg::new(&stats).fault_label_rows(),
+            Some(vec![0, 1, 2, 0])
+        );
+        let svg = render_timeline_svg(&stats, &Verdict::default());
+        assert_eq!(svg.matches("class=\"shade\"").count(), 4);
     }
 }

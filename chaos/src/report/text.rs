@@ -5,10 +5,11 @@ use std::fmt::Write;
 
 use api::plural::counted;
 
-use super::outages::median_and_max_length_us;
+use super::faults::most_faults_at_once;
+use super::outages::{OVERLAPPING_FAULTS, median_and_max_length_us};
 use super::stats::{HistoryStats, OperationOutcome};
-use super::units::{format_count, format_duration, format_percent, format_time_since_start};
-use crate::checkers::{FindingKind, Verdict};
+use super::units::{format_count, format_duration, format_percent};
+use crate::checkers::{CheckerSummary, FindingKind, Verdict};
 
 pub(super) fn render_text_report(stats: &HistoryStats, verdict: &Verdict) -> String {
     let mut text = String::new();
@@ -40,7 +41,9 @@ pub(super) fn verdict_summary(verdict: &Verdict) -> String {
             }
         }
         (0, _) => format!("UNDECIDED: {undecided} searches were abandoned; nothing else is wrong."),
-        _ => format!("WRONG: {wrong} findings; {undecided} searches were abandoned."),
+        (1, 0) => "WRONG: 1 violation.".to_owned(),
+        (_, 0) => format!("WRONG: {wrong} violations."),
+        _ => format!("WRONG: {wrong} violations; {undecided} searches were abandoned."),
     };
     match usize::try_from(verdict.unchecked_count()) {
         Ok(0) | Err(_) => summary,
@@ -85,42 +88,29 @@ fn write_operation_stats(text: &mut String, stats: &HistoryStats) -> std::fmt::R
                 format_count(kind.count_with_outcomes(&[outcome]))
             )?;
         }
-        match kind.latency_p50_p99() {
-            Some((half, most)) => writeln!(
-                text,
-                "{:>12}{:>12}",
-                format_duration(half),
-                format_duration(most)
-            )?,
-            None => writeln!(text, "{:>12}{:>12}", "-", "-")?,
-        }
+        let [half, most] = format_durations(kind.latency_p50_p99());
+        writeln!(text, "{half:>12}{most:>12}")?;
     }
     Ok(())
 }
 
 fn write_fault_stats(text: &mut String, stats: &HistoryStats) -> std::fmt::Result {
-    let counts = stats.fault_counts();
-    if counts.is_empty() {
+    if stats.faults.is_empty() {
         writeln!(text, "\nno faults")?;
     } else {
-        writeln!(
-            text,
-            "\n{:<28}{:>7}{:>12}{:>14}{:>14}",
-            "fault", "count", "hit leader", "no writes p50", "worst"
-        )?;
-    }
-    for (kind, number) in counts {
-        let hits = stats.outages.iter().filter(|outage| outage.kind == kind);
-        write!(text, "{kind:<28}{number:>7}{:>12}", hits.clone().count())?;
-        match median_and_max_length_us(hits) {
-            Some((median, worst)) => writeln!(
+        writeln!(text)?;
+        let header = ["fault", "count", "hit leader", "no writes p50", "worst"].map(str::to_owned);
+        for [kind, count, hits, median, worst] in
+            [header].into_iter().chain(fault_table_rows(stats))
+        {
+            writeln!(
                 text,
-                "{:>14}{:>14}",
-                format_duration(median),
-                format_duration(worst)
-            )?,
-            None => writeln!(text, "{:>14}{:>14}", "-", "-")?,
+                "{kind:<28}{count:>7}{hits:>12}{median:>14}{worst:>14}"
+            )?;
         }
+    }
+    if !stats.faults.is_empty() || stats.faults_without_effect > 0 {
+        writeln!(text, "{}", fault_summary(stats))?;
     }
     if let Some((median, worst)) = median_and_max_length_us(stats.outages.iter()) {
         writeln!(
@@ -150,16 +140,12 @@ fn write_fault_stats(text: &mut String, stats: &HistoryStats) -> std::fmt::Resul
 fn write_checker_results(text: &mut String, verdict: &Verdict) -> std::fmt::Result {
     writeln!(text)?;
     for checker in &verdict.checkers {
-        let state = match (checker.wrong, checker.undecided) {
-            (0, 0) if checker.is_empty() => "had nothing".to_owned(),
-            (0, 0) => "ok".to_owned(),
-            (0, undecided) => format!("UNDECIDED {undecided}"),
-            (wrong, _) => format!("WRONG {wrong}"),
-        };
         writeln!(
             text,
             "{:<12} {:<21} {}",
-            state, checker.checker, checker.guarantee
+            checker_state(checker),
+            checker.checker,
+            checker.guarantee
         )?;
         writeln!(
             text,
@@ -171,8 +157,61 @@ fn write_checker_results(text: &mut String, verdict: &Verdict) -> std::fmt::Resu
     Ok(())
 }
 
+/// For each kind of fault: its name, its count, how often it hit the leader, and the median and longest outage.
+pub(super) fn fault_table_rows(stats: &HistoryStats) -> Vec<[String; 5]> {
+    let row = |kind: &str, count: String, hits: String| {
+        let outages = stats.outages.iter().filter(|outage| outage.kind == kind);
+        let [median, worst] = format_durations(median_and_max_length_us(outages));
+        [kind.to_owned(), count, hits, median, worst]
+    };
+    let mut rows = Vec::new();
+    for (kind, count) in stats.fault_counts() {
+        let hits = stats
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == kind && fault.hits_leader);
+        rows.push(row(kind, count.to_string(), hits.count().to_string()));
+    }
+    if stats
+        .outages
+        .iter()
+        .any(|outage| outage.kind == OVERLAPPING_FAULTS)
+    {
+        rows.push(row(OVERLAPPING_FAULTS, String::new(), String::new()));
+    }
+    rows
+}
+
+/// Two durations, or two dashes.
+pub(super) fn format_durations(pair_us: Option<(u64, u64)>) -> [String; 2] {
+    pair_us.map_or_else(
+        || ["-", "-"].map(str::to_owned),
+        |(one, other)| [one, other].map(format_duration),
+    )
+}
+
+/// The number of faults that had an effect, the number that overlapped, and the number that had no effect.
+fn fault_summary(stats: &HistoryStats) -> String {
+    format!(
+        "faults: {} injected, up to {} at once; {} more had no effect",
+        stats.faults.len(),
+        most_faults_at_once(&stats.faults),
+        stats.faults_without_effect
+    )
+}
+
+/// A checker's result, in a word or two.
+pub(super) fn checker_state(checker: &CheckerSummary) -> String {
+    match (checker.wrong, checker.undecided) {
+        (0, 0) if checker.is_empty() => "no data".to_owned(),
+        (0, 0) => "ok".to_owned(),
+        (0, undecided) => format!("UNDECIDED {undecided}"),
+        (wrong, _) => format!("WRONG {wrong}"),
+    }
+}
+
 /// A checker's counts, on one line.
-fn format_checker_counts(counts: &[(&'static str, u64)]) -> String {
+pub(super) fn format_checker_counts(counts: &[(&'static str, u64)]) -> String {
     let counts: Vec<String> = counts
         .iter()
         .map(|(what, number)| format!("{what} {}", format_count(*number)))
@@ -188,16 +227,7 @@ fn write_findings(text: &mut String, verdict: &Verdict) -> std::fmt::Result {
         };
         writeln!(text, "\n{}: {kind}{}", finding.checker, finding.message)?;
         for proof in &finding.proof {
-            write!(
-                text,
-                "    line {} at {}",
-                proof.line,
-                format_time_since_start(proof.at_us)
-            )?;
-            match proof.id {
-                Some(id) => writeln!(text, ", operation {id}")?,
-                None => writeln!(text)?,
-            }
+            writeln!(text, "    {proof}")?;
         }
     }
     Ok(())

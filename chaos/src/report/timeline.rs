@@ -1,7 +1,6 @@
 //! Aggregates a fault test's operations into a bounded number of time buckets, for the timeline chart.
 
 use super::stats::{HistoryStats, OperationOutcome};
-use super::units::percentile;
 
 /// Maximum number of intervals in a timeline.
 const TIMELINE_BUCKETS_MAX: u64 = 150;
@@ -23,8 +22,6 @@ pub(super) struct Timeline {
 pub(super) struct TimelineBucket {
     /// How many operations ended in it, by outcome.
     pub(super) outcomes: [u64; 4],
-    /// The p99 latency in it.
-    pub(super) latency_us: Option<u64>,
 }
 
 impl Timeline {
@@ -39,15 +36,8 @@ impl Timeline {
         let index = |us: u64| usize::try_from(us / width_us).unwrap_or(0);
         let count = index(stats.end_us) + 1;
         let mut buckets = vec![TimelineBucket::default(); count];
-        let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); count];
         for done in &stats.completed {
-            let index = index(done.at_us);
-            buckets[index].outcomes[done.outcome.index()] += 1;
-            latencies[index].extend(done.latency_us);
-        }
-        for (bucket, mut latencies) in buckets.iter_mut().zip(latencies) {
-            latencies.sort_unstable();
-            bucket.latency_us = percentile(&latencies, 99);
+            buckets[index(done.at_us)].outcomes[done.outcome.index()] += 1;
         }
         Self {
             width_us,
@@ -82,7 +72,7 @@ mod tests {
         let done = times_us.iter().map(|at_us| OperationTimelinePoint {
             at_us: *at_us,
             outcome: OperationOutcome::Refused,
-            latency_us: Some(7),
+            latency_us: 0,
             is_write: true,
         });
         Timeline::from_stats(&HistoryStats {
@@ -124,7 +114,5 @@ mod tests {
             2
         );
         assert_eq!(timeline.max_operations_per_bucket(), 2);
-        assert_eq!(timeline.buckets[0].latency_us, Some(7));
-        assert_eq!(timeline.buckets[2].latency_us, None);
     }
 }

@@ -1,6 +1,7 @@
 //! A node's data volume in a fault test: ext4 on a loop device to simulate power loss, or a small tmpfs that can be
 //! filled.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -27,7 +28,7 @@ pub(crate) struct DataVolume {
     /// The file that is the disk; none for a file system in memory.
     image: Option<PathBuf>,
     mount_point: PathBuf,
-    mounted: bool,
+    mounted: Cell<bool>,
 }
 
 impl DataVolume {
@@ -51,10 +52,10 @@ impl DataVolume {
     fn create_and_mount(folder: &Path, name: &str, image: Option<PathBuf>) -> Result<Self> {
         let mount_point = folder.join(name);
         std::fs::create_dir(&mount_point)?;
-        let mut volume = Self {
+        let volume = Self {
             image,
             mount_point,
-            mounted: false,
+            mounted: Cell::new(false),
         };
         volume.mount()?;
         Ok(volume)
@@ -70,8 +71,8 @@ impl DataVolume {
     }
 
     /// Mounts it, unless it is mounted. The loop device detaches itself when it is unmounted, by whatever.
-    pub(crate) fn mount(&mut self) -> Result<()> {
-        if self.mounted {
+    pub(crate) fn mount(&self) -> Result<()> {
+        if self.mounted.get() {
             return Ok(());
         }
         let mut mount = Command::new("mount");
@@ -82,41 +83,30 @@ impl DataVolume {
             None => mount.args(["-t", "tmpfs", "-o", TMPFS_SIZE_OPTION, "ipam-chaos"]),
         };
         run_command(mount.arg(&self.mount_point))?;
-        self.mounted = true;
+        self.mounted.set(true);
         Ok(())
     }
 
     /// Unmounts a disk whose power was lost and mounts it again, as a machine that boots does. Its node must not run.
-    pub(crate) async fn remount(&mut self) -> Result<()> {
+    pub(crate) async fn remount(&self) -> Result<()> {
         if self.image.is_none() {
             return Ok(());
         }
-        if self.mounted {
+        if self.mounted.get() {
             let mount_point = &self.mount_point;
             wait::until("the disk is unmounted", UNMOUNT_TIMEOUT, || async move {
                 run_command(Command::new("umount").arg(mount_point)).ok()
             })
             .await?;
-            self.mounted = false;
+            self.mounted.set(false);
         }
         self.mount()
     }
 
-    /// Fills the volume, and returns the number of bytes written.
-    pub(crate) fn fill(&self) -> Result<u64> {
-        let ballast = self.mount_point.join(FILLER_FILE);
-        let file = File::create(&ballast).with_context(|| ballast.display().to_string())?;
-        let free = rustix::fs::statvfs(&self.mount_point)?;
-        let (mut filled, mut step) = (0, free.f_bavail * free.f_frsize);
-        // Another process may allocate or free space meanwhile.
-        while step >= free.f_frsize {
-            match rustix::fs::fallocate(&file, FallocateFlags::empty(), filled, step) {
-                Ok(()) => filled += step,
-                Err(rustix::io::Errno::NOSPC) => step /= 2,
-                Err(error) => return Err(error).context("the ballast"),
-            }
-        }
-        Ok(filled)
+    /// Fills the volume. That can take seconds, during which other faults go on.
+    pub(crate) async fn fill(&self) -> Result<()> {
+        let mount_point = self.mount_point.clone();
+        tokio::task::spawn_blocking(move || write_filler_file(&mount_point)).await?
     }
 
     /// Frees the space that [`DataVolume::fill`] used, if any.
@@ -126,6 +116,22 @@ impl DataVolume {
             _ => Ok(()),
         }
     }
+}
+
+fn write_filler_file(mount_point: &Path) -> Result<()> {
+    let ballast = mount_point.join(FILLER_FILE);
+    let file = File::create(&ballast).with_context(|| ballast.display().to_string())?;
+    let free = rustix::fs::statvfs(mount_point)?;
+    let (mut filled, mut step) = (0, free.f_bavail * free.f_frsize);
+    // Another process may allocate or free space meanwhile.
+    while step >= free.f_frsize {
+        match rustix::fs::fallocate(&file, FallocateFlags::empty(), filled, step) {
+            Ok(()) => filled += step,
+            Err(rustix::io::Errno::NOSPC) => step /= 2,
+            Err(error) => return Err(error).context("the ballast"),
+        }
+    }
+    Ok(())
 }
 
 /// Shuts the file systems that are mounted there down at one instant, without a flush of their journals.

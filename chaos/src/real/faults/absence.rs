@@ -4,15 +4,19 @@
 //! A node takes a snapshot after 64 MiB of log and retains another 64 MiB; no flag lowers these limits. The test
 //! inflates the log with batches of almost a megabyte whose first operation is rejected, so they change nothing.
 
+use std::future::ready;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
+use cluster_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{FaultKind, Testbed};
+use super::injection::Injection;
+use super::testbed::Effect;
+use crate::real::cluster::Cluster;
 use crate::real::world;
 
 /// The deadline for the other nodes to purge the entries that the absent node needs.
@@ -28,52 +32,57 @@ const ANNOTATIONS_PER_CLAIM: usize = 64;
 const ANNOTATION_BYTES: usize = 255;
 
 /// Keeps a node away until the others have purged what it lacks.
-pub(super) async fn inject_outage_past_log_purge(testbed: &mut Testbed) -> Result<()> {
-    let victim = testbed.random_node();
-    let others = testbed.nodes_other_than(victim);
-    testbed.cluster.kill_nodes(&[victim])?;
-    testbed.record_fault_start(FaultKind::LongAbsence, &[victim], "");
-    let mut lacks = Vec::new();
-    for id in &others {
-        let segments = testbed.cluster.node(*id).log_segment_numbers()?;
-        lacks.push((*id, segments.last().copied().context("a log")?));
-    }
-    let enough = CancellationToken::new();
-    let flooding = tokio::spawn(inflate_raft_log(others, enough.clone()));
-    let until = Instant::now() + LOG_PURGE_TIMEOUT;
-    let mut purged = false;
-    while !purged && Instant::now() < until {
-        sleep(POLL_INTERVAL).await;
-        purged = true;
-        for (id, last) in &lacks {
-            let segments = testbed.cluster.node(*id).log_segment_numbers()?;
-            purged &= segments.first().is_some_and(|first| first > last);
-        }
-    }
-    enough.cancel();
-    flooding.await??;
-    let installed = |testbed: &Testbed| {
-        testbed
-            .cluster
-            .node(victim)
-            .log_output()
+pub(super) async fn inject_outage_past_log_purge(fault: &mut Injection<'_>) -> Result<Effect> {
+    let cluster = fault.cluster;
+    let Some(victims) = fault.reserve_processes(cluster.ids()) else {
+        return Ok(Effect::None);
+    };
+    let victim = victims[0];
+    cluster.kill_nodes(&victims)?;
+    fault.record_start(&victims, "");
+    let purged = purge_current_log(cluster, fault.nodes_other_than(victim)).await?;
+    fault.hold_for_overlap().await;
+    let node = cluster.node(victim);
+    let installed = || {
+        node.log_output()
             .matches(SNAPSHOT_INSTALLED_MESSAGE)
             .count()
     };
-    let before = installed(testbed);
-    testbed.cluster.start_nodes(&[victim])?;
+    let before = installed();
+    node.start()?;
     if !purged {
-        testbed.recorder.report_violation(&format!(
+        fault.recorder.report_violation(&format!(
             "the log was not purged within {LOG_PURGE_TIMEOUT:?} of writing"
         ));
-    } else if !wait_until(SNAPSHOT_INSTALL_TIMEOUT, || installed(testbed) > before).await {
-        testbed.recorder.report_violation(&format!(
+    } else if !wait_until(SNAPSHOT_INSTALL_TIMEOUT, || installed() > before).await {
+        fault.recorder.report_violation(&format!(
             "node {victim} was away until the log was purged, and took no snapshot within {SNAPSHOT_INSTALL_TIMEOUT:?}\n{}",
-            testbed.cluster.node(victim).log_tail()
+            node.log_tail()
         ));
     }
-    testbed.record_fault_end();
-    Ok(())
+    Ok(Effect::Some)
+}
+
+/// Inflates the log until these nodes have purged all of their current segments. Returns whether they did so in time.
+async fn purge_current_log(cluster: &Cluster, nodes: Vec<u64>) -> Result<bool> {
+    // The listing fails while an overlapping power loss has the node's disk shut down.
+    let segments = |id: u64| cluster.node(id).log_segment_numbers().unwrap_or_default();
+    let mut last_segments = Vec::new();
+    for id in &nodes {
+        let last = || ready(segments(*id).last().copied());
+        last_segments.push((
+            *id,
+            wait::until("the node has a log", LOG_PURGE_TIMEOUT, last).await?,
+        ));
+    }
+    let enough = CancellationToken::new();
+    let flooding = tokio::spawn(inflate_raft_log(nodes, enough.clone()));
+    let is_purged =
+        |(id, last): &(u64, u64)| segments(*id).first().is_some_and(|first| first > last);
+    let purged = wait_until(LOG_PURGE_TIMEOUT, || last_segments.iter().all(is_purged)).await;
+    enough.cancel();
+    flooding.await??;
+    Ok(purged)
 }
 
 async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bool {

@@ -2,24 +2,25 @@
 
 use anyhow::Result;
 
-use super::{FaultKind, Testbed};
+use super::injection::Injection;
+use super::kinds::FaultKind;
+use super::testbed::Effect;
 
 /// Kills some nodes, none of which sees another die first, and starts them again.
-pub(super) async fn kill_and_restart_nodes(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
-    let all = testbed.cluster.ids().len();
-    let victims = match kind {
-        FaultKind::KillLeader => vec![testbed.wait_for_leader().await?],
-        FaultKind::KillQuorum => testbed.random_nodes(all / 2 + 1),
-        FaultKind::KillAll => testbed.random_nodes(all),
-        _ => testbed.random_nodes(1),
+pub(super) async fn kill_and_restart_nodes(fault: &mut Injection<'_>) -> Result<Effect> {
+    let candidates = match fault.kind {
+        FaultKind::KillLeader => Vec::from_iter(fault.wait_for_leader().await?),
+        _ => fault.cluster.ids(),
     };
-    testbed.cluster.kill_nodes(&victims)?;
-    testbed.record_fault_start(kind, &victims, "");
-    if kind == FaultKind::KillLeader {
-        testbed.wait_for_next_write().await;
+    let Some(victims) = fault.reserve_processes(candidates) else {
+        return Ok(Effect::None);
+    };
+    fault.cluster.kill_nodes(&victims)?;
+    fault.record_start(&victims, "");
+    if fault.kind == FaultKind::KillLeader {
+        fault.expect_write_if_alone().await;
     }
-    testbed.sleep_random_ms(300..1_500).await;
-    testbed.cluster.start_nodes(&victims)?;
-    testbed.record_fault_end();
-    Ok(())
+    fault.hold(300..1_500).await;
+    fault.cluster.start_nodes(&victims)?;
+    Ok(Effect::Some)
 }

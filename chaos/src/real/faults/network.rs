@@ -6,55 +6,54 @@ use std::time::Duration;
 use anyhow::Result;
 use rand::Rng;
 
-use super::{FaultKind, Testbed};
+use super::injection::Injection;
+use super::kinds::FaultKind;
+use super::testbed::Effect;
 use crate::real::firewall;
 use crate::real::proxy::{self, LinkConditions};
 
 /// Routes all peer traffic through the proxy for a while.
-pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
-    let ids = testbed.cluster.ids();
-    let (conditions, nodes, how) = random_link_fault(testbed, kind).await?;
+pub(super) async fn inject_network_fault(fault: &mut Injection<'_>) -> Result<Effect> {
+    let (ids, table) = (fault.cluster.ids(), fault.firewall_table());
+    let (conditions, nodes, how) = random_link_fault(fault).await?;
     // Let connections open before stalling them.
     let at_first = LinkConditions {
         stalled: BTreeSet::new(),
         ..conditions.clone()
     };
-    testbed.proxy.set_link_conditions(at_first);
+    fault.proxy.set_link_conditions(at_first);
     for id in &ids {
-        let ports: Vec<(u64, u16)> = testbed
+        let ports: Vec<(u64, u16)> = fault
             .nodes_other_than(*id)
             .into_iter()
             .map(|peer| (peer, proxy::proxy_port(peer)))
             .collect();
-        firewall::redirect_peer_traffic(*id, &ports)?;
+        firewall::redirect_peer_traffic(*id, &table, &ports)?;
     }
-    testbed.record_fault_start(kind, &nodes, &how);
-    if kind == FaultKind::StalledNetwork {
-        testbed.sleep_random_ms(1_000..1_500).await;
-        testbed.proxy.set_link_conditions(conditions);
-        testbed.sleep_random_ms(1_000..3_500).await;
-        testbed.proxy.set_link_conditions(LinkConditions::default());
-        testbed.sleep_random_ms(300..500).await;
+    fault.record_start(&nodes, &how);
+    if fault.kind == FaultKind::StalledNetwork {
+        fault.sleep_random_ms(1_000..1_500).await;
+        fault.proxy.set_link_conditions(conditions);
+        fault.hold(1_000..3_500).await;
+        fault.proxy.set_link_conditions(LinkConditions::default());
+        fault.sleep_random_ms(300..500).await;
     } else {
-        testbed.sleep_random_ms(3_000..6_000).await;
+        fault.hold(3_000..6_000).await;
     }
     for id in &ids {
-        firewall::clear_firewall_rules(*id)?;
+        firewall::remove_firewall_table(*id, &table)?;
     }
-    testbed.proxy.clear_faults();
-    testbed.record_fault_end();
-    Ok(())
+    Ok(fault.proxy.clear_faults().into())
 }
 
 async fn random_link_fault(
-    testbed: &mut Testbed,
-    kind: FaultKind,
+    fault: &mut Injection<'_>,
 ) -> Result<(LinkConditions, Vec<u64>, String)> {
-    let all = testbed.cluster.ids();
-    Ok(match kind {
+    let all = fault.cluster.ids();
+    Ok(match fault.kind {
         FaultKind::SlowNetwork => {
-            let least = testbed.random.random_range(1..20);
-            let most = testbed.random.random_range(least..=50);
+            let least = fault.random.random_range(1..20);
+            let most = fault.random.random_range(least..=50);
             let conditions = LinkConditions {
                 delay: (Duration::from_millis(least), Duration::from_millis(most)),
                 ..LinkConditions::default()
@@ -62,9 +61,9 @@ async fn random_link_fault(
             (conditions, all, format!("by {least} to {most} ms"))
         }
         FaultKind::StalledNetwork => {
-            let node = testbed.random_node_leader_biased().await?;
-            let others = testbed.nodes_other_than(node);
-            let (stalled, how) = match testbed.random.random_range(0..3) {
+            let node = fault.random_node_leader_biased().await?;
+            let others = fault.nodes_other_than(node);
+            let (stalled, how) = match fault.random.random_range(0..3) {
                 0 => (
                     others.iter().map(|other| (node, *other)).collect(),
                     "to all others",

@@ -7,48 +7,59 @@ use anyhow::Result;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::{FaultKind, Testbed};
+use super::injection::Injection;
+use super::kinds::FaultKind;
+use super::testbed::Effect;
 use crate::real::firewall::{self, FirewallRules};
 use crate::real::world;
 
 /// Partitions the nodes as the kind specifies, then heals the partition.
-pub(super) async fn inject_partition(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
-    let shape = random_partition(testbed, kind).await?;
+pub(super) async fn inject_partition(fault: &mut Injection<'_>) -> Result<Effect> {
+    let Some(shape) = random_partition(fault).await? else {
+        return Ok(Effect::None);
+    };
+    let table = fault.firewall_table();
     for (id, rules) in &shape.rules {
-        firewall::apply_firewall_rules(*id, rules)?;
+        firewall::apply_firewall_rules(*id, &table, rules)?;
     }
-    testbed.record_fault_start(kind, &shape.nodes, shape.description);
-    if kind == FaultKind::IsolateLeader {
-        testbed.wait_for_next_write().await;
+    fault.record_start(&shape.nodes, shape.description);
+    if fault.kind == FaultKind::IsolateLeader {
+        fault.expect_write_if_alone().await;
     }
-    testbed.sleep_random_ms(1_500..4_000).await;
+    fault.hold(1_500..4_000).await;
+    let mut has_dropped = false;
     for id in shape.rules.keys() {
-        firewall::clear_firewall_rules(*id)?;
+        has_dropped |= firewall::remove_firewall_table(*id, &table)?;
     }
-    testbed.record_fault_end();
-    Ok(())
+    Ok(has_dropped.into())
 }
 
 /// Cuts the leader off from two followers. Of five nodes, it also kills one, so the majority needs the vote of the follower that
 /// still hears the leader.
-pub(super) async fn strand_leader(testbed: &mut Testbed) -> Result<()> {
-    let leader = testbed.wait_for_leader().await?;
-    let mut followers = testbed.nodes_other_than(leader);
-    followers.shuffle(&mut testbed.random);
-    let (cut_off, killed) = (&followers[..2], followers.get(3..).unwrap_or_default());
-    testbed.cluster.kill_nodes(killed)?;
-    firewall::apply_firewall_rules(
-        leader,
-        &FirewallRules::isolate_from(node_addresses(cut_off)),
-    )?;
-    let how = format!("from {cut_off:?}, with {killed:?} killed");
-    testbed.record_fault_start(FaultKind::StrandLeader, &[leader], &how);
-    testbed.wait_for_next_write().await;
-    testbed.sleep_random_ms(300..1_500).await;
-    firewall::clear_firewall_rules(leader)?;
-    testbed.cluster.start_nodes(killed)?;
-    testbed.record_fault_end();
-    Ok(())
+pub(super) async fn strand_leader(fault: &mut Injection<'_>) -> Result<Effect> {
+    let Some(leader) = fault.wait_for_leader().await? else {
+        return Ok(Effect::None);
+    };
+    let mut cut_off = fault.nodes_other_than(leader);
+    let Some(killed) = fault.reserve_processes(cut_off.clone()) else {
+        return Ok(Effect::None);
+    };
+    cut_off.retain(|id| !killed.contains(id));
+    cut_off.shuffle(&mut fault.random);
+    cut_off.truncate(2);
+    fault.cluster.kill_nodes(&killed)?;
+    let table = fault.firewall_table();
+    let rules = FirewallRules::isolate_from(node_addresses(&cut_off));
+    firewall::apply_firewall_rules(leader, &table, &rules)?;
+    fault.record_start(
+        &[leader],
+        &format!("from {cut_off:?}, with {killed:?} killed"),
+    );
+    fault.expect_write_if_alone().await;
+    fault.hold(300..1_500).await;
+    let has_dropped = firewall::remove_firewall_table(leader, &table)?;
+    fault.cluster.start_nodes(&killed)?;
+    Ok((has_dropped || !killed.is_empty()).into())
 }
 
 /// A partition.
@@ -59,21 +70,24 @@ struct PartitionLayout {
     description: &'static str,
 }
 
-async fn random_partition(testbed: &mut Testbed, kind: FaultKind) -> Result<PartitionLayout> {
-    let all = testbed.cluster.ids().len();
-    Ok(match kind {
+/// Chooses the partition. Returns `None` if it needs a leader, and there is none.
+async fn random_partition(fault: &mut Injection<'_>) -> Result<Option<PartitionLayout>> {
+    let all = fault.cluster.ids().len();
+    Ok(Some(match fault.kind {
         FaultKind::IsolateLeader => {
-            let leader = testbed.wait_for_leader().await?;
-            isolating_partition(testbed, vec![leader])
+            let Some(leader) = fault.wait_for_leader().await? else {
+                return Ok(None);
+            };
+            isolating_partition(fault, vec![leader])
         }
         FaultKind::Split => {
-            let minority = testbed.random_nodes(all / 2);
-            isolating_partition(testbed, minority)
+            let minority = fault.random_nodes(all / 2);
+            isolating_partition(fault, minority)
         }
         FaultKind::OneWayIn | FaultKind::OneWayOut => {
-            let node = testbed.random_node_leader_biased().await?;
-            let others = node_addresses(&testbed.nodes_other_than(node));
-            let rules = if kind == FaultKind::OneWayIn {
+            let node = fault.random_node_leader_biased().await?;
+            let others = node_addresses(&fault.nodes_other_than(node));
+            let rules = if fault.kind == FaultKind::OneWayIn {
                 FirewallRules {
                     drop_from: others,
                     ..FirewallRules::default()
@@ -91,22 +105,22 @@ async fn random_partition(testbed: &mut Testbed, kind: FaultKind) -> Result<Part
             }
         }
         FaultKind::Bridge => {
-            let order = testbed.random_nodes(all);
-            let is_ring = testbed.random.random_bool(0.5);
+            let order = fault.random_nodes(all);
+            let is_ring = fault.random.random_bool(0.5);
             overlapping_majorities(order, is_ring)
         }
         _ => {
-            let node = testbed.random_node();
-            isolating_partition(testbed, vec![node])
+            let nodes = fault.random_nodes(1);
+            isolating_partition(fault, nodes)
         }
-    })
+    }))
 }
 
 /// Isolates some nodes from the other peers, and possibly from clients too.
-fn isolating_partition(testbed: &mut Testbed, nodes: Vec<u64>) -> PartitionLayout {
-    let mut rest = testbed.cluster.ids();
+fn isolating_partition(fault: &mut Injection<'_>, nodes: Vec<u64>) -> PartitionLayout {
+    let mut rest = fault.cluster.ids();
     rest.retain(|id| !nodes.contains(id));
-    let only_peer_port = testbed.random.random_bool(0.5);
+    let only_peer_port = fault.random.random_bool(0.5);
     let mut apart = node_addresses(&rest);
     if !only_peer_port {
         apart.push(world::BRIDGE_ADDRESS);

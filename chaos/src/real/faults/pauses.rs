@@ -3,22 +3,26 @@
 use anyhow::Result;
 use rustix::process::Signal;
 
-use super::{FaultKind, Testbed};
+use super::injection::Injection;
+use super::kinds::FaultKind;
+use super::testbed::Effect;
 
 /// Suspends a node, and resumes it later.
-pub(super) async fn pause_and_resume_node(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
-    let victim = match kind {
-        FaultKind::PauseLeader => testbed.wait_for_leader().await?,
-        _ => testbed.random_node(),
+pub(super) async fn pause_and_resume_node(fault: &mut Injection<'_>) -> Result<Effect> {
+    let candidates = match fault.kind {
+        FaultKind::PauseLeader => Vec::from_iter(fault.wait_for_leader().await?),
+        _ => fault.cluster.ids(),
     };
-    testbed.cluster.signal_nodes(&[victim], Signal::STOP)?;
-    testbed.record_fault_start(kind, &[victim], "");
-    if kind == FaultKind::PauseLeader {
-        testbed.wait_for_next_write().await;
+    let Some(victims) = fault.reserve_processes(candidates) else {
+        return Ok(Effect::None);
+    };
+    fault.cluster.signal_nodes(&victims, Signal::STOP)?;
+    fault.record_start(&victims, "");
+    if fault.kind == FaultKind::PauseLeader {
+        fault.expect_write_if_alone().await;
     }
     // Shorter than a sync may take: one that was under way when the node was stopped does not count as hanging.
-    testbed.sleep_random_ms(500..4_000).await;
-    testbed.cluster.signal_nodes(&[victim], Signal::CONT)?;
-    testbed.record_fault_end();
-    Ok(())
+    fault.hold(500..4_000).await;
+    fault.cluster.signal_nodes(&victims, Signal::CONT)?;
+    Ok(Effect::Some)
 }

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
 
-use super::FaultKind;
+use super::kinds::FaultKind;
 
 /// These come before any other, so that a short run has most of them.
 const PRIORITY_FAULT_KINDS: &[FaultKind] = &[
@@ -45,22 +45,38 @@ impl FaultSchedule {
         }
     }
 
-    /// The next kind, of those for which there is time.
-    pub(in crate::real) fn next(&mut self, left: Duration) -> Option<FaultKind> {
-        // Kinds that do not fit the remaining time stay in the queue.
-        if !self
-            .queue
-            .iter()
-            .any(|kind| estimated_fault_duration(*kind) <= left)
-        {
-            let mut again = self.kinds.clone();
-            again.shuffle(&mut self.random);
-            self.queue = again.into();
+    /// The faults of the next round: one if `overlap` is 1, and otherwise two to `overlap` that can be active together.
+    /// The round is empty if no fault fits into the time that is `left`.
+    pub(in crate::real) fn next_round(
+        &mut self,
+        overlap: usize,
+        node_count: usize,
+        left: Duration,
+    ) -> Vec<FaultKind> {
+        let size = if overlap > 2 {
+            self.random.random_range(2..=overlap)
+        } else {
+            overlap
+        };
+        let mut round = Vec::new();
+        for _ in 0..size {
+            let next = self.take_first(|kind| {
+                estimated_fault_duration(kind) <= left && kind.can_join(&round, node_count)
+            });
+            round.extend(next);
         }
-        let index = self
-            .queue
-            .iter()
-            .position(|kind| estimated_fault_duration(*kind) <= left)?;
+        round
+    }
+
+    /// Takes the first kind that fits from the queue. The other kinds stay in the queue for a later round.
+    fn take_first(&mut self, fits: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
+        if !self.queue.iter().copied().any(&fits) {
+            let mut again = self.kinds.clone();
+            again.retain(|kind| !self.queue.contains(kind));
+            again.shuffle(&mut self.random);
+            self.queue.extend(again);
+        }
+        let index = self.queue.iter().copied().position(fits)?;
         self.queue.remove(index)
     }
 }
@@ -87,7 +103,7 @@ mod tests {
         let mut schedule = FaultSchedule::new(FaultKind::value_variants(), seed);
         let mut left = Duration::from_secs(seconds);
         let mut drawn = Vec::new();
-        while let Some(kind) = schedule.next(left) {
+        while let [kind] = schedule.next_round(1, 3, left)[..] {
             drawn.push(kind);
             left = left.saturating_sub(estimated_fault_duration(kind) * 3 / 2);
         }
@@ -133,10 +149,31 @@ mod tests {
         let mut schedule = FaultSchedule::new(&[FaultKind::KillLeader], 1);
         for _ in 0..5 {
             assert_eq!(
-                schedule.next(Duration::from_secs(6)),
-                Some(FaultKind::KillLeader)
+                schedule.next_round(1, 3, Duration::from_secs(6)),
+                [FaultKind::KillLeader]
             );
         }
-        assert_eq!(schedule.next(Duration::from_secs(5)), None);
+        assert_eq!(schedule.next_round(1, 3, Duration::from_secs(5)), []);
+    }
+
+    #[test]
+    fn overlapping_rounds_have_two_or_three_compatible_faults_of_every_kind() {
+        for (seed, node_count) in (0..100).zip([3, 5].into_iter().cycle()) {
+            let mut schedule = FaultSchedule::new(FaultKind::value_variants(), seed);
+            let (mut kinds, mut sizes) = (BTreeSet::new(), BTreeSet::new());
+            for _ in 0..30 {
+                let round = schedule.next_round(3, node_count, Duration::from_mins(1));
+                for (index, kind) in round.iter().enumerate() {
+                    assert!(
+                        kind.can_join(&round[..index], node_count),
+                        "{seed}: {round:?}"
+                    );
+                }
+                sizes.insert(round.len());
+                kinds.extend(round);
+            }
+            assert_eq!(sizes, BTreeSet::from([2, 3]), "{seed}");
+            assert_eq!(kinds.len(), FaultKind::value_variants().len(), "{seed}");
+        }
     }
 }

@@ -401,6 +401,7 @@ impl HistoryGenerator {
             kind: kind.to_owned(),
             nodes: vec![node],
             stage: FaultStage::Happens,
+            no_effect: false,
         });
         let next = node % 3 + 1;
         let term = index_to_u64(self.lines.len());

@@ -6,7 +6,6 @@ use allocator::view::EventId;
 use api::headers::LAST_EVENT_ID;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Reading, Watch};
-use api::views::EVENT_STREAM;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 
@@ -74,7 +73,8 @@ async fn open_event_watch(
     );
     let mut response = answer::raw_response(
         StatusCode::OK,
-        HeaderValue::from_static(EVENT_STREAM),
+        // Without the charset, some HTTP clients decode text as ISO-8859-1.
+        HeaderValue::from_static("text/event-stream; charset=utf-8"),
         events.ok_or_else(Problem::too_many_watches)?,
     );
     let headers = response.headers_mut();

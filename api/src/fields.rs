@@ -33,7 +33,7 @@ pub struct NodeBlock {
     #[schema(default = 300)]
     pub keep_empty_seconds: u32,
     /// The host, which owns the blocks.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub owner: String,
 }
 
@@ -269,17 +269,22 @@ mod long {
     #[derive(Serialize, Deserialize, ToSchema)]
     #[serde(deny_unknown_fields)]
     pub(super) struct PoolRef {
+        /// The tenant that shares the pool. Defaults to the tenant in the request's path.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub(super) tenant: Option<String>,
+        /// The pool's name.
         pub(super) name: String,
     }
 
     #[derive(Serialize, Deserialize, ToSchema)]
     #[serde(deny_unknown_fields)]
     pub(super) struct PoolCidr {
+        /// The block.
         pub(super) cidr: String,
+        /// The on-link prefix for this CIDR. Defaults to the pool's `subnet`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub(super) subnet: Option<String>,
+        /// The gateway for this CIDR. Defaults to the pool's `gateway`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub(super) gateway: Option<String>,
     }
@@ -287,7 +292,9 @@ mod long {
     #[derive(Serialize, Deserialize, ToSchema)]
     #[serde(deny_unknown_fields)]
     pub(super) struct Exclusion {
+        /// A CIDR, an address or a range `first-last`.
         pub(super) addresses: String,
+        /// Why the addresses are excluded.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub(super) reason: Option<String>,
     }

@@ -14,6 +14,7 @@ pub mod docs;
 pub mod fields;
 pub mod headers;
 pub mod host_labels;
+mod inline_schemas;
 mod json;
 pub mod kube;
 pub mod network_config;

@@ -2,9 +2,12 @@
 //!
 //! Nodes serve the copy in `openapi.json`. A test compares it with the generated one, so that a review sees every change of the
 //! contract.
+//!
+//! Fields that start with `x-` hold what `OpenAPI` has no place for, so that `/docs` needs nothing but this document.
 
 mod clients;
 pub mod examples;
+mod reference;
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,7 @@ use crate::problem::{CATALOGUE, Code, MEDIA_TYPE, Problem};
 use crate::routes::{
     Method, Operation, Parameter, ParameterLocation, Response, ResponseBody, Values, operations,
 };
-use crate::{requests, views};
+use crate::{inline_schemas, requests, views};
 
 /// The checked-in document, which nodes serve.
 pub const DOCUMENT: &str = include_str!("../openapi.json");
@@ -34,6 +37,9 @@ pub fn generate() -> String {
         },
         "servers": [{ "url": "/", "description": "Any node of the cluster" }],
         "security": [{}, { "token": [] }],
+        "tags": reference::tags(),
+        "x-guide": examples::GUIDE,
+        "x-errors": reference::errors(),
         "paths": paths_object(),
         "components": {
             "schemas": component_schemas(),
@@ -65,6 +71,8 @@ fn operation_object(operation: &Operation) -> Value {
         "description": operation_description(operation),
         "parameters": of_path.chain(others).collect::<Vec<_>>(),
         "responses": responses_object(operation),
+        "x-access": reference::describe_access(operation),
+        "x-errors": reference::own_error_codes(operation),
     });
     if let Some(schema) = operation.request {
         let bodies = examples::bodies();
@@ -92,6 +100,7 @@ fn operation_description(operation: &Operation) -> String {
 }
 
 fn path_parameter(name: &str) -> Value {
+    let of_name = || json!(inline_schemas::Name::schema());
     let (schema, doc) = match name {
         "cidr" => (
             json!({ "type": "string" }),
@@ -101,7 +110,10 @@ fn path_parameter(name: &str) -> Value {
             json!({ "type": "integer", "format": "int64", "minimum": 1, "maximum": clients::JSON_SAFE_INTEGER_MAX }),
             "A member's id.",
         ),
-        _ => (json!(crate::scalar::name_schema()), "The object's name."),
+        "tenant" => (of_name(), "The tenant's name."),
+        "pool" => (of_name(), "The pool's name."),
+        "claim" => (of_name(), "The claim's name."),
+        _ => (of_name(), "The object's name."),
     };
     let example = examples::of_path(name);
     json!({ "name": name, "in": "path", "required": true, "description": doc, "schema": schema, "example": example })
@@ -173,7 +185,7 @@ fn response_object(operation: &Operation, response: &Response) -> Value {
         ResponseBody::Other(media) => (media, json!({ "type": "string", "format": "binary" })),
     };
     let mut content = json!({ "schema": schema });
-    if let Some(example) = examples::of_answer(&response.body) {
+    if let Some(example) = examples::of_response(operation, response) {
         content["example"] = example;
     }
     let mut object = json!({ "description": response.doc, "content": { media: content } });
@@ -308,6 +320,7 @@ fn component_schemas() -> BTreeMap<String, Value> {
     register_schema::<views::Health>(&mut schemas, "Health");
     register_schema::<views::Rebuild>(&mut schemas, "Rebuild");
     register_schema::<Problem>(&mut schemas, "Problem");
+    inline_schemas::inline_references(&mut schemas);
     for (name, request, doc) in MERGE_PATCH_SCHEMAS {
         let mut schema = schemas[request].clone();
         schema["description"] = doc.into();
@@ -357,6 +370,27 @@ mod tests {
                 DOCUMENT == generated,
                 "openapi.json is out of date: regenerate it with UPDATE_OPENAPI=1"
             );
+        }
+    }
+
+    #[test]
+    fn every_field_has_a_description() {
+        fn assert_described(schema: &Value, name: &str) {
+            for (field, property) in schema["properties"].as_object().into_iter().flatten() {
+                let forms = [property, &property["oneOf"][1]];
+                assert!(
+                    forms.iter().any(|form| form["description"].is_string()),
+                    "{name}.{field}"
+                );
+            }
+            for key in ["oneOf", "anyOf", "allOf"] {
+                for part in schema[key].as_array().into_iter().flatten() {
+                    assert_described(part, name);
+                }
+            }
+        }
+        for (name, schema) in component_schemas() {
+            assert_described(&schema, &name);
         }
     }
 

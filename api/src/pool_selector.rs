@@ -28,7 +28,7 @@ pub struct PoolSelector {
     pub match_expressions: Vec<MatchExpression>,
     /// Only pools of this family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Option<Family>,
     /// Select among the pools that this tenant shares. Defaults to the claim's own tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]

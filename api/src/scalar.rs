@@ -7,10 +7,8 @@ use std::fmt::{self, Write as _};
 use std::str::FromStr;
 use std::time::Duration;
 
-use ipam_types::command::Strategy;
 use ipam_types::count::Count;
-use ipam_types::lifecycle::ReclaimPolicy;
-use ipam_types::prefix::{Address, Family, Prefix};
+use ipam_types::prefix::{Address, Prefix};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::{Serialize, Serializer};
 use time::format_description::well_known::{Iso8601, Rfc3339};
@@ -345,42 +343,6 @@ fn string_schema(format: &str, doc: &str, example: &str) -> Object {
         .build()
 }
 
-/// Schema of [`Family`], which the allocator owns.
-pub(crate) fn family_schema() -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .enum_values(Some([Family::IPv4.to_string(), Family::IPv6.to_string()]))
-        .build()
-}
-
-/// Schema of [`ReclaimPolicy`], which the allocator owns.
-pub(crate) fn reclaim_policy_schema() -> Object {
-    let words = [ReclaimPolicy::Delete, ReclaimPolicy::Retain].map(|word| format!("{word:?}"));
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .enum_values(Some(words))
-        .build()
-}
-
-/// Schema of [`Strategy`], which the allocator owns.
-pub(crate) fn strategy_schema() -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .enum_values(Some(Strategy::ALL.map(|strategy| strategy.to_string())))
-        .default(Some(Strategy::default().to_string().into()))
-        .build()
-}
-
-/// Schema of a name.
-pub(crate) fn name_schema() -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .min_length(Some(1))
-        .max_length(Some(ipam_types::name::NAME_BYTES_MAX))
-        .pattern(Some("^[A-Za-z0-9][A-Za-z0-9._:~-]*$"))
-        .build()
-}
-
 /// A byte as two hex digits.
 pub(crate) fn hex_pair(byte: u8) -> String {
     format!("{byte:02x}")
@@ -393,16 +355,10 @@ pub(crate) fn clamp_to_json_safe_integer(figure: u128) -> u64 {
         .min(JSON_SAFE_INTEGER_MAX)
 }
 
-/// The schema of a string enum.
-pub(crate) fn enum_schema(words: &[&str]) -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .enum_values(Some(words.iter().copied()))
-        .build()
-}
-
 #[cfg(test)]
 mod tests {
+    use ipam_types::prefix::Family;
+
     use super::*;
 
     fn parse_and_format<T: FromStr + fmt::Display>(text: &str) -> String {

@@ -41,6 +41,27 @@ impl WatchEventStream {
     /// # Errors
     /// The connection fails, or the status is not 200.
     pub async fn open(address: SocketAddr, path: &str, last: Option<&str>) -> Result<Self> {
+        Self::open_with_header(address, path, last.map(|id| ("last-event-id", id))).await
+    }
+
+    /// Opens a watch on a cluster with access control.
+    ///
+    /// # Errors
+    /// As [`WatchEventStream::open`].
+    pub async fn open_with_token(address: SocketAddr, path: &str, token: &str) -> Result<Self> {
+        Self::open_with_header(
+            address,
+            path,
+            Some(("authorization", &format!("Bearer {token}"))),
+        )
+        .await
+    }
+
+    async fn open_with_header(
+        address: SocketAddr,
+        path: &str,
+        header: Option<(&str, &str)>,
+    ) -> Result<Self> {
         let socket = match address {
             SocketAddr::V4(_) => TcpSocket::new_v4(),
             SocketAddr::V6(_) => TcpSocket::new_v6(),
@@ -52,8 +73,8 @@ impl WatchEventStream {
         // A connection error also ends the stream.
         let driver = tokio::spawn(async move { drop(connection.await) });
         let mut request = Request::get(path).header("host", address.to_string());
-        if let Some(last) = last {
-            request = request.header("last-event-id", last);
+        if let Some((name, value)) = header {
+            request = request.header(name, value);
         }
         let request = request.body(Empty::<Bytes>::new())?;
         let response = timeout(NEXT_EVENT_TIMEOUT, sender.send_request(request)).await??;

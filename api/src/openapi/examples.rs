@@ -2,9 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::routes::ResponseBody;
+use crate::routes::{Operation, Response, ResponseBody};
 
-/// An example of each response schema, by the schema's name.
+/// The worked example and the general rules with which `/docs` opens, in Markdown. A test sends its requests to a node, and
+/// compares the responses.
+pub const GUIDE: &str = include_str!("guide.md");
+
+/// An example of each response schema, by the schema's name. An operation whose response looks different has its own, by its ID.
 const EXAMPLE_RESPONSES_JSON: &str = include_str!("answers.json");
 
 /// An example body for each operation that takes one.
@@ -128,15 +132,31 @@ pub fn of_path(parameter: &str) -> Value {
 }
 
 /// An operation's example response; `None` if it is not text.
+pub(super) fn of_response(operation: &Operation, response: &Response) -> Option<Value> {
+    if operation.id == "event_watch" {
+        let claim = example_responses()["claim_create"].take();
+        let (revision, at) = (
+            &claim["status"]["revision"],
+            &claim["status"]["allocatedAt"],
+        );
+        let event = json!({ "revision": revision, "at": at, "type": "allocated", "object": claim });
+        return Some(as_server_sent_event(&event));
+    }
+    let own = example_responses().get(operation.id).cloned();
+    own.or_else(|| of_answer(&response.body))
+}
+
+fn as_server_sent_event(event: &Value) -> Value {
+    format!("id: {}.0\ndata: {event}\n\n", event["revision"]).into()
+}
+
+/// The example of a response body; `None` if it is not text.
 pub fn of_answer(body: &ResponseBody) -> Option<Value> {
     let of = |schema: &str| example_responses()[schema].clone();
     Some(match body {
         ResponseBody::Json(schema) => of(schema),
         ResponseBody::ListOf(schema) => json!({ "items": [of(schema)], "revision": 25 }),
-        ResponseBody::EventsOf(schema) => {
-            let event = of(schema);
-            format!("id: {}.0\ndata: {event}\n\n", event["revision"]).into()
-        }
+        ResponseBody::EventsOf(schema) => as_server_sent_event(&of(schema)),
         ResponseBody::Other("application/json") => json!({ "openapi": "3.1.0" }),
         ResponseBody::Other("text/plain") => "ipam_reclaims_total 0\n".into(),
         ResponseBody::Other("text/html") => "<!doctype html>".into(),
@@ -170,6 +190,8 @@ mod tests {
         assert_example_round_trips::<views::Binding>("Binding");
         assert_example_round_trips::<views::Change>("Change");
         assert_example_round_trips::<views::Claim>("Claim");
+        assert_example_round_trips::<views::Claim>("claim_create");
+        assert_example_round_trips::<views::Claim>("claim_release");
         assert_example_round_trips::<views::Class>("Class");
         assert_example_round_trips::<views::ClockAdvanced>("ClockAdvanced");
         assert_example_round_trips::<views::Cluster>("Cluster");

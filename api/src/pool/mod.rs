@@ -32,7 +32,7 @@ resource! {
     /// Repeating it with the same content returns 200.
     request PoolCreate {
         /// Its name, unique in its tenant.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: String,
         /// Former names, as in `status.aliases` of an exported pool. Only for a new pool.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -61,7 +61,7 @@ resource! {
     /// A pool. The top-level fields are its configuration; `status` has the effective values and the usage.
     view Pool {
         /// Its name, unique in its tenant.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
         /// Its tenant. Present in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ resource! {
     /// that has several, which only a resize changes.
     cidrs: Vec<PoolCidr>,
     /// The expected address family; the request is refused if the CIDRs have another. Immutable.
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     family: Option<Family>,
     /// The pool from which a child pool is carved. Immutable.
     parent: Option<PoolRef>,
@@ -88,14 +88,15 @@ resource! {
     /// The owner of a child pool: a `/`-separated key with the broadest part first. Immutable.
     #[schema(value_type = Option<String>)]
     owner: Option<String> as Option<Owner>,
-    /// The smallest prefix length (the largest block) that a claim may ask for.
+    /// The smallest prefix length (the largest block) that a claim may ask for. Defaults to that of the pool's largest CIDR.
     min_prefix_length: Option<u8>,
-    /// The largest prefix length (the smallest block) that a claim may ask for.
+    /// The largest prefix length (the smallest block) that a claim may ask for. Defaults to that of a single address.
     max_prefix_length: Option<u8>,
-    /// The prefix length of a claim that specifies none.
+    /// The prefix length of a claim that specifies none. Defaults to that of a single address, if `maxPrefixLength` allows it.
     default_prefix_length: Option<u8>,
-    /// The strategy that chooses a free block for a claim.
-    #[schema(schema_with = crate::scalar::strategy_schema)]
+    /// How a claim's block is chosen: the lowest free block (`FirstFit`), one from the smallest free range (`BestFit`), the next
+    /// after the previous choice (`NextFit`), or one from the emptiest CIDR (`LeastUtilized`).
+    #[schema(value_type = crate::inline_schemas::Strategy)]
     strategy: Option<Strategy> as always Strategy,
     /// In a pool of single addresses: reserve those that no host can use. These are the network and broadcast addresses in IPv4,
     /// and the subnet-router anycast address in IPv6.
@@ -128,8 +129,9 @@ resource! {
     parameters: Option<Labels>,
     /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to 0.
     grace_seconds: Option<u32>,
-    /// What happens to a released block after the grace period. Defaults to `Delete`.
-    #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
+    /// What happens to a released block after the grace period: `Delete` frees it, and `Retain` keeps it for its holder until it
+    /// is reclaimed. Defaults to `Delete`.
+    #[schema(value_type = crate::inline_schemas::ReclaimPolicy)]
     reclaim_policy: Option<ReclaimPolicy>,
     /// The longest `graceSeconds` that a claim may set. Defaults to the pool's own `graceSeconds`.
     max_grace_seconds: Option<u32>,

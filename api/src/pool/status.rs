@@ -7,7 +7,6 @@ use ipam_types::prefix::{Address, Family};
 use ipam_types::view::{self, PoolPhase, PoolView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa::openapi::schema::Object;
 
 use crate::condition::Condition;
 use crate::fields::{Alias, Labels, PoolRef};
@@ -22,7 +21,7 @@ use crate::vlan;
 pub struct PoolStatus {
     /// `Ready`; `Draining` if it accepts no new claims; or `Exhausted` if no block of its default length is free (without a default
     /// length: no address).
-    #[schema(schema_with = phase_schema)]
+    #[schema(value_type = crate::inline_schemas::PoolPhase)]
     pub phase: PoolPhase,
     /// The pool's CIDRs.
     #[serde(rename = "allocatedCIDRs")]
@@ -33,7 +32,7 @@ pub struct PoolStatus {
     #[schema(value_type = String)]
     pub space: Name,
     /// The address family.
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
     /// The names that its addresses had before a rename, split or merge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -326,11 +325,6 @@ impl From<&PoolView> for PoolStatus {
             conditions: pool_conditions(view),
         }
     }
-}
-
-/// Schema of [`PoolPhase`], which the allocator owns.
-fn phase_schema() -> Object {
-    crate::scalar::enum_schema(&["Ready", "Draining", "Exhausted"])
 }
 
 /// The condition of a pool that is closed after a restore.

@@ -136,7 +136,7 @@ catalogue! {
     RevisionMismatch "revision_mismatch" 412 false "The object has changed"
         "`If-Revision` does not match the object's revision, which is `current`. Read the object again.";
     GenerationStale "generation_stale" 412 false "The generation does not match"
-        "The request names a generation other than the claim's, which is `current`. Nothing was changed. Read the claim again before you retry.";
+        "The request's generation is not the claim's, which is `current`. Nothing was changed. The claim may have another holder now, so read it before you use its generation.";
     EpochStale "epoch_stale" 412 false "The reconcile epoch is outdated"
         "A reconcile with a later epoch, `current`, was already accepted for this scope. Nothing was changed. List the live owners again and send a later epoch.";
     TooLarge "too_large" 413 false "The body is too large"

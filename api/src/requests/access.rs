@@ -25,7 +25,7 @@ const IDENTITY_BYTES_MAX: usize = 1_024;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TokenCreate {
     /// The token's name. It can be reused after the token is revoked or has expired.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub name: String,
     /// The roles that the token grants.
     pub roles: Vec<RoleRequest>,
@@ -44,7 +44,7 @@ pub struct TokenCreate {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BindingCreate {
     /// Its name.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub name: String,
     /// The issuer of the tokens, for a subject or a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -65,7 +65,7 @@ impl BatchOperation {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRelease {
     /// The claim.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub name: String,
     /// The generation of the allocation to release. Without it, the claim's current allocation is released, which is not safe to
     /// retry.

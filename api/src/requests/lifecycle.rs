@@ -18,7 +18,7 @@ const CLOCK_ADVANCE_MS_MAX: u64 = 100 * 365 * 86_400_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimConfirm {
-    /// The claim's owner, if it has one.
+    /// Required if the claim has an owner, and must then be that owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The generation of the allocation. Defaults to the claim's current allocation.
@@ -30,7 +30,7 @@ pub struct ClaimConfirm {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRenew {
-    /// The claim's owner, if it has one.
+    /// Required if the claim has an owner, and must then be that owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The generation of the allocation. Defaults to the claim's current allocation.

@@ -1,4 +1,4 @@
-//! The table of all HTTP operations, in the order in which the docs list them.
+//! The table of all HTTP operations. Under each heading, the docs list them in this order.
 //!
 //! An entry is `id Method "path" body Schema needs Permission takes [parameters] "summary"`, then the success responses as `status
 //! Schema "when"`, then the operation's own error codes. `[Schema]` is a page of a list, `{Schema}` is an event stream, and a
@@ -70,7 +70,7 @@ const fn first_type_name(names: &'static [&'static str]) -> Option<&'static str>
     }
 }
 
-/// Every operation, in the order of the docs.
+/// Every operation.
 pub fn operations() -> impl Iterator<Item = &'static Operation> {
     OPERATION_TABLE.iter()
 }
@@ -271,7 +271,7 @@ operations! {
     allocation_list Get "/v1/tenants/{tenant}/allocations" needs Read takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of a tenant's pools, by pool and address."
         200 [Allocation] "A page of the list."
-        fails TenantNotFound PoolClosed PoolClosed;
+        fails TenantNotFound PoolClosed;
     allocation_list_all Get "/v1/allocations" needs Read takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of all tenants, each once: ordered by the holder's tenant, then as in that tenant's own list."
         200 [Allocation] "A page of the list.";
@@ -330,7 +330,7 @@ operations! {
         "Lists the events of all tenants for archiving, each with its allocation and actor. Gaps and restores are reported."
         200 EventPage "A page of events, the oldest first.";
     event_watch Get "/v1/tenants/{tenant}/watch" needs Read takes [FROM WATCH_FILTERS]
-        "Streams the changes to a tenant's pools and claims."
+        "Streams the changes to a tenant and to its pools, classes and claims."
         200 {WatchEvent} "An endless stream of server-sent events, in order and without duplicates. An idle stream gets periodic bookmarks."
         fails TenantNotFound Compacted;
     event_watch_all Get "/v1/watch" needs Read takes [FROM WATCH_FILTERS]

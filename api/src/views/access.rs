@@ -50,7 +50,7 @@ roles! {
 #[serde(rename_all = "camelCase")]
 pub struct Token {
     /// Its name.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub name: Name,
     /// The roles that the token grants.
     pub roles: Vec<Role>,
@@ -69,7 +69,7 @@ pub struct Token {
 #[serde(rename_all = "camelCase")]
 pub struct Binding {
     /// Its name.
-    #[schema(schema_with = crate::scalar::name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub name: Name,
     /// The issuer of the tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]

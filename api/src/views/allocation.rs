@@ -5,7 +5,6 @@ use ipam_types::prefix::Family;
 use ipam_types::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa::openapi::schema::Object;
 
 use crate::fields::PoolRef;
 use crate::problem::{Problem, Viewer};
@@ -18,7 +17,7 @@ pub struct Allocation {
     /// The block.
     pub cidr: Cidr,
     /// The address family.
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
     /// The address space (routing domain).
     #[schema(value_type = String)]
@@ -26,7 +25,7 @@ pub struct Allocation {
     /// The pool that the block is from.
     pub pool: PoolRef,
     /// Whether the block is held by a claim or a child pool, or is reserved.
-    #[schema(schema_with = purpose_schema)]
+    #[schema(value_type = crate::inline_schemas::Purpose)]
     pub purpose: Purpose,
     /// The claim, for purpose `Claim`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,7 +53,7 @@ pub struct Allocation {
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
     /// The allocation's lifecycle phase.
-    #[schema(schema_with = phase_schema)]
+    #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
     /// Identifies this allocation. Use it as a fencing token.
     pub generation: u64,
@@ -147,14 +146,4 @@ impl Allocation {
 
 pub(super) fn reservation_kind_text(kind: ReservedAs) -> String {
     format!("{kind:?}")
-}
-
-/// Schema of [`Phase`], which the allocator owns.
-pub(super) fn phase_schema() -> Object {
-    crate::scalar::enum_schema(&["Allocated", "InUse", "Released"])
-}
-
-/// Schema of [`Purpose`], which the allocator owns.
-pub(super) fn purpose_schema() -> Object {
-    crate::scalar::enum_schema(&["Claim", "Child", "Reservation"])
 }

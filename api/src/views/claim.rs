@@ -28,7 +28,7 @@ resource! {
         /// The claim's name, unique in its tenant. If omitted, it is derived from the `Idempotency-Key` header, or else generated
         /// by the server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Option<String>,
         /// Allocate from a host's own child pools (node blocks) of a pool, instead of from `pool` or `poolSelector`. The response
         /// shows the child pool that was used.
@@ -62,7 +62,7 @@ resource! {
     /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {
         /// Its name, unique in its tenant.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
         /// Its tenant. Present in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,7 +93,7 @@ resource! {
     /// Restricts the block to these CIDRs, addresses or `first-last` ranges; at most 16. Immutable.
     within: Vec<String>,
     /// The expected address family; the claim is refused if the pool's differs. Immutable.
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     family: Option<Family>,
     /// The owner: a `/`-separated key with the broadest part first, such as `node-1/pod-1`. Immutable.
     #[schema(value_type = Option<String>)]
@@ -103,8 +103,9 @@ resource! {
     ttl_seconds: Option<u32>,
     /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to the pool's.
     grace_seconds: Option<u32>,
-    /// What happens to the block after the grace period. Defaults to the pool's policy.
-    #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
+    /// What happens to the block after the grace period: `Delete` frees it, and `Retain` keeps it for its holder until it is
+    /// reclaimed. Defaults to the pool's policy.
+    #[schema(value_type = crate::inline_schemas::ReclaimPolicy)]
     reclaim_policy: Option<ReclaimPolicy>,
     /// Its labels.
     labels: Labels as always Labels,
@@ -124,7 +125,7 @@ resource! {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExportedStatus {
     /// Its phase.
-    #[schema(schema_with = super::allocation::phase_schema)]
+    #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
     /// Its `expiresAt` or, if it is released, its `reclaimAt`. An imported lease also lasts its full `ttlSeconds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -135,8 +136,8 @@ pub struct ExportedStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimStatus {
-    /// The allocation's lifecycle phase.
-    #[schema(schema_with = super::allocation::phase_schema)]
+    /// `Allocated` at first, `InUse` once the holder has confirmed the claim, and `Released` after a release or the end of the lease.
+    #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
     /// The block.
     #[serde(rename = "allocatedCIDR")]
@@ -147,7 +148,7 @@ pub struct ClaimStatus {
     pub address: Option<String>,
     /// The on-link prefix that the holder configures.
     pub subnet: Cidr,
-    /// The gateway that the holder configures.
+    /// The gateway that the holder configures. If the block is its own `subnet`, the pool's `first` or `last` applies to the block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,

@@ -16,20 +16,20 @@ resource! {
     /// content returns 200.
     request ClassCreate {
         /// Its name, unique in its tenant.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: String,
         /// The address family of its blocks. Required. Immutable.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(schema_with = crate::scalar::family_schema, required)]
+        #[schema(value_type = crate::inline_schemas::Family, required)]
         pub family: Option<Family>,
     }
     /// A class. The top-level fields are its configuration; `status` has its usage.
     view Class {
         /// Its name, unique in its tenant.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
         /// The address family of its blocks.
-        #[schema(schema_with = crate::scalar::family_schema)]
+        #[schema(value_type = crate::inline_schemas::Family)]
         pub family: Family,
     } status ClassStatus;
 
@@ -52,7 +52,7 @@ resource! {
     /// Blocks at the ends of each new pool of the class that are never allocated. Needs `poolPer`.
     reservations: Option<Reservations>,
     /// The reclaim policy of a new claim that sets none. Defaults to the pool's.
-    #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
+    #[schema(value_type = crate::inline_schemas::ReclaimPolicy)]
     reclaim_policy: Option<ReclaimPolicy>,
     /// How long a block that is released under `Retain` is kept, at most the pool's `maxRetentionSeconds`. Without either, it is
     /// kept until it is reclaimed.

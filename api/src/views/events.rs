@@ -181,7 +181,7 @@ pub struct LoggedAllocation {
     #[schema(value_type = String)]
     pub tenant: Name,
     /// Whether the holder is a claim or a child pool.
-    #[schema(schema_with = super::allocation::purpose_schema)]
+    #[schema(value_type = crate::inline_schemas::Purpose)]
     pub purpose: Purpose,
     /// The name of the claim or child pool.
     #[schema(value_type = String)]
@@ -193,7 +193,7 @@ pub struct LoggedAllocation {
     /// Identifies the allocation.
     pub generation: u64,
     /// Its phase after the event.
-    #[schema(schema_with = super::allocation::phase_schema)]
+    #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
     /// When it began.
     pub since: Time,

@@ -44,7 +44,7 @@ pub struct Holding {
     /// The block.
     pub cidr: Cidr,
     /// The address family.
-    #[schema(schema_with = crate::scalar::family_schema)]
+    #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
     /// The address space (routing domain).
     #[schema(value_type = String)]
@@ -52,7 +52,7 @@ pub struct Holding {
     /// The pool that the block is from.
     pub pool: PoolRef,
     /// Whether the holder is a claim or a child pool.
-    #[schema(schema_with = super::allocation::purpose_schema)]
+    #[schema(value_type = crate::inline_schemas::Purpose)]
     pub purpose: Purpose,
     /// The claim, for purposes `Claim` and `Reservation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,7 +80,7 @@ pub struct Holding {
     /// Identifies this allocation. Use it as a fencing token.
     pub generation: u64,
     /// The lifecycle phase; `Released` once the allocation has ended.
-    #[schema(schema_with = super::allocation::phase_schema)]
+    #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
     /// When it began.
     pub from: Time,
@@ -101,7 +101,7 @@ pub struct Holding {
     pub to_by: Option<String>,
     /// Why it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = end_reason_schema)]
+    #[schema(value_type = crate::inline_schemas::EndReason)]
     pub reason: Option<HoldingReason>,
     /// The change that replaced it, if it ended without a release. `reason` is then absent, except after a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -256,14 +256,4 @@ impl std::fmt::Display for HoldingReason {
             Self::PoolDeleted => "poolDeleted",
         })
     }
-}
-
-fn end_reason_schema() -> utoipa::openapi::schema::Object {
-    crate::scalar::enum_schema(&[
-        "released",
-        "expired",
-        "reclaimed",
-        "returned",
-        "poolDeleted",
-    ])
 }

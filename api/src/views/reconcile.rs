@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::fields::PoolRef;
-use crate::scalar::{Cidr, name_schema};
+use crate::scalar::Cidr;
 
 /// The result of a reconcile.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -35,7 +35,7 @@ pub struct Suspect {
     pub owner: Option<String>,
     /// The claim, if it has no owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub claim: Option<Name>,
     /// Number of blocks that it holds in the scope.
     pub blocks: u64,
@@ -52,12 +52,12 @@ pub struct ReleasedHolding {
     /// The block.
     pub cidr: Cidr,
     /// The address space (routing domain).
-    #[schema(schema_with = name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub space: Name,
     /// The allocation's generation.
     pub generation: u64,
     /// The claim.
-    #[schema(schema_with = name_schema)]
+    #[schema(value_type = crate::inline_schemas::Name)]
     pub claim: Name,
     /// Its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]

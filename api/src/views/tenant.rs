@@ -14,13 +14,13 @@ resource! {
     /// A request to create a tenant. Repeating it with the same content returns 200.
     request TenantCreate {
         /// Its name.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: String,
     }
     /// A tenant.
     view Tenant {
         /// Its name.
-        #[schema(schema_with = crate::scalar::name_schema)]
+        #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
     } status TenantStatus;
 

@@ -36,7 +36,15 @@ pub struct WatchEvent {
     pub part_of: Option<HoldingChange>,
 }
 
-/// The type of an event.
+/// The type of an event. Later versions may add types, so ignore those that you do not know.
+///
+/// - A claim gets its block with `allocated`, or with `returned` if it gets back a block that its holder had released.
+/// - A claim ends with `released`, or with `expired` if its lease ran out. `expiring` warns of that.
+/// - A claim changes with `confirmed`, `renewed`, `claimChanged` (an edit), `claimGrown` and `claimHandedOver`.
+/// - `reclaimed` means that a released block, which was kept for its holder, is free again.
+/// - The `object` of all types above is a claim. For a type that starts with `pool`, `tenant` or `class`, it is of that kind.
+/// - `bookmark` has no object. `compacted` ends the stream, and its object is a problem.
+/// - `claimSuperseded` and the types of tokens and bindings never appear in a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum WatchType {

@@ -3,6 +3,7 @@
 //! They form one test binary, because they spend most of their time waiting and can do so in parallel.
 
 mod access;
+mod api_guide;
 mod apply;
 mod archive;
 mod backup;

@@ -37,6 +37,10 @@ async fn every_operation_is_served_and_other_methods_are_rejected() {
                 .open_watch(&fill_path_parameters(operation.path), &[])
                 .await;
             assert_eq!(events.status, 200, "{}", operation.id);
+            assert_eq!(
+                events.headers["content-type"],
+                "text/event-stream; charset=utf-8"
+            );
             continue;
         }
         let answer = node
@@ -81,6 +85,8 @@ async fn api_docs_have_the_right_content_type_and_are_self_contained() {
                 assert_eq!(answer.status.as_u16(), response.status, "{}", operation.id);
                 let given = answer.header("content-type").unwrap();
                 assert!(given.starts_with(media_type), "{}: {given}", operation.id);
+                let is_text = media_type.starts_with("text/");
+                assert_eq!(given.ends_with("; charset=utf-8"), is_text, "{given}");
             }
         }
     }
@@ -89,10 +95,20 @@ async fn api_docs_have_the_right_content_type_and_are_self_contained() {
     assert_eq!(document.body["openapi"], "3.1.0");
     let page = String::from_utf8(node.get("/docs").await.bytes.to_vec()).unwrap();
     assert!(page.contains("claim_create"));
-    assert!(
-        !page.contains("src=") && !page.contains("http://") && !page.contains("https://"),
-        "{page}"
-    );
+    assert!(!page.contains("src=") && !page.contains("href=\"http"));
+}
+
+#[test]
+fn api_docs_use_the_colours_of_the_console() {
+    let (page, console) = (api::docs::page(), include_str!("../../ui/styles/base.css"));
+    let variables: Vec<&str> = page
+        .lines()
+        .filter(|line| line.starts_with("  --"))
+        .collect();
+    assert!(variables.len() > 8, "{variables:?}");
+    for variable in variables {
+        assert!(console.contains(variable), "{variable}");
+    }
 }
 
 /// The OpenAPI examples succeed when they are sent in order.

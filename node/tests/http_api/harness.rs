@@ -293,6 +293,7 @@ impl TestResponse {
 /// A stream of events that is being read.
 pub(crate) struct WatchStream {
     pub(crate) status: u16,
+    pub(crate) headers: HeaderMap,
     body: hyper::body::Incoming,
     buffer: Vec<u8>,
     _connection: AbortOnDrop,
@@ -333,6 +334,7 @@ impl WatchStream {
             .unwrap();
         Self {
             status: answer.status().as_u16(),
+            headers: answer.headers().clone(),
             body: answer.into_body(),
             buffer: Vec::new(),
             _connection: AbortOnDrop(driver),

@@ -17,7 +17,7 @@ mod runbook;
 use std::io;
 
 use clap::Parser;
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use ctl_core::failure::CliError;
 
 use args::Cli;
@@ -26,7 +26,13 @@ use args::Cli;
 pub async fn run() -> i32 {
     // Help is laid out only for a command line that is not run.
     let cli = Cli::try_parse().unwrap_or_else(|error| {
-        with_tip(definition().try_get_matches().err().unwrap_or(error)).exit()
+        let command = match error.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+                args::with_command_groups(definition())
+            }
+            _ => definition(),
+        };
+        with_tip(command.try_get_matches().err().unwrap_or(error)).exit()
     });
     let outcome = tokio::select! {
         outcome = commands::run_subcommand(cli) => outcome,

@@ -181,7 +181,7 @@ fn collect_help_examples(path: &[&str]) -> Result<Vec<(String, Vec<String>)>> {
         if section.starts_with("Examples:") && index == 1 {
             let examples = lines.filter(|line| !line.starts_with('#'));
             found.push((path.join(" "), examples.map(str::to_owned).collect()));
-        } else if section.starts_with("Commands:") {
+        } else if section.to_lowercase().contains("commands:\n") {
             let names = lines.filter_map(|line| line.split(' ').next());
             for name in names.filter(|name| *name != "help") {
                 found.extend(collect_help_examples(&[path, &[name]].concat())?);

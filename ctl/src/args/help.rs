@@ -1,6 +1,7 @@
 //! Lays out the help of every command: examples first, then the common flags, then the others under headings.
 //!
-//! `-h` describes the common flags and has one line for each heading, so that it fits on a screen. `--help` describes all of them.
+//! `-h` describes the common flags and has one line for each heading, so that a command's help fits on a screen.
+//! `--help` describes all of them.
 //! Nothing here changes what a command line means.
 
 use clap::{Arg, ArgAction, Command};
@@ -37,6 +38,17 @@ const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
 const POOL_CREATE_AND_EDIT: &[&str] = &["pool create", "pool edit"];
 const CLAIM_CREATE_AND_EDIT: &[&str] = &["claim create", "claim edit"];
 
+/// The commands of `ipamctl`, by task.
+#[rustfmt::skip]
+const COMMAND_GROUPS: [(&str, &str); 6] = [
+    ("Allocation commands", "claim pool tenant class"),
+    ("Search and history commands", "lookup search watch history audit archive"),
+    ("File commands", "apply plan import export compare publish"),
+    ("Cleanup commands", "allocation owner reconcile"),
+    ("Access commands", "whoami token binding kubeconfig"),
+    ("Cluster and setup commands", "cluster runbook config completion"),
+];
+
 /// The kinds of values that `--help` explains, by value name.
 const VALUE_SYNTAX_NOTES: [(&str, &str); 3] = [
     ("LENGTH", "is a prefix length, such as 26 or /26."),
@@ -66,6 +78,32 @@ pub(crate) fn with_help(root: Command) -> Command {
             built_in("version", 'V', ArgAction::Version, "Print the version"),
         ]);
     lay_out_help(root, "ipamctl", "")
+}
+
+/// Makes the top-level help list the commands by task.
+///
+/// clap has no headings for subcommands, so this function hides them and writes the list into the template. Use the result only
+/// to print help: completions and error messages would lack the hidden commands.
+pub(crate) fn with_command_groups(root: Command) -> Command {
+    let (header, literal) = (
+        root.get_styles().get_header(),
+        root.get_styles().get_literal(),
+    );
+    let mut lines = Vec::new();
+    for (heading, names) in COMMAND_GROUPS {
+        lines.push(format!("\n{header}{heading}:{header:#}"));
+        for name in names.split(' ') {
+            let about = root.find_subcommand(name).and_then(Command::get_about);
+            let about = about.expect("a test checks the groups");
+            lines.push(format!("  {literal}{name:12}{literal:#}{about}"));
+        }
+    }
+    let template = HELP_TEMPLATE.replace(
+        "{usage}",
+        &format!("{{usage}} <COMMAND>\n{}", lines.join("\n")),
+    );
+    root.help_template(template)
+        .mut_subcommands(|command| command.hide(true))
 }
 
 /// Lays out a command and its subcommands. `inherited` names the rarer global flags.

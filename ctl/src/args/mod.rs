@@ -42,7 +42,7 @@ pub(crate) use edit::{ClaimEdit, TenantEdit, insert_if_some, metadata_patch};
 pub(crate) use events::{
     ArchiveArguments, ChangeLogArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments,
 };
-pub(crate) use help::with_help;
+pub(crate) use help::{with_command_groups, with_help};
 use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
 pub(crate) use manifests::{ApplyArguments, ManifestFlags};

@@ -160,6 +160,32 @@ fn short_help_fits_on_a_screen_and_long_help_describes_every_flag() {
 }
 
 #[test]
+fn top_level_help_lists_each_command_once_under_its_task() {
+    let root = with_help(Cli::command());
+    let help = super::with_command_groups(root.clone())
+        .render_long_help()
+        .to_string();
+    let groups = help.split("\n\n").filter(|section| {
+        section
+            .lines()
+            .next()
+            .is_some_and(|heading| heading.ends_with(" commands:"))
+    });
+    let lines = groups.flat_map(|group| group.lines().skip(1));
+    let mut listed: Vec<&str> = lines
+        .filter_map(|line| line.split_whitespace().next())
+        .collect();
+    assert_eq!(listed[..2], ["claim", "pool"], "{help}");
+    let mut all: Vec<&str> = root
+        .get_subcommands()
+        .map(clap::Command::get_name)
+        .collect();
+    listed.sort_unstable();
+    all.sort_unstable();
+    assert_eq!(listed, all);
+}
+
+#[test]
 fn every_example_is_in_the_help_of_one_command() {
     let texts = all_commands().into_iter();
     let texts: Vec<String> = texts

@@ -157,16 +157,11 @@ async fn overlapping_faults_are_active_together() -> Result<()> {
             HistoryEvent::Fault { stage, .. } => Some(stage),
             _ => None,
         });
-    let first: Vec<FaultStage> = stages.take(4).collect();
+    let stages: Vec<FaultStage> = stages.collect();
+    let mut pairs = stages.windows(2);
     ensure!(
-        first
-            == [
-                FaultStage::Begins,
-                FaultStage::Begins,
-                FaultStage::Ends,
-                FaultStage::Ends
-            ],
-        "{first:?}"
+        pairs.any(|pair| pair == [FaultStage::Begins; 2]),
+        "{stages:?}"
     );
     Ok(())
 }

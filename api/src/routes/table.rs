@@ -226,7 +226,7 @@ operations! {
         fails TenantNotFound PoolClosed ClaimNotFound RevisionMismatch VersionRefused MemoryFull;
     claim_release Delete "/v1/tenants/{tenant}/claims/{claim}" needs Claim takes [DRY_RUN IF_REVISION GENERATION]
         "Releases a claim and its block."
-        200 Claim "The claim was released, by this request or an earlier one; the response shows its last state."
+        200 Claim "The allocation was released, by this request or an earlier one. The response shows that allocation, even if a newer claim has the same name."
         fails TenantNotFound ClaimNotFound GenerationStale RevisionMismatch VersionRefused PoolInUse RangeHeld PoolClosed TooMany;
     claim_confirm Post "/v1/tenants/{tenant}/claims/{claim}/confirm" body ClaimConfirm needs Claim takes [DRY_RUN]
         "Confirms that the holder uses its block."

@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
 """Takes the README's screenshot of the web console, docs/recording/console.png.
 
-Needs ipamd and chromium on the PATH, and the Python packages playwright and pillow.
+Needs ipamd and chromium on the PATH, the Python packages playwright and pillow, and PYTHONPATH=cluster-tests/python.
 """
 
 import io
-import re
 import shutil
-import subprocess
 from pathlib import Path
 
+from launcher import Dev
 from PIL import Image
 from playwright.sync_api import expect, sync_playwright
 
@@ -29,13 +28,8 @@ def screenshot(url: str) -> bytes:
 
 
 def main() -> None:
-    with subprocess.Popen(["ipamd", "dev"], stdout=subprocess.PIPE, text=True) as dev:
-        try:
-            assert dev.stdout
-            url = next(found[0] for line in dev.stdout if (found := re.search(r"http://\S+/ui/", line)))
-            image = Image.open(io.BytesIO(screenshot(url)))
-        finally:
-            dev.terminate()
+    with Dev(port=7400) as dev:
+        image = Image.open(io.BytesIO(screenshot(f"{dev.urls[1]}/ui/")))
     # A palette makes the file a third of the size.
     small = image.convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE)
     small.save(Path(__file__).with_suffix(".png"), optimize=True)

@@ -11,7 +11,8 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-from restore.node import Node, attempts, unused_addresses
+from launcher import attempts, unused_addresses
+from restore.node import HOST, Node
 
 pytestmark = pytest.mark.smoke
 
@@ -57,7 +58,7 @@ class Source:
         (self.node.directory / "remote/copy").mkdir(parents=True)
         if protocol == "local":
             return "remote/copy"
-        (address,) = unused_addresses(1)
+        (address,) = unused_addresses(HOST, 1)
         flags = ["--auth-key", "test-key,test-secret"] if protocol == "s3" else []
         self.servers.append(self.node.spawn("server.log", "rclone", "serve", protocol, "remote", "--addr", address, *flags))
         settings = {"TYPE": protocol, "URL": f"http://{address}", "ENDPOINT": f"http://{address}", "PROVIDER": "Rclone"}

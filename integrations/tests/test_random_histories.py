@@ -13,9 +13,9 @@ import re
 import signal
 import subprocess
 from ipaddress import ip_address, ip_network
-from urllib.error import HTTPError
 
 import pytest
+from launcher import ApiError
 from workspace import block
 
 STEPS = 15
@@ -286,8 +286,8 @@ class History:
         path, body = operations[kind]
         try:
             self.tenant.request({"unalias": "DELETE", "add range": "PATCH"}.get(kind, "POST"), path, body)
-        except HTTPError as error:
-            assert error.code < 500
+        except ApiError as error:
+            assert error.status < 500
             return False
         self.note(f"operator: {kind}", f"{path} {body}")
         self.check()
@@ -357,8 +357,8 @@ class History:
             address = ip_network(created["status"]["allocatedCIDRs"][0])[2]
             self.tenant.request("PATCH", f"pools/{child}", {"exclude": [str(address)]})
             self.tenant.request("POST", f"pools/{parent}/merge", {"pools": [child]})
-        except HTTPError as error:
-            assert error.code < 500
+        except ApiError as error:
+            assert error.status < 500
             return
         self.note("merge child", f"{parent} {address}")
         self.excluded = {int(address)}

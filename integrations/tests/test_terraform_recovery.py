@@ -2,13 +2,11 @@
 
 import contextlib
 import json
-import socket
 import ssl
-import subprocess
-import time
 
 import pytest
 from cluster import Cluster
+from launcher import serve, unused_addresses
 from workspace import BEFORE_DESTROY, block, claim
 
 OFFICE = {"name": "office", "cidrs": ["10.90.0.0/24"], "gateway": "first"}
@@ -16,37 +14,24 @@ IN_OFFICE = "=ipamd_pool.office.id"
 WAYS_OUT = "ipamctl cluster recover current.tfstate", "tofu state rm", "recover --end"
 
 
-def free_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
 class RestorableNode(Cluster):
     """One secured node, with the certificates of another cluster."""
 
     def __init__(self, directory, secrets):
-        self.directory, self.secrets, self.address = directory, secrets, free_address()
+        self.directory, self.secrets = directory, secrets
+        (self.address,) = unused_addresses("127.0.0.1", 1)
         self.urls, self.admin = {1: f"https://{self.address}"}, (secrets / "admin.token").read_text().strip()
         self.tls = ssl.create_default_context(cafile=secrets / "ca.crt")
         self.start("first")
 
     def start(self, data):
-        peer = free_address()
-        flags = f"""--node-id 1 --data-dir {data} --listen {self.address} --peer-listen {peer} --cluster 1={peer}
-            --tls-cert {self.secrets}/node/tls.crt --tls-key {self.secrets}/node/tls.key
-            --bootstrap-token-file {self.secrets}/admin.token --log-filter error"""
-        self.process = subprocess.Popen(["ipamd", "serve", *flags.split()], cwd=self.directory)
-        deadline = time.monotonic() + 60
-        while True:
-            try:
-                return self.request("GET", "tenants")
-            except OSError:
-                assert time.monotonic() < deadline and self.process.poll() is None
-                time.sleep(0.1)
+        (peer,) = unused_addresses("127.0.0.1", 1)
+        flags = [f"--tls-cert={self.secrets}/node", f"--bootstrap-token-file={self.secrets}/admin.token"]
+        self.process = serve(self.directory / f"{data}.log", 1, self.directory / data, self.address, {1: peer}, *flags)
+        self.api(1).wait_until_ready(self.process)
 
     def stop(self):
         self.process.kill()
-        self.process.wait()
 
     def ipamctl(self, arguments):
         self.shell(f"IPAMCTL_ENDPOINTS={self.urls[1]} ipamctl {arguments} >&2")

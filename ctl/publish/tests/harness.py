@@ -1,15 +1,13 @@
-"""Processes, a cluster of ipamd, and a tenant with its configuration file."""
+"""A cluster of ipamd, and a tenant with its configuration file."""
 
-import http.client
-import json
 import os
 import subprocess
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+from launcher import Api, Process, serve
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "deploy/publish"
 # For waits whose length is not the subject of the test.
@@ -29,70 +27,38 @@ def until(read: Callable[[], object], expected: object = True, seconds: float = 
     assert found == expected
 
 
-class Process:
-    """A program in the background, with its output in a file."""
-
-    def __init__(self, log: Path, *command: str | Path, **environment: str) -> None:
-        self.log = log
-        with log.open("a") as output:
-            self.child = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=os.environ | environment
-            )
-
-    def printed(self) -> str:
-        return self.log.read_text()
-
-    def wait_for(self, text: str, count: int = 1) -> None:
-        until(lambda: self.printed().count(text) >= count or self.printed())
-
-    def kill(self) -> None:
-        self.child.kill()
-        self.child.wait()
-
-
 class Cluster:
     """Nodes on loopback. Node N listens on `port` + 10 N."""
 
     def __init__(self, home: Path, size: int, port: int) -> None:
         self.home = home
         self.ports = {node: port + 10 * node for node in range(1, size + 1)}
-        self.members = ",".join(f"{node}=127.0.0.1:{port + 1}" for node, port in self.ports.items())
-        self.endpoints = ",".join(f"http://127.0.0.1:{port}" for port in self.ports.values())
+        self.apis = {node: Api(f"http://127.0.0.1:{port}") for node, port in self.ports.items()}
+        self.endpoints = ",".join(api.url for api in self.apis.values())
         self.nodes: dict[int, Process] = {}
 
     def start(self) -> None:
         """Starts the nodes that are not running, and waits until all are ready."""
-        for node, port in self.ports.items():
-            if node not in self.nodes:
-                flags = ["--node-id", str(node), "--data-dir", str(self.home / f"node-{node}"), "--cluster", self.members]
-                flags += ["--listen", f"127.0.0.1:{port}", "--peer-listen", f"127.0.0.1:{port + 1}"]
-                # By default a sync of 200 ms starts an election, which would fail a request of the test.
-                flags += ["--profile", "slow-disk"]
-                self.nodes[node] = Process(self.home / f"node-{node}.log", "ipamd", "serve", *flags)
-        for node in self.ports:
-            until(lambda node=node: self.get(node, "readyz") is not None)
+        peers = {node: f"127.0.0.1:{port + 1}" for node, port in self.ports.items()}
+        for node in self.ports.keys() - self.nodes.keys():
+            log, data = self.home / f"node-{node}.log", self.home / f"node-{node}"
+            # By default a sync of 200 ms starts an election, which would fail a request of the test.
+            self.nodes[node] = serve(log, node, data, f"127.0.0.1:{self.ports[node]}", peers, "--profile=slow-disk")
+        for node, api in self.apis.items():
+            api.wait_until_ready(self.nodes[node])
 
     def kill(self, *nodes: int) -> None:
         for node in nodes or list(self.nodes):
             self.nodes.pop(node).kill()
 
     def leader(self) -> int:
-        return int(json.loads(self.get(min(self.nodes), "v1/cluster") or "")["leader"])
+        return int(self.get("cluster")["leader"])
 
-    def get(self, node: int, path: str) -> str | None:
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[node]}/{path}", timeout=5) as response:
-                return str(response.read().decode())
-        except (OSError, http.client.HTTPException):
-            return None
+    def get(self, path: str) -> Any:
+        return self.apis[min(self.nodes)].call("GET", path)
 
     def post(self, path: str, body: dict[str, Any]) -> None:
-        url = f"http://127.0.0.1:{self.ports[min(self.nodes)]}/v1/{path}"
-        request = urllib.request.Request(url, json.dumps(body).encode(), {"content-type": "application/json"})
-        try:
-            urllib.request.urlopen(request, timeout=PATIENCE_SECONDS).close()
-        except urllib.error.HTTPError as error:
-            raise AssertionError(error.read().decode()) from error
+        self.apis[min(self.nodes)].call("POST", path, body)
 
 
 class Tenant:
@@ -130,7 +96,8 @@ class Tenant:
 
     def follow(self, *flags: str, **environment: str) -> Process:
         log = self.home / f"follower-{len(self.followers)}.log"
-        self.followers.append(Process(log, *self.command, "publish", "--follow", self.config, *flags, **environment))
+        command = [*self.command, "publish", "--follow", self.config, *flags]
+        self.followers.append(Process(log, *command, env=os.environ | environment))
         return self.followers[-1]
 
     def close(self) -> None:

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import PATIENCE_SECONDS, Process, Tenant, run, until
+from harness import PATIENCE_SECONDS, Tenant, run, until
+from launcher import Process
 
 HOME = Path("/run/lab")
 KEA_SOCKET = HOME / "kea/socket"
@@ -143,7 +144,7 @@ class Lab:
         return done
 
     def read(self, path: str) -> Any:
-        return json.loads(self.tenant.cluster.get(1, f"v1/tenants/{self.tenant.name}/{path}?consistency=linearizable") or "")
+        return self.tenant.cluster.get(f"tenants/{self.tenant.name}/{path}")
 
     def promised(self, claim: str) -> Lease:
         return Lease.promised(self.read(f"claims/{claim}")["status"])
@@ -200,9 +201,9 @@ class Lab:
         if name in self.processes:
             self.processes[name].kill()
         process = self.processes[name] = Process(write(f"{name}.log", ""), *command)
-        write(f"{name}.pid", f"{process.child.pid}\n")
-        until(lambda: ready in process.printed() or process.child.poll() is not None)
-        assert process.child.poll() is None, process.printed()
+        write(f"{name}.pid", f"{process.pid}\n")
+        until(lambda: ready in process.printed() or process.poll() is not None)
+        assert process.poll() is None, process.printed()
 
     def connect(self, server: str) -> None:
         if server in self.links:

@@ -10,7 +10,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import EXAMPLES, Process, Tenant, run, until
+from harness import EXAMPLES, Tenant, run, until
+from launcher import Process
 
 PRIMARY, SECONDARY = 5301, 5302
 DHCP_SERVERS = ("kea", "dnsmasq")
@@ -101,8 +102,8 @@ class Servers:
         return self.tenant.follow(*flags, PATH=f"{self.home}/bin:{os.environ['PATH']}")
 
     def spawn(self, name: str, *command: str | Path, **environment: str) -> None:
-        self.processes[name] = Process(self.home / f"{name}.log", *command, **environment)
-        (self.home / f"{name}.pid").write_text(f"{self.processes[name].child.pid}\n")
+        self.processes[name] = Process(self.home / f"{name}.log", *command, env=os.environ | environment)
+        (self.home / f"{name}.pid").write_text(f"{self.processes[name].pid}\n")
 
     def stop(self) -> None:
         for variable in KEA_DIRECTORIES:

@@ -42,7 +42,7 @@ def servers(tenant: Tenant) -> Iterator[Servers]:
     try:
         servers.start()
         yield servers
-        assert all(process.child.poll() is None for process in [servers.follower, *servers.processes.values()])
+        assert all(process.poll() is None for process in [servers.follower, *servers.processes.values()])
         logs = "".join(process.printed() for process in servers.processes.values())
         assert not re.findall(
             r".*(?:not loaded due to errors|LOAD_FAIL|RECONFIGURATION_FAIL|bad DHCP|bad option|duplicate dhcp-host).*", logs
@@ -237,7 +237,7 @@ def test_a_follower_leaves_a_node_that_hangs(tenant: Tenant) -> None:
     tenant.config.write_text(f'[[kea]]\ntenant = "{tenant.name}"\nfile = "kea.json"\ncheck = []')
     follower = tenant.follow()
     follower.wait_for("wrote")
-    tenant.cluster.nodes[1].child.send_signal(signal.SIGSTOP)
+    tenant.cluster.nodes[1].send_signal(signal.SIGSTOP)
     try:
         command = [word for word in tenant.command if f":{tenant.cluster.ports[1]}" not in word]
         run(*command, "claim", "create", "web", "--pool=lan", f"--mac={MAC}")

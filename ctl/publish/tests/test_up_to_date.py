@@ -1,8 +1,9 @@
 """`publish` says "up to date" only if the server has the data."""
 
 import pytest
-from harness import PATIENCE_SECONDS, Process, Tenant, run, until
+from harness import PATIENCE_SECONDS, Tenant, run, until
 from lab import APEX, HOME, Lab, dig, lab_fixture, lines_starting, write  # noqa: F401
+from launcher import Process
 
 WEB, SHOP = "02:00:00:00:00:01", "02:00:00:00:00:02"
 # Larger than the Unix time until 2036.
@@ -117,11 +118,11 @@ def test_publish_waits_until_kea_has_a_changed_option(tenant: Tenant, lab: Lab) 
     lab.outputs["kea"]["reload"] = ["touch", "reloaded"]
     lab.ctl("pool", "edit", "lan", "--nameserver=192.0.2.9")
     publisher = lab.processes["publish"] = Process(HOME / "publish.log", *tenant.command, "publish", lab.write_configuration())
-    until(lambda: (HOME / "reloaded").exists() or publisher.child.poll() is not None)
+    until(lambda: (HOME / "reloaded").exists() or publisher.poll() is not None)
     assert lab.lease("kea", WEB).name_servers == "192.0.2.1 192.0.2.2"
-    assert publisher.child.poll() is None
+    assert publisher.poll() is None
 
     run(HOME / "hup", "kea")
-    assert publisher.child.wait(PATIENCE_SECONDS) == 0
+    assert publisher.wait(PATIENCE_SECONDS) == 0
     assert publisher.printed().endswith("1 output up to date\n")
     assert lab.lease("kea", WEB).name_servers == "192.0.2.9"

@@ -5,7 +5,7 @@ import time
 from contextlib import suppress
 from datetime import datetime
 
-from .node import attempts
+from launcher import attempts
 
 DIRECTORY = "backup"
 
@@ -26,12 +26,11 @@ class Follower:
         if self.process:
             self.check_running()
             self.process.kill()
-            self.process.wait()
             self.process = None
             self.site.record.note(f"{time.time():.3f}: the follower is killed")
 
     def check_running(self):
-        assert self.process.poll() is None, (self.cluster.directory / "follower.log").read_text()
+        self.process.check_running()
 
     def catch_up(self):
         """Runs the follower until the cluster reports a mark that is later than this call, and returns the mark's time."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import ip_interface, ip_network
 from pathlib import Path
 
-from .node import TIMEOUT_SECONDS
+from launcher import TIMEOUT_SECONDS
 
 HOSTS = ["host-1", "host-2", "host-3"]
 HOST_BLOCK_LENGTH = 30

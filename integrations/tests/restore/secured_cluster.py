@@ -1,8 +1,6 @@
 """Three nodes with TLS and tokens, which keep their URLs across a restore."""
 
-import http.client
 import itertools
-import os
 import re
 import secrets
 import shutil
@@ -10,7 +8,9 @@ import ssl
 from contextlib import suppress
 from datetime import datetime
 
-from .node import HOST, TIMEOUT_SECONDS, Installation, attempts, exchange
+from launcher import NO_RESPONSE, Api, attempts
+
+from .node import HOST, Installation
 
 
 class SecuredCluster(Installation):
@@ -19,9 +19,10 @@ class SecuredCluster(Installation):
         self.ipamd("cert", "ca", "ca")
         self.ipamd("cert", "node", "ca", "node", "--host", HOST)
         ca_file, token_file = directory / "ca/node/ca.crt", directory / "token"
-        self.token, self.tls = secrets.token_hex(32), ssl.create_default_context(cafile=ca_file)
+        token, tls = secrets.token_hex(32), ssl.create_default_context(cafile=ca_file)
+        self.apis = {node: Api(f"https://{address}", token, tls) for node, address in self.addresses.items()}
         token_file.touch(0o600)
-        token_file.write_text(self.token)
+        token_file.write_text(token)
         self.cni_connection |= {"caFile": str(ca_file), "tokenFile": str(token_file)}
         self.environment |= {"IPAMCTL_CA_FILE": str(ca_file), "IPAMCTL_TOKEN_FILE": str(token_file)}
         # A debug build then starts faster.
@@ -45,27 +46,20 @@ class SecuredCluster(Installation):
         flags = ["--tls-cert", "ca/node", "--peer-cert", "ca/node", "--bootstrap-token-file", "token"]
         down = self.addresses.keys() - self.processes.keys()
         for node in down:
-            self.serve(node, f"node-{node}", *flags, "--exit-with-parent", str(os.getpid()))
+            self.serve(node, f"node-{node}", *flags)
         for node in down:
-            session = Session(self, [node])
-            for _ in attempts(f"node {node} is ready"):
-                self.check_running()
-                if session.send("GET", "tenants?consistency=linearizable")[0] == 200:
-                    break
-            session.close()
+            self.apis[node].wait_until_ready(self.processes[node])
 
     def check_running(self):
-        for node, process in self.processes.items():
-            assert process.poll() is None, (self.directory / f"node-{node}.log").read_text()
+        for process in self.processes.values():
+            process.check_running()
 
     def kill_leader(self):
         """Restarts the previous victim first, to keep a quorum."""
         self.start()
         for _ in attempts("a node leads"):
             if leader := self.request("GET", "cluster")[1].get("leader"):
-                process = self.processes.pop(leader)
-                process.kill()
-                process.wait()
+                self.processes.pop(leader).kill()
                 return leader
 
     def destroy(self):
@@ -100,12 +94,11 @@ class Session:
 
     def send(self, method, path, body=None):
         """The status and the body of the response. Both are None if the outcome is unknown."""
-        cluster = self.cluster
         if not self.connection:
-            address = cluster.addresses[next(self.nodes)]
-            self.connection = http.client.HTTPSConnection(address, timeout=TIMEOUT_SECONDS, context=cluster.tls)
-        with suppress(OSError, http.client.HTTPException):
-            status, answer = exchange(self.connection, method, path, body, authorization=f"Bearer {cluster.token}")
+            self.api = self.cluster.apis[next(self.nodes)]
+            self.connection = self.api.connect()
+        with suppress(*NO_RESPONSE):
+            status, answer = self.api.exchange(self.connection, method, path, body)
             if status not in (503, 504) or answer["code"] == "pool_closed":
                 return status, answer
         self.close()

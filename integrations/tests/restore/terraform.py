@@ -2,9 +2,9 @@
 
 from ipaddress import ip_network
 
+from launcher import TIMEOUT_SECONDS
 from workspace import Workspace, block
 
-from .node import TIMEOUT_SECONDS
 from .site import CLAIM_NAMES, POOL_NAMES, TENANT, Pool
 
 

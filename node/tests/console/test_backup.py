@@ -1,9 +1,9 @@
 """The backups on the cluster's page."""
 
 import re
-import subprocess
 from contextlib import ExitStack
 
+from launcher import Dev, Process
 from playwright.sync_api import expect
 from steps import follow
 
@@ -14,14 +14,7 @@ def stat(page, label):
 
 def test_the_cluster_page_shows_the_last_backup_and_the_lag(context, tmp_path):
     with ExitStack() as cleanup:
-
-        def start(*command):
-            process = cleanup.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
-            cleanup.callback(process.terminate)
-            return process
-
-        dev = start("ipamd", "dev", "--nodes", "1", "--listen", "127.0.0.1:0")
-        url = next(found[1] for line in dev.stdout if (found := re.search(r"(http://\S+)/ui/", line)))
+        url = cleanup.enter_context(Dev("--nodes=1")).urls[1]
         page = context.new_page()
         page.goto(f"{url}/ui/#/demo")
         follow(page, "Cluster")
@@ -29,7 +22,8 @@ def test_the_cluster_page_shows_the_last_backup_and_the_lag(context, tmp_path):
         expect(stat(page, "continuous backup")).to_have_text("Off")
         expect(page.get_by_role("main")).to_contain_text("no recent backup")
 
-        start("ipamctl", "--endpoint", url, "cluster", "backup", "--follow", tmp_path / "backup")
+        follower = ["ipamctl", "--endpoint", url, "cluster", "backup", "--follow", tmp_path / "backup"]
+        cleanup.enter_context(Process(tmp_path / "follower.log", *follower))
         expect(stat(page, "last full backup")).to_have_text(re.compile(r"^\d+ s ago$"))
         expect(stat(page, "continuous backup")).to_have_text(re.compile(r"^\d s behind$"))
         expect(page.get_by_role("main")).not_to_contain_text("no recent backup")

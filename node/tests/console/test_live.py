@@ -1,29 +1,24 @@
 """Live updates with many tabs, and when nodes fail."""
 
 import re
-import subprocess
 
 import pytest
+from launcher import Dev
 from playwright.sync_api import expect
 from steps import cell, expect_cell, fill, follow, press, selection
 
 
 def test_ten_tabs_stay_live_on_an_open_cluster_over_http_1(context):
-    command = ["ipamd", "dev", "--nodes", "1", "--listen", "127.0.0.1:0"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as dev:
-        try:
-            url = next(found[0] for line in dev.stdout if (found := re.search(r"http://\S+/ui/", line)))
-            tabs = [context.new_page() for _ in range(10)]
-            for tab in tabs:
-                tab.goto(f"{url}#/acme-corp/pools/dmz?select=10.20.43.0/28")
-                expect_cell(tab, "10.20.43.0/28", "free")
-            fill(selection(tabs[-1]), Name="tenth")
-            press(tabs[-1], "Claim this block")
-            for tab in tabs:
-                expect_cell(tab, "10.20.43.0/28", "allocated to tenth")
-                expect(tab.get_by_role("region", name="Recent changes")).to_contain_text("allocated to tenth")
-        finally:
-            dev.terminate()
+    with Dev("--nodes=1") as dev:
+        tabs = [context.new_page() for _ in range(10)]
+        for tab in tabs:
+            tab.goto(f"{dev.urls[1]}/ui/#/acme-corp/pools/dmz?select=10.20.43.0/28")
+            expect_cell(tab, "10.20.43.0/28", "free")
+        fill(selection(tabs[-1]), Name="tenth")
+        press(tabs[-1], "Claim this block")
+        for tab in tabs:
+            expect_cell(tab, "10.20.43.0/28", "allocated to tenth")
+            expect(tab.get_by_role("region", name="Recent changes")).to_contain_text("allocated to tenth")
 
 
 @pytest.mark.smoke

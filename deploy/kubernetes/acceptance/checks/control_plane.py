@@ -1,11 +1,9 @@
 """What needs an API server but no kubelet. The first line of each case's docstring is its title."""
 
-import contextlib
 import json
-import subprocess
 import time
-from collections.abc import Iterator
-from pathlib import Path
+
+from launcher import Process, serve
 
 from kube import CHART, CHECKOUT, CONTROL_PLANE, NAMESPACE, Object, Word, apply, attempt, get, kubectl, refused, run
 
@@ -122,16 +120,15 @@ class ControlPlane:
         for name in ("ca.crt", "tls.crt", "tls.key"):
             (tls / name).write_text(secret("ipamd-tls", name))
         (tls / "token").write_text(secret("ipamd-first-token", "token"))
-        serve: list[Word] = [self._programs / "ipamd", "serve", "--node-id=1", f"--data-dir={self._work}/data"]
-        serve += ["--listen=127.0.0.1:7400", "--peer-listen=127.0.0.1:7401", "--cluster=1=127.0.0.1:7401"]
-        serve += [f"--tls-cert={tls}", f"--bootstrap-token-file={tls}/token"]
+        secured = [f"--tls-cert={tls}", f"--bootstrap-token-file={tls}/token"]
         access = ["--endpoints=https://localhost:7400", f"--token={tls}/token", f"--ca={tls}/ca.crt"]
         setup = self._ipam_kube("ipamd-setup", "hook-setup.yaml", "setup")
         controller = self._ipam_kube("ipamd-controller", "controller.yaml", "controller")
         controller += [*access, f"--grace-seconds={GRACE_SECONDS}"]
         self._ipamd, log = endpoint("127.0.0.1"), self._work / "controller.log"
 
-        with running(serve, self._work / "ipamd.log"):
+        place = self._work / "ipamd.log", 1, self._work / "data", "127.0.0.1:7400", {1: "127.0.0.1:7401"}
+        with serve(*place, *secured, program=self._programs / "ipamd"):
             run("timeout", "120", *setup, *access, "--cni", "--pool=pods", "--cidr=10.244.0.0/16")
             nodes = ["gone", "gone-2", "not-ready", "busy"]
             apply(*({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}} for node in nodes))
@@ -140,13 +137,14 @@ class ControlPlane:
             by_hand = {"name": "by-hand", "pool": "pods", "owner": "gone/by-hand"}
             expect(self._ipamd.ask("POST", "/v1/tenants/default/claims", by_hand)[0], 201, "a claim")
             everything = self._held()
-            with running(controller, log):
+            with Process(log, *controller):
                 wait("the Nodes are recorded", lambda: "busy" in kubectl("get", "cm", "-o", "json"), pause=0.3)
 
             # Deleted while no controller runs, and then the list of Nodes cannot be read.
             run("kubectl", "delete", "node", "gone", "busy")
             run("kubectl", "delete", "clusterrolebinding", f"ipamd-controller:{NAMESPACE}")
-            with running(controller, log):
+            log.unlink()
+            with Process(log, *controller):
                 wait("the controller reports it", lambda: "403" in log.read_text())
                 time.sleep(2 * GRACE_SECONDS)
                 expect(self._held(), everything, "held while the API refuses")
@@ -165,9 +163,9 @@ class ControlPlane:
         command = self._ipam_kube("ipamd-controller", "controller.yaml", "controller")
         command += ["--endpoints=http://127.0.0.1:7400", "--leader-elect"]
         first, second = self._work / "first.log", self._work / "second.log"
-        with running(command, first) as leader:
+        with Process(first, *command) as leader:
             wait("the first one leads", lambda: "this replica is the leader" in first.read_text())
-            with running(command, second):
+            with Process(second, *command):
                 wait("the second one stands by", lambda: "is the leader" in second.read_text())
                 expect("this replica" in second.read_text(), False, "two leaders")
                 leader.kill()
@@ -246,18 +244,6 @@ def define_foreign_kinds() -> None:
     apply(*(custom_resource_definition("cert-manager.io", kind) for kind in ("Issuer", "Certificate")))
     apply(*(custom_resource_definition("monitoring.coreos.com", kind) for kind in ("PodMonitor", "PrometheusRule")))
     kubectl("wait", "crd", "--all", "--for=condition=Established")
-
-
-@contextlib.contextmanager
-def running(command: list[Word], log: Path) -> Iterator[subprocess.Popen[bytes]]:
-    with log.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
-        try:
-            yield process
-        except Exception:
-            print(log.read_text()[-2000:])
-            raise
-        finally:
-            process.kill()
 
 
 def render(values: str, *flags: str) -> str:

@@ -3,11 +3,12 @@
 import re
 import secrets
 import ssl
-import subprocess
 import time
 import urllib.request
 from collections.abc import Iterable
 from pathlib import Path
+
+from launcher import Process, serve
 
 from kube import CONTROL_PLANE, NAMESPACE, Object, Word, attempt, run
 
@@ -20,17 +21,11 @@ IDS = (1, 2, 3)
 URLS = [f"https://{CONTROL_PLANE}:74{number}0" for number in IDS]
 
 
-def start_process(context: Context, log: str, *command: Word) -> subprocess.Popen[bytes]:
+def start_process(context: Context, log: str, *command: Word) -> Process:
     """It appends to its log, and ends with the suite at the latest."""
-    with (context.work / f"{log}.log").open("a") as file:
-        process = subprocess.Popen(command, stdout=file, stderr=file)
-    context.cleanup.callback(kill, process)
+    process = Process(context.work / f"{log}.log", *command)
+    context.cleanup.callback(process.kill)
     return process
-
-
-def kill(process: subprocess.Popen[bytes]) -> None:
-    process.kill()
-    process.wait()
 
 
 class Ipamd:
@@ -55,18 +50,19 @@ class Ipamd:
         self.replace()
 
     def start(self, ids: Iterable[int] = IDS) -> None:
-        members = ",".join(f"{number}=127.0.0.1:74{number}1" for number in IDS)
+        peers = {number: f"127.0.0.1:74{number}1" for number in IDS}
+        flags = [f"--tls-cert={self._folder}/node", f"--bootstrap-token-file={self._token}"]
         for number in ids:
-            flags = [f"--node-id={number}", f"--data-dir={self._data}/{number}", f"--cluster={members}"]
-            flags += [f"--listen={CONTROL_PLANE}:74{number}0", f"--peer-listen=127.0.0.1:74{number}1"]
-            flags += [f"--tls-cert={self._folder}/node", f"--bootstrap-token-file={self._token}"]
-            self._processes[number] = start_process(self._context, f"ipamd-{number}", self._program, "serve", *flags)
+            log, data = self._context.work / f"ipamd-{number}.log", self._data / str(number)
+            node = serve(log, number, data, f"{CONTROL_PLANE}:74{number}0", peers, *flags, program=self._program)
+            self._context.cleanup.callback(node.kill)
+            self._processes[number] = node
         for endpoint in self._endpoints:
             wait("ipamd serves", lambda it=endpoint: it.ask("GET", "/v1/tenants?consistency=linearizable")[0] == 200)
 
     def stop(self) -> None:
         for process in self._processes.values():
-            kill(process)
+            process.kill()
 
     def replace(self, *restore: Word) -> None:
         """Starts a new cluster at the same endpoints: an empty one, or one from `ipamd restore` with these flags."""
@@ -79,7 +75,7 @@ class Ipamd:
     def kill_leader(self) -> None:
         """It starts again after the election."""
         leader = wait("there is a leader", lambda: self._endpoints[0].ask("GET", "/v1/cluster")[1].get("leader"))
-        kill(self._processes[leader])
+        self._processes[leader].kill()
         time.sleep(1)
         self.start([leader])
 
@@ -134,7 +130,7 @@ class ControlledCluster:
         self._tls = ssl.create_default_context(cafile=keys / "ca.crt")
         self._tls.load_cert_chain(keys / "admin.crt", keys / "admin.key")
         self.api = Endpoint(f"https://{CONTROL_PLANE}:{port}", None, self._tls)
-        self._controllers: list[subprocess.Popen[bytes]] = []
+        self._controllers: list[Process] = []
         if port != 6443:
             self._start_api_server(keys)
         self.folder.mkdir()
@@ -174,7 +170,7 @@ class ControlledCluster:
         flags = [f"--api-host={CONTROL_PLANE}", f"--api-port={self.port}", f"--service-account={self.folder}"]
         return [*flags, f"--endpoints={','.join(URLS)}", f"--token={self.folder}/ipamd-token", f"--ca={self._ca}"]
 
-    def start_controller(self, *flags: str, cluster: str = "") -> subprocess.Popen[bytes]:
+    def start_controller(self, *flags: str, cluster: str = "") -> Process:
         """The first one serves metrics."""
         command = [self._context.programs / "ipam-kube", self.subcommand, f"--cluster={cluster or self.name}", *self.flags()]
         if not self._controllers:
@@ -184,7 +180,7 @@ class ControlledCluster:
 
     def kill_controllers(self) -> None:
         while self._controllers:
-            kill(self._controllers.pop())
+            self._controllers.pop().kill()
 
     def restart_controller(self, *flags: str, cluster: str = "") -> None:
         self.kill_controllers()

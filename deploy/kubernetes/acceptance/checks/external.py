@@ -2,7 +2,8 @@
 
 import os
 import secrets
-import subprocess
+
+from launcher import serve
 
 import images
 from kube import CONTROL_PLANE, NAMESPACE, apply, kubectl, on, run
@@ -26,13 +27,11 @@ class External:
         (reader.folder / "account").write_text(run("kubectl", "create", "token", "default"))
         issuer = "https://kubernetes.default.svc.cluster.local,audience=ipamd,token=account"
         issuer += f",keys=https://{CONTROL_PLANE}:6443/openid/v1/jwks,ca={self._context.work}/cluster/state/keys/ca.crt"
-        serve = [f"{self._context.programs}/ipamd", "serve", "--node-id=1", "--data-dir=data"]
-        serve += [f"--listen={CONTROL_PLANE}:7400", "--peer-listen=127.0.0.1:7401", "--cluster=1=127.0.0.1:7401"]
-        serve += ["--tls-cert=authority/node", "--bootstrap-token-file=first-token", f"--jwt-issuer={issuer}"]
+        flags = ["--tls-cert=authority/node", "--bootstrap-token-file=first-token", f"--jwt-issuer={issuer}"]
         url = f"https://{CONTROL_PLANE}:7400"
         # The cluster restores the environment when it ends.
         os.environ.update(IPAMCTL_ENDPOINTS=url, IPAMCTL_CA_FILE="authority/ca.crt", IPAMCTL_TOKEN_FILE="first-token")
-        self._serve, self._url = serve, url
+        self._flags, self._url = flags, url
         self._install()
         addresses = start_pods({"web-1": "node-1", "web-2": "node-2"})
         expect(seen_from("web-1", addresses["web-2"]), addresses["web-1"], "the source address")
@@ -43,7 +42,6 @@ class External:
         """With an empty ipamd and the same commands, a new pod waits for a silent host, and gets a free address"""
         reader = self._context.reader
         self._ipamd.kill()
-        self._ipamd.wait()
         reader.run("rm -r data")
         on("node-1", "kill -STOP $(busybox pidof ipam-cni)")
         apply(pod("web-3", "node-3"))
@@ -58,9 +56,10 @@ class External:
         check_ring("web-1", "web-2", "web-3")
 
     def _install(self) -> None:
-        reader, cleanup = self._context.reader, self._context.cleanup
-        self._ipamd = cleanup.enter_context(subprocess.Popen(self._serve, cwd=reader.folder, stderr=subprocess.DEVNULL))
-        cleanup.callback(self._ipamd.kill)
+        context, reader = self._context, self._context.reader
+        place = context.work / "ipamd.log", 1, "data", f"{CONTROL_PLANE}:7400", {1: "127.0.0.1:7401"}
+        self._ipamd = serve(*place, *self._flags, program=context.programs / "ipamd", cwd=reader.folder)
+        context.cleanup.callback(self._ipamd.kill)
         wait("ipamd serves", lambda: "ready" in reader.run("ipamctl tenant list && echo ready; true"), pause=1)
         editor = f'edit() {{ sed -i "s#ENDPOINTS=.*#ENDPOINTS={self._url}#" "$@"; }}; EDITOR=edit'
         reader.follow("docs/guides/cni.md", "Kubernetes", 1, editor)

@@ -6,16 +6,17 @@ import json
 import os
 import re
 import ssl
-import subprocess
 import sys
 import time
 from pathlib import Path
+
+from launcher import Process, serve
 
 from kube import CHECKOUT, NAMESPACE, Object, Word, apply, attempt, get, kubectl, run
 
 from . import kubectl_classes, kubectl_identity, kubectl_milo, kubectl_slices, kubectl_verbs
 from .cases import wait
-from .control_plane import ipam_kube, render, running
+from .control_plane import ipam_kube, render
 from .installation import PATIENCE, Context, endpoint, expect, secret
 from .kubectl_client import API_VERSION, Kubectl, claim, pool
 
@@ -206,7 +207,7 @@ class KubernetesApi:
             log = self._work / "collector.log"
             flags = [f"--kubeconfig={self._admin.kubeconfig}", "--leader-elect=false", "--secure-port=0", "--v=5"]
             command: list[Word] = ["kube-controller-manager", "--controllers=garbage-collector-controller", *flags]
-            self._context.cleanup.enter_context(running(command, log))
+            self._context.cleanup.enter_context(Process(log, *command))
             wait("the new garbage collector has synced", lambda: "Proceeding to collect garbage" in log.read_text(), pause=0.5)
             # It reports no end of its first pass.
             time.sleep(3)
@@ -228,7 +229,6 @@ class KubernetesApi:
 
         for number, node in enumerate(self._nodes, 1):
             node.kill()
-            node.wait()
             run("rm", "-r", self._work / f"data-{number}")
         run(
             self._context.programs / "ipamd",
@@ -288,7 +288,7 @@ class KubernetesApi:
         informer = [self._work / "python-client/bin/python", Path(__file__).parent.parent / "informer.py", "informed"]
         logs = [self._work / f"informer-{way}.log" for way in ways]
         for log, configs in zip(logs, ways.values(), strict=True):
-            self._context.cleanup.enter_context(running([*informer, *configs], log))
+            self._context.cleanup.enter_context(Process(log, *informer, *configs))
         wait("the informers have listed", lambda: all("LISTED" in log.read_text() for log in logs))
 
         expected = []
@@ -333,18 +333,18 @@ class KubernetesApi:
         flags = re.findall(r"- (--(?:front-proxy|aggregated)\S*)", render(VALUES, f"--show-only=templates/{template}"))
         return [*ipam_kube(self._context, VALUES, f"ipamd-{command}", template, command), *flags]
 
-    def _start(self, number: int, proxy_names: str) -> subprocess.Popen[bytes]:
+    def _start(self, number: int, proxy_names: str) -> Process:
         host, settings = HOSTS[number - 1], get("configmap", "ipamd")["data"]
         run("ip", "address", "replace", f"{host}/24", "dev", "lan")
-        members = ",".join(f"{member}={address}:7401" for member, address in enumerate(HOSTS, 1))
-        serve: list[Word] = [self._context.programs / "ipamd", "serve", f"--node-id={number}", f"--cluster={members}"]
-        serve += [f"--data-dir={self._work}/data-{number}", f"--listen={host}:7400", f"--peer-listen={host}:7401"]
-        serve += [f"--tls-cert={self._tls}", f"--peer-cert={self._tls}", f"--bootstrap-token-file={self._tls}/token"]
-        serve += [f"--aggregated-listen={settings['IPAMD_AGGREGATED_LISTEN'].replace('0.0.0.0', host)}"]
-        serve += [f"--aggregated-tenant={settings['IPAMD_AGGREGATED_TENANT']}", f"--aggregated-names={proxy_names}"]
+        peers = {member: f"{address}:7401" for member, address in enumerate(HOSTS, 1)}
+        flags = [f"--tls-cert={self._tls}", f"--peer-cert={self._tls}", f"--bootstrap-token-file={self._tls}/token"]
+        flags += [f"--aggregated-listen={settings['IPAMD_AGGREGATED_LISTEN'].replace('0.0.0.0', host)}"]
+        flags += [f"--aggregated-tenant={settings['IPAMD_AGGREGATED_TENANT']}", f"--aggregated-names={proxy_names}"]
         # On a busy machine, only the test is to cause elections.
-        serve += [f"--aggregated-ca={self._tls}/front-proxy.crt", "--profile=slow-disk", "--request-timeout-ms=30000"]
-        return self._context.cleanup.enter_context(running(serve, self._work / f"ipamd-{number}.log"))
+        flags += [f"--aggregated-ca={self._tls}/front-proxy.crt", "--profile=slow-disk", "--request-timeout-ms=30000"]
+        log, data = self._work / f"ipamd-{number}.log", self._work / f"data-{number}"
+        node = serve(log, number, data, f"{host}:7400", peers, *flags, program=self._context.programs / "ipamd")
+        return self._context.cleanup.enter_context(node)
 
     def _environment(self, host: str = HOSTS[0]) -> dict[str, str]:
         files = {"IPAMCTL_CA_FILE": f"{self._tls}/ca.crt", "IPAMCTL_TOKEN_FILE": f"{self._tls}/token"}

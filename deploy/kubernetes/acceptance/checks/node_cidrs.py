@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from kube import CONTROL_PLANE
 
 from .cases import wait
-from .controller_setup import Ipamd, kill, start_process
+from .controller_setup import Ipamd, start_process
 from .installation import PATIENCE, Context, expect
 from .node_cidr_setup import NODES, Kubernetes, NodeHistory, check_no_overlap
 
@@ -261,7 +261,7 @@ class NodeCidrs:
             command = [self._context.programs / "ipam-kube", "node-cidrs", "--cluster=east", *flags]
             controller = start_process(self._context, "throttled", *command)
             wait("the list of Nodes is repeated", lambda: len(times.get(NODES, [])) > 3)
-            kill(controller)
+            controller.kill()
             server.shutdown()
         pauses = [later - earlier for one in times.values() for earlier, later in itertools.pairwise(one)]
         expect([pause for pause in pauses if pause < RETRY_AFTER_SECONDS], [], "shorter pauses")

@@ -8,7 +8,7 @@ from pathlib import Path
 from kube import run
 
 from .cases import wait
-from .controller_setup import Ipamd, kill, peak_memory, start_process
+from .controller_setup import Ipamd, peak_memory, start_process
 from .installation import PATIENCE, Context, expect
 from .node_cidr_setup import Kubernetes, NodeHistory, check_no_overlap
 
@@ -90,7 +90,7 @@ class NodeCidrsBenchmark:
         expect(self._requests("WATCH") > watches, True, "that the API server counts watches")
         found = self._requests("LIST") - lists, peak_memory(agents[0].pid)
         for agent in agents:
-            kill(agent)
+            agent.kill()
         return found
 
     def _requests(self, verbs: str) -> int:

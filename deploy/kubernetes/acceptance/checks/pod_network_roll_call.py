@@ -5,10 +5,12 @@ import json
 import shutil
 from pathlib import Path
 
+from launcher import Process, serve
+
 from kube import NAMESPACE, Object, Word, apply, attempt, kubectl, run
 
 from .cases import wait
-from .control_plane import POD_NETWORK, ipam_kube, running
+from .control_plane import POD_NETWORK, ipam_kube
 from .installation import PATIENCE, Context, endpoint, expect, items, pod, secret
 from .requests import Endpoint
 
@@ -102,14 +104,14 @@ class RollCall:
         expect("ips" in self._add("a", "named", "last"), True, "an ADD")
 
     def _start(self, name: str, *command: Word) -> None:
-        self._processes.enter_context(running(list(command), self._work / f"{name}.log"))
+        self._processes.enter_context(Process(self._work / f"{name}.log", *command))
 
     def _start_ipamd(self, port: int, cidr: str) -> None:
         self._url, admin = f"https://localhost:{port}", endpoint("127.0.0.1")
         self._ipamd = Endpoint(self._url, admin.token, admin.authority)
-        flags = [f"--listen=127.0.0.1:{port}", "--peer-listen=127.0.0.1:7401", "--cluster=1=127.0.0.1:7401"]
-        flags += [f"--data-dir={self._work}/{port}", f"--tls-cert={self._tls}", f"--bootstrap-token-file={self._tls}/token"]
-        self._start("ipamd", self._context.programs / "ipamd", "serve", "--node-id=1", *flags)
+        place = self._work / "ipamd.log", 1, self._work / str(port), f"127.0.0.1:{port}", {1: "127.0.0.1:7401"}
+        flags = [f"--tls-cert={self._tls}", f"--bootstrap-token-file={self._tls}/token"]
+        self._processes.enter_context(serve(*place, *flags, program=self._context.programs / "ipamd"))
         wait("ipamd serves", lambda: self._ipamd.ask("GET", "/v1/tenants")[0] == 200, PATIENCE)
         self._ipamctl("tenant", "create", "default", "--ask-hosts")
         pods = {"name": "pods", "cidrs": [cidr], "subnet": cidr, "gateway": "first", "labels": {"cni.network": "podnet"}}

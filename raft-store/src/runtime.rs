@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::time::Duration;
 
+use futures::FutureExt;
 use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{
     TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch,
@@ -57,7 +58,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        // Boxed, so that the code of a Tokio task is compiled once for each output type, not for each future.
+        TokioRuntime::spawn(future.boxed())
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

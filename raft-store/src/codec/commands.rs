@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::cell::Cell;
 
 use allocator::command::{Entry, Envelope, Stamp};
-use allocator::versioned::Written;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
     DecodeError, EncodeError, FORMAT, RECORD_PREFIX_BYTES, Record, append_in_oldest_version,
-    append_without_version_header, check_record_size, decode_payload,
+    append_in_version, check_record_size, decode_payload,
 };
 
 /// A command in the encoding that it has in a log entry. It stays encoded from the receiving node through the leader
@@ -82,7 +81,7 @@ impl EncodedCommand {
     /// # Errors
     /// It is of a version that this binary does not know.
     pub fn decode(&self) -> Result<Envelope, DecodeError> {
-        decode_payload(&self.bytes, self.version, Entry::VERSION)
+        decode_payload(&self.bytes, self.version)
     }
 
     /// Its bytes in an entry of a later version, which has more fields.
@@ -91,14 +90,8 @@ impl EncodedCommand {
             return Ok(Cow::Borrowed(&self.bytes));
         }
         let value = &self.decode().map_err(EncodeError::Command)?;
-        let needed = Cell::new(version);
         let mut bytes = Vec::with_capacity(self.bytes.len() + 16);
-        let written = Written {
-            value,
-            version,
-            needed: &needed,
-        };
-        append_without_version_header(&written, &mut bytes)?;
+        append_in_version(value, version, &Cell::new(version), &mut bytes)?;
         Ok(Cow::Owned(bytes))
     }
 }
@@ -115,9 +108,9 @@ pub(crate) fn encode_entry_from_commands(
     let mut bytes =
         Vec::with_capacity(RECORD_PREFIX_BYTES + size_of::<Stamp>() + size_of::<u64>() + size);
     bytes.extend_from_slice(&[FORMAT, version]);
-    append_without_version_header(stamp, &mut bytes)?;
     // bincode writes a sequence as its length and its items.
-    append_without_version_header(&commands.len(), &mut bytes)?;
+    let head = (stamp, commands.len());
+    append_in_version(&head, version, &Cell::new(version), &mut bytes)?;
     for command in commands {
         bytes.extend_from_slice(&command.bytes_for_version(version)?);
     }

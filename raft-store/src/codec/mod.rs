@@ -128,11 +128,7 @@ pub fn encode<T: Record>(record: &T) -> Result<Vec<u8>, EncodeError> {
 pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = bytes.len();
     bytes.extend_from_slice(&[FORMAT, T::VERSION]);
-    let written = if T::VERSION == 1 {
-        append_without_version_header(record, bytes).map(|()| 1)
-    } else {
-        append_in_oldest_version(record, record.oldest_version(), bytes)
-    };
+    let written = append_in_oldest_version(record, record.oldest_version(), bytes);
     let result = written.and_then(|version| {
         bytes[start + 1] = version;
         check_record_size::<T>(bytes.len() - start)
@@ -143,12 +139,22 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
     result
 }
 
-/// Appends an encoded value without a prefix.
-fn append_without_version_header(
-    value: &impl Serialize,
+/// Appends a value in `version`, without a prefix. If that version lacks a field that is set, `needed` is raised.
+///
+/// Every value is encoded here and decoded in [`decode_payload`], even if it has no versioned field, because each further
+/// serializer or deserializer would compile all types again.
+fn append_in_version<T: Serialize>(
+    value: &T,
+    version: u8,
+    needed: &Cell<u8>,
     bytes: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
-    bincode::serde::encode_into_writer(value, VecWriter(bytes), bincode::config::standard())
+    let written = Written {
+        value,
+        version,
+        needed,
+    };
+    bincode::serde::encode_into_writer(written, VecWriter(bytes), bincode::config::standard())
         .map_err(EncodeError::Encoder)
 }
 
@@ -162,12 +168,7 @@ fn append_in_oldest_version(
     let needed = Cell::new(since);
     loop {
         let version = needed.get();
-        let written = Written {
-            value,
-            version,
-            needed: &needed,
-        };
-        let result = append_without_version_header(&written, bytes);
+        let result = append_in_version(value, version, &needed, bytes);
         if needed.get() == version {
             return result.map(|()| version);
         }
@@ -222,22 +223,15 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, DecodeError> {
             max: T::SIZE_MAX,
         });
     }
-    decode_payload(payload, prefix[1], T::VERSION)
+    decode_payload(payload, prefix[1])
 }
 
-/// Decodes all of `payload`, whose size the caller has limited. `newest` is the newest version of this record type.
-fn decode_payload<T: DeserializeOwned>(
-    payload: &[u8],
-    version: u8,
-    newest: u8,
-) -> Result<T, DecodeError> {
+/// Decodes all of `payload`, whose size the caller has limited.
+fn decode_payload<T: DeserializeOwned>(payload: &[u8], version: u8) -> Result<T, DecodeError> {
     let config = bincode::config::standard().with_limit::<DECODE_MEMORY_MAX>();
-    let (decoded, read) = if version == newest {
-        bincode::serde::decode_from_slice(payload, config)
-    } else {
+    let (decoded, read) =
         bincode::serde::seed_decode_from_slice(Seed::<T>::new(version), payload, config)
-    }
-    .map_err(DecodeError::Decoder)?;
+            .map_err(DecodeError::Decoder)?;
     if read == payload.len() {
         Ok(decoded)
     } else {

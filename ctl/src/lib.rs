@@ -23,7 +23,9 @@ use ctl_core::failure::CliError;
 use args::Cli;
 
 /// Parses the command line, runs the command and returns the exit code.
-pub async fn run() -> i32 {
+///
+/// This function is not `async`, because the caller would then compile every command's future again.
+pub fn run() -> i32 {
     // Help is laid out only for a command line that is not run.
     let cli = Cli::try_parse().unwrap_or_else(|error| {
         let command = match error.kind() {
@@ -34,13 +36,7 @@ pub async fn run() -> i32 {
         };
         with_tip(command.try_get_matches().err().unwrap_or(error)).exit()
     });
-    let outcome = tokio::select! {
-        outcome = commands::run_subcommand(cli) => outcome,
-        interrupted = interrupt::wait_for_interrupt() => Err(match interrupted {
-            Ok(()) => CliError::Aborted,
-            Err(error) => CliError::Local { what: "cannot listen for Ctrl-C".to_owned(), source: error },
-        }),
-    };
+    let outcome = run_until_interrupted(cli);
     match outcome {
         Ok(()) => 0,
         Err(failure) => {
@@ -49,6 +45,29 @@ pub async fn run() -> i32 {
             failure.exit_code()
         }
     }
+}
+
+fn run_until_interrupted(cli: Cli) -> Result<(), CliError> {
+    let local_error = |what: &str, source| CliError::Local {
+        what: what.to_owned(),
+        source,
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| local_error("cannot start the async runtime", error))?;
+    let outcome = runtime.block_on(async {
+        tokio::select! {
+            outcome = Box::pin(commands::run_subcommand(cli)) => outcome,
+            interrupted = interrupt::wait_for_interrupt() => Err(match interrupted {
+                Ok(()) => CliError::Aborted,
+                Err(error) => local_error("cannot listen for Ctrl-C", error),
+            }),
+        }
+    });
+    // Dropping the runtime would wait for a thread that may still be blocked on stdin.
+    runtime.shutdown_background();
+    outcome
 }
 
 /// Other tools read with `get` or `describe`. The command with the most similar spelling, `edit`, would be bad advice.

@@ -112,30 +112,3 @@ fn offset_address(address: Address, by: i128) -> Option<Address> {
         address_number(address).checked_add_signed(by)?,
     )
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn holes_and_joins_agree_with_a_list_of_addresses_at_both_ends_of_the_family() {
-        for base in [0, u32::MAX - 4] {
-            let addresses = (base..=base + 4).map(|it| Address::V4(it.into()));
-            let pairs = addresses
-                .clone()
-                .flat_map(|first| addresses.clone().map(move |last| Range { first, last }));
-            let ranges: Vec<Range> = pairs.filter(|it| it.is_well_formed()).collect();
-            for whole in &ranges {
-                for holes in ranges
-                    .iter()
-                    .flat_map(|one| ranges.iter().map(|other| [*one, *other]))
-                {
-                    let left = addresses.clone().map(Range::single).filter(|it| {
-                        whole.overlaps(*it) && !holes.iter().any(|hole| hole.overlaps(*it))
-                    });
-                    assert_eq!(whole.without(holes), Range::coalesce(left));
-                }
-            }
-        }
-    }
-}

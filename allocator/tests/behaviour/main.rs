@@ -5,6 +5,8 @@ mod access;
 #[cfg(test)]
 mod all_tenants;
 #[cfg(test)]
+mod arithmetic;
+#[cfg(test)]
 mod cascade;
 #[cfg(test)]
 mod cells;
@@ -84,6 +86,8 @@ mod sharing;
 mod strategies;
 #[cfg(test)]
 mod tables;
+#[cfg(test)]
+mod through_api;
 #[cfg(test)]
 mod time;
 #[cfg(test)]

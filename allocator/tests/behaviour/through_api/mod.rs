@@ -1,5 +1,4 @@
 //! Tests that decode a request, apply it to the state machine and encode the response, without a server.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod controllers;
 mod dhcp;

@@ -135,8 +135,8 @@ impl WorkspaceBinary {
             .arg(target);
         // A profile's directory is named after it, except for `dev`.
         if profile.ends_with("debug") {
-            // As `cargo test --workspace` does, whose binary this one replaces.
-            cargo.args(["--features", "ipamd/planted-bugs"]);
+            // Examples bring the features of the dev-dependencies, so Cargo reuses the libraries that it built for the tests.
+            cargo.arg("--examples");
         } else {
             let name = profile.file_name().context("the name of the profile")?;
             cargo.arg("--profile").arg(name);

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::binary;
 use crate::delay_proxy::DelayProxy;
 use crate::http::Connection;
+use crate::launch::{self, Serve};
 use crate::ports::PortBlock;
 use crate::process::Process;
 use crate::requirements::print_uncaptured;
@@ -205,12 +206,6 @@ impl TestCluster {
 
     /// The command that starts node `id`.
     pub fn serve_command(&self, id: u64) -> Result<Command> {
-        let configured: Vec<String> = self
-            .ids()
-            .iter()
-            .zip(&self.initial_peers)
-            .map(|(id, address)| format!("{id}={address}"))
-            .collect();
         let program = self.node(id).program.clone();
         let program = program.map_or_else(binary::ipamd_path, Ok)?;
         let mut command = match self.node(id).launcher.split_first() {
@@ -221,19 +216,21 @@ impl TestCluster {
                 command
             }
         };
+        let serve = Serve {
+            id,
+            data_dir: self.data_dir(id),
+            listen: self.address(id),
+            peer_listen: self.peer_address(id),
+            members: self
+                .ids()
+                .into_iter()
+                .zip(self.initial_peers.iter().copied())
+                .collect(),
+        };
+        serve.append_to(&mut command);
         command
-            .arg("serve")
-            .args(["--node-id", &id.to_string()])
-            .arg("--data-dir")
-            .arg(self.data_dir(id))
-            .args(["--listen", &self.address(id).to_string()])
-            .args(["--peer-listen", &self.peer_address(id).to_string()])
-            .args(["--cluster", &configured.join(",")])
-            // The nodes exit if the test process is killed.
-            .args(["--exit-with-parent", &std::process::id().to_string()])
-            .args(&self.extra_flags)
-            // Stop at once. Tests of the graceful wait pass the flag.
-            .env("IPAMD_STOP_WAIT_MS", "0");
+            .arg(launch::exit_with_this_process())
+            .args(&self.extra_flags);
         command.envs(crate::quick_or_full(
             Some(("IPAM_SMALL_WAL_SEGMENTS", "1")),
             None,
@@ -311,18 +308,9 @@ impl TestCluster {
 
     /// Like `wait_ready`, with a longer deadline for a node that has much to load.
     pub async fn wait_ready_within(&self, id: u64, within: Duration) -> Result<()> {
-        let address = self.address(id);
-        wait::until(&format!("node {id} is ready"), within, || async move {
-            let mut connection = Connection::new(address).with_deadline(Duration::from_secs(1));
-            connection
-                .get("/readyz")
-                .await
-                .ok()
-                .filter(|reply| reply.status == 200)
-        })
-        .await
-        .map(drop)
-        .with_context(|| self.log_tail(id))
+        launch::wait_until_ready(self.address(id), within)
+            .await
+            .with_context(|| self.log_tail(id))
     }
 
     /// Waits until every node that runs is ready.

@@ -16,6 +16,7 @@ pub mod delay_line;
 pub mod delay_proxy;
 pub mod events;
 pub mod http;
+pub mod launch;
 pub mod ledger;
 pub mod load;
 pub mod ports;

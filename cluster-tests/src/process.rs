@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -20,17 +20,25 @@ pub struct Process {
 impl Process {
     /// Starts `command`, and appends its output to `log`.
     pub fn start(command: &mut Command, log: &Path) -> Result<Self> {
-        let out = File::options()
-            .create(true)
-            .append(true)
-            .open(log)
-            .with_context(|| log.display().to_string())?;
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(out.try_clone()?)
-            .stderr(out)
-            .spawn()
-            .with_context(|| format!("{command:?}"))?;
+        let out = open_log(log)?;
+        command.stdin(Stdio::null()).stdout(out.try_clone()?);
+        Self::spawn(command.stderr(out), log)
+    }
+
+    /// Starts `command` with pipes as its standard input and output, and appends its standard error to `log`.
+    pub fn start_piped(
+        command: &mut Command,
+        log: &Path,
+    ) -> Result<(Self, ChildStdin, ChildStdout)> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Self::spawn(command.stderr(open_log(log)?), log)?;
+        let input = process.child.stdin.take().context("its input")?;
+        let output = process.child.stdout.take().context("its output")?;
+        Ok((process, input, output))
+    }
+
+    fn spawn(command: &mut Command, log: &Path) -> Result<Self> {
+        let child = command.spawn().with_context(|| format!("{command:?}"))?;
         Ok(Self {
             child,
             log: log.to_owned(),
@@ -91,4 +99,9 @@ impl Drop for Process {
         drop(self.child.kill());
         drop(self.child.wait());
     }
+}
+
+fn open_log(log: &Path) -> Result<File> {
+    let opened = File::options().create(true).append(true).open(log);
+    opened.with_context(|| log.display().to_string())
 }

@@ -1,11 +1,13 @@
 //! One node in a fault test: its `ipamd` process, its file system, and its injected clock and sync faults.
 
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::launch::Serve;
 use cluster_tests::process::Process;
 use cluster_tests::{binary, wait};
 use rustix::process::Signal;
@@ -28,7 +30,7 @@ pub(super) struct Node {
     pub(super) volume: DataVolume,
     pub(super) control: PreloadControlFile,
     log: PathBuf,
-    members: String,
+    members: Vec<(u64, SocketAddr)>,
     /// In a cell, because overlapping faults share the cluster.
     process: RefCell<Option<Process>>,
 }
@@ -49,15 +51,14 @@ impl Node {
         } else {
             DataVolume::on_loop_device(folder, &name)?
         };
-        let members: Vec<String> = (1..=nodes)
-            .map(|id| format!("{id}={}", world::node_peer_address(id)))
-            .collect();
         Ok(Self {
             id,
             volume,
             control: PreloadControlFile::new(library, folder.join(format!("{name}.control")))?,
             log: logs.join(format!("{name}.log")),
-            members: members.join(","),
+            members: (1..=nodes)
+                .map(|id| (id, world::node_peer_address(id)))
+                .collect(),
             process: RefCell::new(None),
         })
     }
@@ -66,21 +67,15 @@ impl Node {
     pub(super) fn start(&self) -> Result<()> {
         ensure!(!self.is_started(), "node {} runs already", self.id);
         let mut command = world::command_in_node_netns(self.id, binary::ipamd_path()?);
-        command
-            .arg("serve")
-            .args(["--node-id", &self.id.to_string()])
-            .arg("--data-dir")
-            .arg(self.data_dir())
-            .args(["--listen", &world::node_http_address(self.id).to_string()])
-            .args([
-                "--peer-listen",
-                &world::node_peer_address(self.id).to_string(),
-            ])
-            .args(["--cluster", &self.members])
-            .args(["--request-timeout-ms", REQUEST_TIMEOUT_MS])
-            .arg("--insecure")
-            // Faults do not wait for each other.
-            .env("IPAMD_STOP_WAIT_MS", "0");
+        let serve = Serve {
+            id: self.id,
+            data_dir: &self.data_dir(),
+            listen: world::node_http_address(self.id),
+            peer_listen: world::node_peer_address(self.id),
+            members: self.members.clone(),
+        };
+        serve.append_to(&mut command);
+        command.args(["--request-timeout-ms", REQUEST_TIMEOUT_MS, "--insecure"]);
         self.control.set_preload_env(&mut command);
         *self.process.borrow_mut() = Some(Process::start(&mut command, &self.log)?);
         Ok(())

@@ -151,11 +151,27 @@ async fn data_of_0_6_0_gives_the_same_responses_and_digests() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backups_of_released_versions_are_restored_without_loss() -> Result<()> {
-    check_released_backup(ReleasedData("0.2.0"), 71).await?;
-    check_released_backup(ReleasedData("0.3.0"), 96).await?;
-    check_released_backup(ReleasedData("0.4.0"), 109).await?;
-    check_released_backup(ReleasedData("0.5.0"), 125).await?;
+async fn backup_of_0_2_0_is_restored_without_loss() -> Result<()> {
+    check_released_backup(ReleasedData("0.2.0"), 71).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_of_0_3_0_is_restored_without_loss() -> Result<()> {
+    check_released_backup(ReleasedData("0.3.0"), 96).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_of_0_4_0_is_restored_without_loss() -> Result<()> {
+    check_released_backup(ReleasedData("0.4.0"), 109).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_of_0_5_0_is_restored_without_loss() -> Result<()> {
+    check_released_backup(ReleasedData("0.5.0"), 125).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_of_0_6_0_is_restored_without_loss() -> Result<()> {
     check_released_backup(ReleasedData("0.6.0"), 145).await
 }
 

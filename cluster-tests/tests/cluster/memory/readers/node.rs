@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::http::Connection;
+use cluster_tests::binary;
+use cluster_tests::launch::{self, Serve};
 use cluster_tests::ports::PortBlock;
 use cluster_tests::process::Process;
 use cluster_tests::requirements::{Requirement, require};
-use cluster_tests::{binary, wait};
 use tempfile::TempDir;
 
 use crate::memory::{MIB, WAIT_TIMEOUT};
@@ -81,28 +81,16 @@ impl MemoryLimitedNode {
         container: Option<DockerContainerGuard>,
     ) -> Result<Self> {
         let ports = PortBlock::reserve()?;
-        let (address, peer) = (ports.http_address(1), ports.peer_address(1));
-        command.args([
-            "serve",
-            "--node-id=1",
-            "--log-filter=warn,openraft=off,ipamd::audit=off",
-        ]);
-        command.args([
-            format!("--listen={address}"),
-            format!("--peer-listen={peer}"),
-            format!("--cluster=1={peer}"),
-        ]);
+        let (address, data) = (ports.http_address(1), directory.path().join("data"));
+        Serve::alone(1, &data, address, ports.peer_address(1)).append_to(&mut command);
+        command.arg("--log-filter=warn,openraft=off,ipamd::audit=off");
         if container.is_none() {
-            command.arg(format!("--exit-with-parent={}", std::process::id()));
+            command.arg(launch::exit_with_this_process());
         }
-        command.arg("--data-dir").arg(directory.path().join("data"));
         let process = Process::start(&mut command, &directory.path().join("log"))?;
-        wait::until("the node is ready", WAIT_TIMEOUT, || async {
-            let ready = Connection::new(address).get("/readyz").await;
-            (ready.ok()?.status == 200).then_some(())
-        })
-        .await
-        .with_context(|| process.output())?;
+        launch::wait_until_ready(address, WAIT_TIMEOUT)
+            .await
+            .with_context(|| process.output())?;
         let pid = match &container {
             Some(DockerContainerGuard(name)) => {
                 docker(&["container", "inspect", "--format={{.State.Pid}}", name])?

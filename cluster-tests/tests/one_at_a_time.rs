@@ -1,16 +1,19 @@
-//! Tests that an overloaded cluster answers 429, keeps its leader, and still serves other tenants.
+//! Tests that must not run beside others, because they saturate the host or measure a time.
 //!
-//! They are a separate test binary and run one at a time, because each saturates the host.
+//! An overloaded cluster answers 429, keeps its leader, and still serves other tenants. Nodes stop promptly.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::load::Load;
 use cluster_tests::requirements::print_uncaptured;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster};
+use rustix::process::Signal;
 use serde_json::json;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 const DISK_STALL_WARNING: &str = "a disk write or sync is taking longer than the election timeout";
 
@@ -75,5 +78,31 @@ async fn a_tenant_is_served_while_another_floods() -> Result<()> {
     let stats = flooding.await??;
     ensure!(stats.other.is_empty() && stats.succeeded > 0, "{stats:?}");
     ensure!(claims > 20, "only {claims} claims");
+    Ok(())
+}
+
+#[tokio::test]
+async fn three_nodes_signalled_at_once_all_exit_promptly() -> Result<()> {
+    let _alone = SERIAL_TEST_LOCK.lock().await;
+    let mut cluster = TestCluster::unstarted(3, &[], None)?;
+    cluster.start_all()?;
+    cluster.wait_all_ready().await?;
+    let signalled = Instant::now();
+    for id in cluster.ids() {
+        cluster.signal(id, Signal::TERM)?;
+    }
+    for id in cluster.ids() {
+        let status = cluster
+            .take_process(id)?
+            .wait_for_exit(READY_TIMEOUT)
+            .await?;
+        let log = cluster.node_output(id);
+        ensure!(
+            status.success() && !log.contains("Double call"),
+            "{status}: {log}"
+        );
+    }
+    let took = signalled.elapsed();
+    ensure!(took < Duration::from_secs(3), "it took {took:?}");
     Ok(())
 }

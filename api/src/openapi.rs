@@ -355,7 +355,7 @@ fn register_schema<T: ToSchema>(schemas: &mut BTreeMap<String, Value>, name: &st
 mod tests {
     use super::*;
 
-    /// `UPDATE_OPENAPI=1 cargo test -p ipam-api` regenerates the file.
+    /// `UPDATE_OPENAPI=1 cargo test --workspace --lib openapi` regenerates the file.
     #[test]
     fn checked_in_openapi_document_is_up_to_date() {
         let generated = generate();

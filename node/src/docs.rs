@@ -1,6 +1,6 @@
 //! Tests that the reference tables in `docs/reference/` (flags, errors, metrics and limits) match the code.
 //!
-//! `UPDATE_DOCS=1 cargo test -p ipamd --lib docs` regenerates the tables. The text around them is edited directly.
+//! `UPDATE_DOCS=1 cargo test --workspace --lib docs` regenerates the tables. The text around them is edited directly.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -18,7 +18,7 @@ use crate::http::Limits;
 
 /// The generated part of a page is between these lines.
 const GENERATED_BEGIN_MARKER: &str =
-    "<!-- made from the code: UPDATE_DOCS=1 cargo test -p ipamd --lib docs -->\n";
+    "<!-- made from the code: UPDATE_DOCS=1 cargo test --workspace --lib docs -->\n";
 const GENERATED_END_MARKER: &str = "<!-- end -->\n";
 
 fn repository_root() -> PathBuf {

@@ -294,7 +294,7 @@ fn acknowledged_writes_survive_a_crash_at_any_moment() {
         let result = std::panic::catch_unwind(|| run_crash_cycles(seed));
         assert!(
             result.is_ok(),
-            "reproduce with STORE_SEEDS={seed}..{} cargo test -p ipam-raft-store acknowledged_writes_survive",
+            "reproduce with STORE_SEEDS={seed}..{} cargo test --workspace --test store acknowledged_writes_survive",
             seed + 1
         );
     }

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::SystemTime;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 /// The environment variable that overrides the path of `ipamd`.
 pub const IPAMD_PATH_ENV_VAR: &str = "IPAMD_BIN";
@@ -141,16 +141,18 @@ impl WorkspaceBinary {
             let name = profile.file_name().context("the name of the profile")?;
             cargo.arg("--profile").arg(name);
         }
-        let output = cargo
-            .output()
-            .with_context(|| format!("cargo build --bin {}", self.name))?;
-        if !output.status.success() {
-            bail!(
-                "cargo build --bin {}: {}",
-                self.name,
-                String::from_utf8_lossy(&output.stderr)
-            );
+        // Cargo describes the test's package in these variables. The build script of `ring` watches them, so a build that
+        // inherited them would compile `ring` and its dependents again, and so would the user's next command.
+        for (variable, _) in std::env::vars_os() {
+            let name = variable.to_string_lossy();
+            if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+                cargo.env_remove(&variable);
+            }
         }
+        // Cargo prints to the terminal, so that the user sees why the tests wait.
+        let command = || format!("cargo build --bin {}", self.name);
+        let status = cargo.status().with_context(command)?;
+        ensure!(status.success(), "{}: {status}", command());
         Ok(())
     }
 }

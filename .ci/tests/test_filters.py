@@ -100,7 +100,8 @@ def test_every_script_checks_its_filters() -> None:
 )
 def test_kubernetes_suites(arguments: str, error: str) -> None:
     # Only the parser, so that a fault in it starts no cluster.
-    check(f"cd deploy/kubernetes/acceptance; {sys.executable} -B -c 'import main; main.parse()' {arguments}", error)
+    modules = "PYTHONPATH=deploy/kubernetes/acceptance:cluster-tests/python"
+    check(f"{modules} {sys.executable} -B -c 'import main; main.parse()' {arguments}", error)
 
 
 def test_pages_takes_only_one_page(tmp_path: Path) -> None:

@@ -24,8 +24,8 @@ use crate::types::{
 use self::node_role::{
     node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields,
 };
-use self::pool_limit::PoolLimit;
 use super::State;
+use super::store::pool_limit::PoolLimit;
 use super::store::{NewEvent, RequestActor};
 use super::validation::count_limit_check;
 

@@ -3,10 +3,11 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::legacy;
 use crate::ordered_index::IndexKey;
-use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
+use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::types::{Alias, ClaimView, Name, OwnerMatch, PoolRef, Prefix, Rejection};
+use crate::types::{Alias, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
 use super::State;
 
@@ -199,58 +200,6 @@ impl State {
         )
     }
 
-    /// The not-found rejection for a claim, with the last allocation of that name if it is known.
-    pub(crate) fn claim_not_found_rejection(&self, tenant: TenantId, name: &Name) -> Rejection {
-        let serial = self.tables.tenant(tenant).serial;
-        let kept = self
-            .index
-            .lifecycle
-            .grace_block_by_claim_name(&self.tables, tenant, name)
-            .map(|id| self.claim_view_by_id(id));
-        let ended = self
-            .index
-            .ended
-            .newest_by_claim_name(&self.tables, serial, name)
-            .and_then(|ended| self.ended_allocation_claim_view(ended));
-        let last = [kept, ended]
-            .into_iter()
-            .flatten()
-            .max_by_key(|view| view.generation);
-        Rejection::ClaimNotFound {
-            tenant: self.tenant_name(tenant).clone(),
-            claim: name.clone(),
-            ended: last.map(Box::new),
-        }
-    }
-
-    /// The ended allocation with that name and generation, if it is in its grace period or still in the history.
-    pub(super) fn ended_claim_view(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-        generation: u64,
-    ) -> Option<ClaimView> {
-        let kept = self.index.lifecycle.generations.get(&generation);
-        let kept = kept.map(|id| self.tables.allocation(*id));
-        if let Some((allocation, claim)) =
-            kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
-        {
-            let same = claim.tenant == tenant && claim.name == *name;
-            return same.then(|| self.claim_view(allocation, claim));
-        }
-        let ended = self
-            .index
-            .ended
-            .find_by_generation(&self.tables, generation)?;
-        let same =
-            ended.tenant_serial == self.tables.tenant(tenant).serial && ended.holder_name() == name;
-        if same {
-            self.ended_allocation_claim_view(ended)
-        } else {
-            None
-        }
-    }
-
     /// The allocations of those owners' claims, in no particular order.
     pub(crate) fn allocations_of_owners<'s>(
         &'s self,
@@ -372,5 +321,35 @@ impl State {
                 let pool = self.tables.allocation(*id).pool;
                 self.tables.pool(pool).space == *space
             })
+    }
+
+    pub(crate) fn tenant_name(&self, id: TenantId) -> &Name {
+        &self.tables.tenant(id).spec.name
+    }
+
+    pub(crate) fn tenant_and_pool_name(&self, id: PoolId) -> (Name, Name) {
+        let spec = &self.tables.pool(id).spec;
+        (spec.tenant.clone(), spec.name.clone())
+    }
+
+    pub(crate) fn last_pool_change(&self, id: PoolId) -> u64 {
+        let content = self
+            .tables
+            .pool_statuses
+            .get(id)
+            .map_or(0, |it| it.revision);
+        self.tables.pool(id).revision.max(content)
+    }
+
+    /// Whether a claim has moved from this block, which its host may still use.
+    pub(crate) fn is_old_block_of_moved_claim(&self, kept: &Allocation) -> bool {
+        if self.is_rule_active(VersionedRule::MarksAreTyped) {
+            return kept.grace_period().is_some_and(|it| it.moved);
+        }
+        self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+            && kept.grace_period().is_some()
+            && kept
+                .claim()
+                .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
     }
 }

@@ -287,7 +287,7 @@ fn split_range_at_cidrs(
 }
 
 /// The reserved blocks of an existing pool, whose fields were validated when it was created or edited.
-pub(crate) fn pool_reserved_blocks(pool: &Pool) -> ReservedBlocks {
+pub(super) fn pool_reserved_blocks(pool: &Pool) -> ReservedBlocks {
     let singles = default_claim_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
@@ -395,7 +395,7 @@ pub(crate) fn effective_exclusions<'a>(
 }
 
 /// A pool's reservations at the ends of each CIDR.
-pub(crate) fn cidr_end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<Exclusion> {
+pub(super) fn cidr_end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<Exclusion> {
     let mut exclusions = Vec::new();
     let Some(ends) = spec.reservations else {
         return exclusions;
@@ -430,12 +430,12 @@ pub(crate) fn cidr_end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<
 }
 
 /// The length of the widest of a pool's blocks.
-pub(crate) fn shortest_prefix_length(cidrs: impl Iterator<Item = Prefix>) -> u8 {
+pub(super) fn shortest_prefix_length(cidrs: impl Iterator<Item = Prefix>) -> u8 {
     cidrs.map(Prefix::length).min().unwrap_or(0)
 }
 
 /// Which single addresses a pool reserves automatically. It does so only if its default block is a single address.
-pub(crate) fn default_claim_mode(
+pub(super) fn default_claim_mode(
     usable_only: bool,
     default: Option<u8>,
     family: Family,

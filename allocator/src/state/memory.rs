@@ -8,15 +8,11 @@
 //! 2. During the alarm, a command that might add to the objects' memory is executed, and rolled back if it did.
 //! 3. History never triggers the alarm: it is trimmed to fit the memory that the objects leave.
 
-use alloc::vec::Vec;
-
 use crate::rules::VersionedRule;
-use crate::types::{
-    ClaimSpec, Command, Conditional, Envelope, MemoryBudget, MemoryUse, Outcome, Rejection,
-    SliceWrite,
-};
+use crate::types::{ClaimSpec, Command, Conditional, MemoryBudget, Outcome, Rejection, SliceWrite};
 
 use super::State;
+use super::store::memory::MemoryAlarm;
 
 /// When a command is allowed to grow the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,71 +25,7 @@ pub(crate) enum MemoryGrowthClass {
     BlockedByAlarm,
 }
 
-/// The alarm, as it was when the current command began.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct MemoryAlarm {
-    used_bytes: u64,
-    limit_bytes: u64,
-}
-
-impl MemoryAlarm {
-    /// Whether the alarm rejects this kind of growth. The reserve is a quarter above the limit, taken from the headroom
-    /// that nodes keep for a snapshot.
-    fn rejects_growth(self, growth: MemoryGrowthClass) -> bool {
-        let reserve = self.limit_bytes >> 2_u32;
-        match growth {
-            MemoryGrowthClass::AlwaysAllowed => false,
-            MemoryGrowthClass::MayUseReserve => {
-                self.used_bytes >= self.limit_bytes.saturating_add(reserve)
-            }
-            MemoryGrowthClass::BlockedByAlarm => true,
-        }
-    }
-}
-
 impl State {
-    /// The memory that the state takes.
-    pub fn memory_use(&self) -> MemoryUse {
-        self.memory.to_memory_use()
-    }
-
-    /// The budgets that voters have reported, by node.
-    pub fn memory_budgets(&self) -> &[MemoryBudget] {
-        &self.meta.memory_budgets
-    }
-
-    /// The budget that applies: the smallest.
-    pub fn memory_budget(&self) -> Option<MemoryBudget> {
-        let budgets = self.memory_budgets().iter().copied();
-        budgets.min_by_key(|budget| budget.bytes)
-    }
-
-    /// The rejection that a command, or one of its operations, would get from an alarm at this limit. Changes nothing.
-    ///
-    /// Before state version 4 the log has no budgets, so a full node calls this before it proposes a command.
-    pub fn memory_refusal(
-        &mut self,
-        envelope: &Envelope,
-        used_bytes: u64,
-        limit_bytes: u64,
-    ) -> Option<Rejection> {
-        let alarm = MemoryAlarm {
-            used_bytes,
-            limit_bytes,
-        };
-        let savepoint = self.savepoint();
-        let result = self.command_execute(envelope, Some(alarm)).result;
-        self.savepoint_rollback(&savepoint);
-        let refusals = match result {
-            Ok(Outcome::Batch(results)) => results.into_iter().filter_map(Result::err).collect(),
-            Err(Rejection::BatchRefused { reasons, .. }) => reasons,
-            Err(refusal) => Vec::from([refusal]),
-            Ok(_) => Vec::new(),
-        };
-        let mut refusals = refusals.into_iter();
-        refusals.find(|refusal| matches!(refusal, Rejection::MemoryFull { .. }))
-    }
-
     pub(super) fn active_memory_alarm(&self) -> Option<MemoryAlarm> {
         let (budget, used) = (self.memory_budget()?, self.memory_use());
         budget.is_full(used).then(|| MemoryAlarm {
@@ -117,7 +49,7 @@ impl State {
         growth: MemoryGrowthClass,
         change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
-        let Some(alarm) = self.alarm.filter(|alarm| alarm.rejects_growth(growth)) else {
+        let Some(alarm) = self.alarm.filter(|alarm| growth.is_rejected_by(*alarm)) else {
             return change(self);
         };
         let before = self.memory.objects_bytes;
@@ -215,6 +147,17 @@ impl State {
 }
 
 impl MemoryGrowthClass {
+    /// Whether the alarm rejects this kind of growth. The reserve is a quarter above the limit, taken from the headroom
+    /// that nodes keep for a snapshot.
+    fn is_rejected_by(self, alarm: MemoryAlarm) -> bool {
+        let reserve = alarm.limit_bytes >> 2_u32;
+        match self {
+            Self::AlwaysAllowed => false,
+            Self::MayUseReserve => alarm.used_bytes >= alarm.limit_bytes.saturating_add(reserve),
+            Self::BlockedByAlarm => true,
+        }
+    }
+
     /// A cluster may always leave. Claims are checked one by one, as in a batch.
     fn growth_class_of_slice_write(write: &SliceWrite) -> Self {
         match write {

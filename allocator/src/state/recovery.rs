@@ -6,26 +6,16 @@
 //!
 //! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
-
-use crate::record::{Allocation, Tenant};
-use crate::rules::VersionedRule;
-use crate::types::{
-    CONFLICT_MESSAGES_MAX, Compacted, HOST_DETAILS_MAX, HostDetails, HostReport, Name, Outcome,
-    PresentedCredential, REPORTS_MAX, RecoveryReport, RecoveryView, Rejection, Restore,
-    RestoredTail, len_to_u64,
-};
+use crate::record::Allocation;
+use crate::types::{Compacted, Name, RecoveryView, Restore, RestoredTail, len_to_u64};
 
 use super::State;
-use super::store::RequestActor;
-use super::validation::{count_limit_check, invalid_field_rejection};
 
 /// An upper bound on how many revisions a member can lag behind its cluster.
 const MEMBER_REVISION_LAG_MAX: u64 = 1 << 32_u32;
+
+/// The value of `access_since` while access control is on and there is no token yet.
+pub(super) const ACCESS_SINCE_NO_TOKEN_YET: u64 = 0;
 
 impl State {
     /// The recovery state. Walks through all pools while a recovery is active.
@@ -57,46 +47,10 @@ impl State {
         self.meta.restored_tail.as_deref()
     }
 
-    /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller
-    /// with the role `node` sees only its own.
-    pub fn host_reports(
-        &self,
-        tenant: &Name,
-        caller: Option<&PresentedCredential>,
-    ) -> Vec<(Name, HostReport)> {
-        let id = self.tenant_find_or_reject(tenant).ok();
-        let reports = id.iter().flat_map(|id| &*self.tables.tenant(*id).reports);
-        reports
-            .filter(|(node, _)| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
-            .map(|(node, report)| (node.clone(), report.clone()))
-            .collect()
-    }
-
-    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
-    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
-        let Ok(id) = self.tenant_find_or_reject(tenant) else {
-            return Vec::new();
-        };
-        let record = self.tables.tenant(id);
-        let asked = record.roll_call.iter();
-        asked
-            .filter(|node| !record.reports.contains_key(*node))
-            .filter(|node| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
-            .cloned()
-            .collect()
-    }
-
     /// Whether the tenant's hosts are being asked for their addresses.
     pub fn has_roll_call(&self, tenant: &Name) -> bool {
         let id = self.tenant_find_or_reject(tenant);
         id.is_ok_and(|id| !self.tables.tenant(id).roll_call.is_empty())
-    }
-
-    /// How many addresses of running pods the hosts of all tenants could not recover.
-    pub fn host_conflict_count(&self) -> u64 {
-        let tenants = self.tables.tenants.iter();
-        let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
-        reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
     }
 
     /// The restore that lost this revision, if only another cluster can have had it: it lies in the range that a restore
@@ -134,79 +88,9 @@ impl State {
             && restore.is_none_or(|restore| allocation.revision >= restore.revision)
     }
 
-    pub(super) fn store_host_recovery_report(
-        &mut self,
-        actor: RequestActor<'_>,
-        report: &RecoveryReport,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.tenant_find_or_reject(&report.tenant)?;
-        let last = self.meta.restores.last().map(|restore| restore.revision);
-        let reports_any_time = self.is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
-        if last.or(reports_any_time.then_some(0)) != Some(report.restore_revision) {
-            let allowed = last.map_or_else(
-                || String::from("none: the cluster was never restored"),
-                |revision| format!("{revision}"),
-            );
-            let problem = "it is not the revision of the last restore";
-            return Err(invalid_field_rejection("restoreRevision", problem, allowed));
-        }
-        let mut tenant: Tenant = self.tables.tenant(id).clone();
-        let details = &report.details;
-        let longest = details.gateways.len().max(details.other_host_ids.len());
-        count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
-        let was_asking = !tenant.roll_call.is_empty();
-        if let Some(hosts) = &report.roll_call {
-            count_limit_check("hosts", len_to_u64(hosts.len()), REPORTS_MAX)?;
-            tenant.roll_call = Arc::new(hosts.clone());
-        }
-        let has_roll_call = !tenant.roll_call.is_empty();
-        let reports = Arc::make_mut(&mut tenant.reports);
-        // An earlier report is no answer.
-        if has_roll_call && !was_asking && !self.meta.recovering {
-            reports.clear();
-        }
-        reports.remove(&report.node);
-        count_limit_check(
-            "hosts",
-            len_to_u64(reports.len()).saturating_add(1),
-            REPORTS_MAX,
-        )?;
-        let stored: usize = reports.values().map(|other| other.messages.len()).sum();
-        let room = CONFLICT_MESSAGES_MAX.saturating_sub(stored);
-        let host = HostReport {
-            at_ms: self.meta.clock.wall_ms(),
-            recovered: report.recovered,
-            conflicts: len_to_u64(report.conflicts.len()),
-            messages: report.conflicts.iter().take(room).cloned().collect(),
-            details: details.clone(),
-        };
-        // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
-        let is_empty =
-            host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
-        let is_answer = (self.meta.recovering || has_roll_call) && report.roll_call.is_none();
-        if is_answer
-            || !is_empty
-            || !reports_any_time
-            || self.is_controller_of_closed_pool(id, &report.node)
-        {
-            reports.insert(report.node.clone(), host.clone());
-        }
-        if is_answer && self.is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds) {
-            self.with_rollback_on_rejection(|state| {
-                state.reserve_ends_of_reported_subnets(actor, id, details)
-            })?;
-        }
-        self.ensure_command_revision();
-        self.tenant_replace(id, tenant);
-        if was_asking && !has_roll_call && !self.meta.recovering {
-            let pools = self
-                .tables
-                .pools
-                .iter()
-                .filter(|(_, pool)| pool.tenant == id);
-            let pools = pools.map(|(pool, _)| pool).collect();
-            self.pools_open(actor, pools);
-        }
-        Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
+    /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
+    /// cluster.
+    pub fn awaits_first_token(&self) -> bool {
+        self.meta.access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
     }
 }

@@ -18,6 +18,7 @@ use crate::types::{
 };
 
 use super::State;
+use super::recovery::ACCESS_SINCE_NO_TOKEN_YET;
 use super::store::RequestActor;
 
 /// Counters stay below this, so that JSON numbers represent them exactly.
@@ -34,8 +35,6 @@ const RECENT_WRITE_MS: u64 = 60_000;
 const RESTORED_TAIL_VERSION: u32 = 7;
 /// The actor in the history.
 const RESTORE_ACTOR_NAME: &str = "restore";
-/// The value of `access_since` while access control is on and there is no token yet.
-const ACCESS_SINCE_NO_TOKEN_YET: u64 = 0;
 
 /// The inputs of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,12 +123,6 @@ impl State {
             tokens_dropped,
             bindings: bindings.map(|(_, name)| name.clone()).collect(),
         }
-    }
-
-    /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
-    /// cluster.
-    pub fn awaits_first_token(&self) -> bool {
-        self.meta.access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
     }
 
     /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what

@@ -1,4 +1,4 @@
-//! Creates and deletes tenants, and enforces their quotas.
+//! Creates, edits and deletes tenants.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -6,14 +6,12 @@ use alloc::sync::Arc;
 
 use crate::record::{Tenant, TenantId};
 use crate::types::{
-    EventKind, Family, Name, ObjectKind, Outcome, Prefix, Rejection, TenantChange, TenantEdit,
-    TenantSpec, Usage, block_quota_usage,
+    EventKind, Name, ObjectKind, Outcome, Rejection, TenantChange, TenantEdit, TenantSpec,
 };
 
-use super::State;
 use super::store::{NewEvent, RequestActor};
-use super::validation;
 use super::validation::{FieldProblems, check_label_counts};
+use super::{State, validation};
 
 impl State {
     pub(super) fn tenant_create(
@@ -83,66 +81,6 @@ impl State {
         self.event_push(actor, NewEvent::for_tenant_or_pool(kind, tenant, None));
     }
 
-    /// Checks that the tenant's quotas allow one more claim of this size.
-    pub(super) fn claim_quota_check(
-        &self,
-        tenant: TenantId,
-        block: Prefix,
-    ) -> Result<(), Rejection> {
-        let quota = &self.tables.tenant(tenant).spec.quota;
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
-        check_usage_within_quota(
-            "claims",
-            quota.claims.map(u128::from),
-            used.claims.into(),
-            1,
-        )?;
-        self.addresses_quota_check(tenant, block.family(), block_quota_usage(block))
-    }
-
-    /// Checks that the tenant's quotas allow a claim to grow.
-    pub(super) fn growth_quota_check(
-        &self,
-        tenant: TenantId,
-        before: Prefix,
-        after: Prefix,
-    ) -> Result<(), Rejection> {
-        let (had, mut asked) = (block_quota_usage(before), block_quota_usage(after));
-        asked.ipv4_addresses = asked.ipv4_addresses.saturating_sub(had.ipv4_addresses);
-        asked.ipv6_prefixes_64 = asked.ipv6_prefixes_64.saturating_sub(had.ipv6_prefixes_64);
-        self.addresses_quota_check(tenant, after.family(), asked)
-    }
-
-    fn addresses_quota_check(
-        &self,
-        tenant: TenantId,
-        family: Family,
-        asked: Usage,
-    ) -> Result<(), Rejection> {
-        let quota = &self.tables.tenant(tenant).spec.quota;
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
-        match family {
-            Family::IPv4 => check_usage_within_quota(
-                "ipv4Addresses",
-                quota.ipv4_addresses.map(u128::from),
-                used.ipv4_addresses.into(),
-                asked.ipv4_addresses.into(),
-            ),
-            Family::IPv6 => check_usage_within_quota(
-                "ipv6Prefixes64",
-                quota.ipv6_prefixes_64,
-                used.ipv6_prefixes_64,
-                asked.ipv6_prefixes_64,
-            ),
-        }
-    }
-
-    pub(super) fn pool_quota_check(&self, tenant: TenantId) -> Result<(), Rejection> {
-        let limit = self.tables.tenant(tenant).spec.quota.pools.map(u128::from);
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
-        check_usage_within_quota("pools", limit, used.pools.into(), 1)
-    }
-
     pub(crate) fn tenant_edit(
         &mut self,
         actor: RequestActor<'_>,
@@ -178,26 +116,6 @@ fn first_differing_tenant_field(existing: &TenantSpec, spec: &TenantSpec) -> Opt
         ("quota", existing.quota == spec.quota),
     ];
     validation::first_differing_field(fields)
-}
-
-/// Checks that the current usage plus the request is within a limit.
-pub(crate) fn check_usage_within_quota(
-    quota: &str,
-    limit: Option<u128>,
-    used: u128,
-    asked: u128,
-) -> Result<(), Rejection> {
-    match limit {
-        Some(limit) if used.checked_add(asked).is_none_or(|sum| sum > limit) => {
-            Err(Rejection::QuotaExceeded {
-                quota: String::from(quota),
-                limit,
-                used,
-                asked,
-            })
-        }
-        Some(_) | None => Ok(()),
-    }
 }
 
 fn apply_tenant_changes(

@@ -40,7 +40,7 @@ impl FieldProblems {
 }
 
 /// The rejection for one invalid field.
-pub(crate) fn invalid_field_rejection(field: &str, problem: &str, allowed: String) -> Rejection {
+pub(super) fn invalid_field_rejection(field: &str, problem: &str, allowed: String) -> Rejection {
     Rejection::InvalidField(vec![FieldProblem {
         field: String::from(field),
         problem: String::from(problem),
@@ -49,7 +49,7 @@ pub(crate) fn invalid_field_rejection(field: &str, problem: &str, allowed: Strin
 }
 
 /// Formats the first few blocks as a list for an error message.
-pub(crate) fn format_block_list(blocks: &[PoolBlock]) -> String {
+pub(super) fn format_block_list(blocks: &[PoolBlock]) -> String {
     const BLOCKS_SHOWN_MAX: usize = 4;
     let mut texts: Vec<String> = blocks
         .iter()
@@ -63,7 +63,7 @@ pub(crate) fn format_block_list(blocks: &[PoolBlock]) -> String {
 }
 
 /// Checks the number of labels and annotations after an edit.
-pub(crate) fn check_label_counts(labels: &Labels, annotations: &Labels) -> Result<(), Rejection> {
+pub(super) fn check_label_counts(labels: &Labels, annotations: &Labels) -> Result<(), Rejection> {
     let mut problems = FieldProblems::default();
     for (field, there) in [("labels", labels), ("annotations", annotations)] {
         let count = there.len();
@@ -76,7 +76,7 @@ pub(crate) fn check_label_counts(labels: &Labels, annotations: &Labels) -> Resul
 }
 
 /// Checks that the expected revision, if any, is the current one.
-pub(crate) fn check_expected_revision(given: Option<u64>, current: u64) -> Result<(), Rejection> {
+pub(super) fn check_expected_revision(given: Option<u64>, current: u64) -> Result<(), Rejection> {
     match given.filter(|given| *given != current) {
         None => Ok(()),
         Some(given) => Err(Rejection::RevisionMismatch { given, current }),
@@ -84,7 +84,7 @@ pub(crate) fn check_expected_revision(given: Option<u64>, current: u64) -> Resul
 }
 
 /// Checks a count against its limit.
-pub(crate) fn count_limit_check(what: &str, count: u64, limit: u64) -> Result<(), Rejection> {
+pub(super) fn count_limit_check(what: &str, count: u64, limit: u64) -> Result<(), Rejection> {
     if count <= limit {
         return Ok(());
     }
@@ -96,7 +96,7 @@ pub(crate) fn count_limit_check(what: &str, count: u64, limit: u64) -> Result<()
 }
 
 /// The first field that differs.
-pub(crate) fn first_differing_field(
+pub(super) fn first_differing_field(
     fields: impl IntoIterator<Item = (&'static str, bool)>,
 ) -> Option<&'static str> {
     let mut different = fields.into_iter().filter(|(_, same)| !same);
@@ -104,7 +104,7 @@ pub(crate) fn first_differing_field(
 }
 
 /// The rejection of a change to the address plan that no allocation is to blame for.
-pub(crate) fn plan_blocked_rejection(reason: String) -> Rejection {
+pub(super) fn plan_blocked_rejection(reason: String) -> Rejection {
     Rejection::PlanBlocked(Box::new(Obstacle {
         reason,
         holders: Vec::new(),

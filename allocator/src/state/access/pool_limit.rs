@@ -6,63 +6,17 @@
 //! 2. A listed pool keeps its place and its CIDRs, and no pool's sharing changes.
 //! 3. What a command names is checked first, so that a retry or an edit without effect is refused like a change.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::iter;
 
 use crate::record::{AllocationId, Credential, Pool, PoolId};
 use crate::state::State;
-use crate::state::store::{RequestActor, UndoEntry};
+use crate::state::store::UndoEntry;
+use crate::state::store::pool_limit::{PoolLimit, lineage};
 use crate::types::{
     ClaimFrom, ClaimSpec, Command, Conditional, Name, Operation, Outcome, Permission, PlanAction,
-    PlanChange, PoolLimitCause, PoolLimitRefusal, PoolPlace, PoolRef, PoolSource, PoolSpec,
-    Rejection, Sharing, SliceWrite,
+    PoolLimitCause, PoolPlace, PoolRef, PoolSource, PoolSpec, Rejection, Sharing, SliceWrite,
 };
-
-/// Maximum number of a role's pools that a refusal names.
-const REFUSAL_POOLS_MAX: usize = 8;
-
-/// The pools in which the current command may write.
-#[derive(Debug)]
-pub(in crate::state) struct PoolLimit {
-    permission: Permission,
-    tenant: Name,
-    /// The listed pools, except those below another one, with their names.
-    listed: BTreeMap<PoolId, Name>,
-}
-
-impl PoolLimit {
-    /// Whether a pool is listed or below a listed one, in the tree that `pool` describes.
-    fn contains<'p>(&self, id: PoolId, pool: impl Fn(PoolId) -> Option<&'p Pool>) -> bool {
-        lineage(id, pool).any(|id| self.listed.contains_key(&id))
-    }
-
-    fn refuse(&self, cause: PoolLimitCause) -> Rejection {
-        let names: BTreeSet<&Name> = self.listed.values().collect();
-        Rejection::PoolLimit(Box::new(PoolLimitRefusal {
-            role: self.permission.role(),
-            tenant: self.tenant.clone(),
-            has_more_pools: names.len() > REFUSAL_POOLS_MAX,
-            pools: names.into_iter().take(REFUSAL_POOLS_MAX).cloned().collect(),
-            cause,
-        }))
-    }
-
-    /// The refusal does not name a pool of another tenant.
-    fn refuse_outside(&self, pool: Option<&Pool>) -> Rejection {
-        let own = pool.filter(|it| it.spec.tenant == self.tenant);
-        self.refuse(PoolLimitCause::Outside(own.map(|it| it.spec.name.clone())))
-    }
-}
-
-/// A pool and its ancestors.
-pub(in crate::state) fn lineage<'p>(
-    id: PoolId,
-    pool: impl Fn(PoolId) -> Option<&'p Pool>,
-) -> impl Iterator<Item = PoolId> {
-    iter::successors(Some(id), move |id| pool(*id)?.parent_id()).take(u8::MAX.into())
-}
 
 impl State {
     /// The pools in which these credentials have a permission; `None` if there are none.
@@ -92,47 +46,6 @@ impl State {
         })
     }
 
-    /// Whether the current command may write in a pool.
-    pub(crate) fn is_within_pool_limit(&self, id: PoolId) -> bool {
-        let limit = self.pool_limit.as_ref();
-        limit.is_none_or(|limit| limit.contains(id, |id| self.tables.pools.get(id)))
-    }
-
-    /// Fails if the current command has a pool limit.
-    pub(crate) fn refuse_limited_role(&self, cause: PoolLimitCause) -> Result<(), Rejection> {
-        self.pool_limit
-            .as_ref()
-            .map_or(Ok(()), |it| Err(it.refuse(cause)))
-    }
-
-    /// Runs a command within the current pool limit, if there is one.
-    pub(in crate::state) fn dispatch_within_pool_limit(
-        &mut self,
-        actor: RequestActor<'_>,
-        command: &Command,
-    ) -> Result<Outcome, Rejection> {
-        let Some(limit) = &self.pool_limit else {
-            return self.dispatch_command(actor, command);
-        };
-        self.check_command_targets(limit, command)?;
-        match command {
-            // Each operation is checked by itself.
-            Command::Batch { .. } => self.dispatch_command(actor, command),
-            // A preview writes nothing, so only the change itself shows whether it is allowed.
-            Command::PlanChange(change) if change.preview => {
-                let change = PlanChange {
-                    preview: false,
-                    ..PlanChange::clone(change)
-                };
-                let savepoint = self.savepoint();
-                let tried = self.with_writes_checked(|it| it.address_plan_change(actor, &change));
-                self.savepoint_rollback(&savepoint);
-                tried.and_then(|_| self.dispatch_command(actor, command))
-            }
-            _ => self.with_writes_checked(|it| it.dispatch_command(actor, command)),
-        }
-    }
-
     /// Runs an operation of a batch within the current pool limit, if there is one.
     pub(in crate::state) fn operation_within_pool_limit(
         &mut self,
@@ -149,7 +62,7 @@ impl State {
         self.with_writes_checked(apply)
     }
 
-    fn with_writes_checked(
+    pub(crate) fn with_writes_checked(
         &mut self,
         change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
@@ -246,7 +159,11 @@ impl State {
 
     /// Invariant 3. An object that does not exist passes, so that the command reports it.
     #[deny(clippy::wildcard_enum_match_arm)]
-    fn check_command_targets(&self, limit: &PoolLimit, command: &Command) -> Result<(), Rejection> {
+    pub(crate) fn check_command_targets(
+        &self,
+        limit: &PoolLimit,
+        command: &Command,
+    ) -> Result<(), Rejection> {
         let claim = |name| self.check_named_claim(limit, name);
         let pool = |name: &Name| self.check_named_pool(limit, &own_pool(name));
         let descendant = |name| match limit.listed.values().find(|it| *it == name) {

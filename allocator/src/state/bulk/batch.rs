@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 use crate::record::{MemoryFootprint, network_config_footprint};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::state::memory::MemoryGrowthClass;
 use crate::state::store::RequestActor;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
@@ -125,20 +124,6 @@ impl State {
     fn batch_response_bytes_max(&self) -> u64 {
         let budget = self.memory_budget();
         budget.map_or(u64::MAX, MemoryBudget::batch_result_bytes_max)
-    }
-
-    pub(crate) fn apply_batch_operation(
-        &mut self,
-        actor: RequestActor<'_>,
-        operation: &Operation,
-    ) -> Result<Outcome, Rejection> {
-        self.operation_within_pool_limit(operation, |state| match operation {
-            Operation::CreateClaim(spec) => state
-                .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |state| {
-                    state.claim_create(actor, spec)
-                }),
-            Operation::ReleaseClaim(release) => state.claim_release(actor, release),
-        })
     }
 
     /// The checks that can reject a batch as a whole.

@@ -6,6 +6,7 @@
 pub(super) mod batch;
 pub(super) mod batch_refusal;
 pub(super) mod cascade;
+mod operation;
 pub(super) mod owner_release;
 pub(super) mod reconcile;
 pub(super) mod slice;

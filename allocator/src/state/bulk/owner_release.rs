@@ -237,7 +237,7 @@ impl State {
 }
 
 /// Checks that the limit, if any, is in range.
-pub(crate) fn check_release_limit(limit: Option<u32>) -> Result<(), Rejection> {
+pub(super) fn check_release_limit(limit: Option<u32>) -> Result<(), Rejection> {
     match limit {
         Some(limit) if limit == 0 || limit > RELEASE_BLOCKS_MAX => Err(invalid_field_rejection(
             "limit",

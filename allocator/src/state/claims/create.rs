@@ -1,67 +1,24 @@
 //! Creates a claim: validates the request, chooses an address block and allocates it.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec;
+use alloc::vec::Vec;
 
 use crate::legacy;
-use crate::record::{
-    Allocation, AllocationId, Claim, ClaimMarks, Extras, Holder, PackedLabels, Pool, PoolId,
-    PreviousAllocationTimes, RequestedClaimFields, TenantId,
-};
+use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::state::managers::check_manager_agrees;
 use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
-use crate::state::pools::constraints;
-use crate::state::pools::constraints::{
-    check_family_matches_pool, check_pool_not_draining, reservation_prefix_length,
-    resolve_pool_prefix_length,
-};
+use crate::state::pools::constraints::check_pool_not_draining;
 use crate::state::store::RequestActor;
-use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, Manager, Outcome, Phase,
-    Placement, Prefix, Rejection,
+    ClaimFrom, ClaimSpec, EventKind, Manager, Outcome, Phase, Placement, Prefix, Rejection,
 };
 
+use super::checks::validate_claim_fields;
 use super::decision::{BlockRequest, ClaimDecision};
-use super::lifecycle::claim_lifecycle_check;
-use super::placement::validate_placement;
 
 impl State {
-    pub(crate) fn claim_create(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClaimSpec,
-    ) -> Result<Outcome, Rejection> {
-        if let Some(status) = spec.exported.as_deref() {
-            return self
-                .with_rollback_on_rejection(|state| state.claim_import(actor, spec, *status));
-        }
-        match spec.class() {
-            Some(choice) => self.claim_create_from_class(actor, spec, choice),
-            None => self.claim_create_or_recover(actor, spec),
-        }
-    }
-
-    /// Creates a claim, after the pools of its class have been carved.
-    pub(crate) fn claim_create_or_recover(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClaimSpec,
-    ) -> Result<Outcome, Rejection> {
-        if spec.recovery {
-            return self.claim_recover(actor, spec);
-        }
-        match &spec.node_block {
-            None => self
-                .claim_with_expiry_sweep(spec, |state| state.claim_decide_and_execute(actor, spec)),
-            Some(node) => self.claim_from_node_blocks(actor, spec, node),
-        }
-    }
-
     pub(super) fn claim_decide_and_execute(
         &mut self,
         actor: RequestActor<'_>,
@@ -182,50 +139,6 @@ impl State {
         }
     }
 
-    /// Checks the claim against the pool's constraints.
-    pub(crate) fn check_claim_against_pool(
-        &self,
-        spec: &ClaimSpec,
-        id: PoolId,
-    ) -> Result<BlockRequest, Rejection> {
-        let pool = self.tables.pool(id);
-        if !spec.recovery {
-            check_pool_open(pool)?;
-        }
-        self.check_controller_listed(spec, pool)?;
-        if spec.reservation && spec.tenant != pool.spec.tenant {
-            return Err(invalid_field_rejection(
-                "purpose",
-                "only the pool's own tenant may make reservations in it",
-                String::from("Claim or absent, for a pool of another tenant"),
-            ));
-        }
-        check_family_matches_pool("family", spec.family, pool.family)?;
-        check_family_matches_pool("cidr", spec.cidr.map(Prefix::family), pool.family)?;
-        let mut spans = constraints::ranges_to_spans(&spec.within, pool)?;
-        if let (ClaimFrom::Pool(named), None) = (&spec.from, &spec.node_block) {
-            spans = constraints::narrow_spans_to_alias(spans, pool, &named.name);
-            if let Some(cidr) = spec.cidr {
-                constraints::check_block_in_alias(cidr, pool, &named.name)?;
-            }
-        }
-        let field = if spec.cidr.is_some() {
-            "cidr"
-        } else {
-            "prefixLength"
-        };
-        let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
-        let asked = block.map(Prefix::length).or(spec.prefix_length);
-        let length = if spec.reservation || spec.placement == Placement::Router {
-            reservation_prefix_length(field, asked, pool)?
-        } else {
-            resolve_pool_prefix_length(field, asked, pool)?
-        };
-        let limits = self.lifecycle_limits(spec.class(), pool);
-        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
-        Ok(BlockRequest { length, spans })
-    }
-
     /// Decides a claim that needs a new block.
     pub(crate) fn claim_decide_new_block(
         &self,
@@ -293,98 +206,49 @@ impl State {
         id
     }
 
-    /// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
-    pub(crate) fn build_claim_record(
+    /// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
+    /// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
+    /// first error. `None` if there are no pools.
+    pub(crate) fn claim_decide_among_pools(
         &self,
-        tenant: TenantId,
-        pool: PoolId,
         spec: &ClaimSpec,
-        past: Option<PreviousAllocationTimes>,
-    ) -> Claim {
-        Claim {
-            tenant,
-            asked: RequestedClaimFields {
-                prefix_length: spec.prefix_length,
-                cidr: spec.cidr.is_some(),
-                family: spec.family.is_some(),
-                reservation: spec.reservation,
-                marks: ClaimMarks {
-                    manager: self.manager_to_store(spec),
-                    placement: spec.placement,
-                    taken_in: false,
-                },
-            },
-            name: spec.name.clone(),
-            extras: optional_fields_from_spec(spec),
-            lifecycle: self.initial_lifecycle(spec, &self.tables.pool(pool).spec.lifecycle, past),
+        tenant: TenantId,
+        candidates: Vec<PoolId>,
+    ) -> Option<Result<ClaimDecision, Rejection>> {
+        let mut refused = None;
+        let mut open = Vec::new();
+        // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
+        let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
+        let tried = if is_exact { 1 } else { usize::MAX };
+        for id in candidates.into_iter().take(tried) {
+            match self.check_claim_against_pool(spec, id) {
+                Ok(wanted) => {
+                    if let Some(grace_block) =
+                        self.find_reusable_grace_block(tenant, id, spec, &wanted)
+                    {
+                        return Some(Ok(ClaimDecision::ReuseGraceBlock {
+                            tenant,
+                            grace_block,
+                        }));
+                    }
+                    open.push((id, wanted));
+                }
+                Err(refusal) => refused = refused.or(Some(refusal)),
+            }
         }
-    }
-}
-
-/// Validates the fields that need no state.
-pub(crate) fn validate_claim_fields(spec: &ClaimSpec) -> Result<(), Rejection> {
-    if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
-        && cidr.length() != length
-    {
-        return Err(invalid_field_rejection(
-            "prefixLength",
-            "it is not the length of cidr",
-            format!("{} or absent", cidr.length()),
-        ));
-    }
-    if let Some(preferred) = spec.preferred {
-        let length = spec.prefix_length.filter(|_| !preferred.is_single());
-        let contradiction = if spec.cidr.is_some() || spec.node_block.is_some() {
-            Some("it is set together with cidr or nodeBlock")
-        } else if length.is_some_and(|length| length != preferred.length()) {
-            Some("its length is not prefixLength")
-        } else if !spec.within.is_empty()
-            && !constraints::ranges_cover_block(&spec.within, preferred)
-        {
-            Some("it does not lie in within")
-        } else {
-            None
-        };
-        if let Some(problem) = contradiction {
-            let allowed = String::from("an address or block that the claim could get");
-            return Err(invalid_field_rejection("preferred", problem, allowed));
+        let (mut full, mut quota) = (None, None);
+        for (id, wanted) in open {
+            match self.claim_decide_new_block(spec, tenant, id, &wanted) {
+                Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
+                // The block's size, and so its quota usage, differs between pools: another may fit.
+                Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
+                Err(refusal) => refused = refused.or(Some(refusal)),
+                decision => return Some(decision),
+            }
         }
+        // Prefer the error of a full pool, since expiry may free space in it.
+        full.or(quota).or(refused).map(Err)
     }
-    if let Some(length) = spec.grown_from {
-        let part = |cidr: Prefix| Prefix::around(cidr.first(), length);
-        if spec
-            .cidr
-            .is_none_or(|cidr| length <= cidr.length() || part(cidr).is_none())
-        {
-            let allowed = String::from("a longer prefix length than that of cidr");
-            return Err(invalid_field_rejection(
-                "grownFrom",
-                "cidr cannot have grown from it",
-                allowed,
-            ));
-        }
-    }
-    if spec.manager.is_some() {
-        let (labels, annotations) = (&spec.labels, &spec.annotations);
-        let declared = legacy::declared_claim_manager(
-            spec.name.as_str(),
-            |key| labels.contains_key(key),
-            |key| annotations.contains_key(key),
-        );
-        check_manager_agrees(spec.manager, declared)?;
-    }
-    let ExportedMarks {
-        moved, taken_in, ..
-    } = spec.exported_marks;
-    if spec.exported.is_none() && moved.or(taken_in).is_some() {
-        return Err(invalid_field_rejection(
-            "exported",
-            "is missing",
-            String::from("moved and takenIn only for an exported claim"),
-        ));
-    }
-    validate_placement(spec, spec.cidr)?;
-    constraints::validate_claim_constraints(spec)
 }
 
 fn no_matching_pool_rejection(spec: &ClaimSpec) -> Rejection {
@@ -402,35 +266,4 @@ fn no_matching_pool_rejection(spec: &ClaimSpec) -> Rejection {
 fn sample_block_for_quota(pool: &Pool, length: u8) -> Prefix {
     let first = pool.blocks.first().expect("a pool has a block").cidr;
     Prefix::around(first.first(), length).unwrap_or(first)
-}
-
-/// The claim's optional fields; `None` if it has none.
-pub(crate) fn optional_fields_from_spec(spec: &ClaimSpec) -> Option<Arc<Extras>> {
-    let plain = spec.owner.is_none()
-        && spec.within.is_empty()
-        && matches!(spec.from, ClaimFrom::Pool(_))
-        && spec.exported_marks.selector.is_none()
-        && spec.labels.is_empty()
-        && spec.annotations.is_empty()
-        && spec.description.is_empty();
-    (!plain).then(|| {
-        Arc::new(Extras {
-            owner: spec.owner.clone(),
-            within: Box::from(&*spec.within),
-            selector: match &spec.from {
-                ClaimFrom::Pool(_) => spec.exported_marks.selector.clone(),
-                ClaimFrom::Class(_) => None,
-                ClaimFrom::Selector(selector) => Some(selector.clone()),
-            },
-            labels: PackedLabels::new(&spec.labels),
-            annotations: PackedLabels::new(&spec.annotations),
-            description: spec.description.clone(),
-            class: spec.class().map(|choice| {
-                Box::new(ClassChoice {
-                    pool: None,
-                    ..choice.clone()
-                })
-            }),
-        })
-    })
 }

@@ -14,9 +14,9 @@ use crate::types::{
     ClaimChange, ClaimEdit, ClaimFrom, ClaimSpec, EventKind, Outcome, Placement, Rejection,
 };
 
-use super::create::optional_fields_from_spec;
 use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check};
 use super::placement::validate_placement;
+use super::record::optional_fields_from_spec;
 
 impl State {
     pub(crate) fn claim_edit(

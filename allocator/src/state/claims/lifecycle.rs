@@ -33,7 +33,7 @@ impl State {
         Ok(Outcome::ClaimConfirmed(Box::new(self.claim_view_by_id(id))))
     }
 
-    pub(super) fn mark_allocation_in_use(&mut self, actor: RequestActor<'_>, id: AllocationId) {
+    pub(crate) fn mark_allocation_in_use(&mut self, actor: RequestActor<'_>, id: AllocationId) {
         if self.tables.allocation(id).phase != Phase::InUse {
             let (wall_ms, revision) = (self.meta.clock.wall_ms(), self.ensure_command_revision());
             self.update_allocation_lifecycle(

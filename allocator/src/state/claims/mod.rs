@@ -1,16 +1,17 @@
 //! Commands on a single claim: create, edit, confirm, renew, rename, move, release and expire. The search for a free
 //! block is in `pools`.
 
+pub(super) mod checks;
 pub(super) mod create;
 pub(super) mod decision;
 pub(super) mod edit;
 pub(super) mod expiry;
 pub(super) mod idempotency;
-mod import;
 pub(super) mod lifecycle;
 pub(super) mod node_block;
 mod placement;
 pub(super) mod pool_selection;
+mod record;
 pub(super) mod recover;
 pub(super) mod release;
 mod relocation;

@@ -2,19 +2,17 @@
 
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 
-use crate::record::{PoolBlock, PoolId, TenantId};
+use crate::record::PoolBlock;
 use crate::state::State;
 use crate::state::store::RequestActor;
 use crate::state::validation::{FieldProblems, invalid_field_rejection};
 use crate::types::{
-    ChildBlock, ClaimFrom, ClaimSpec, Name, NodeBlock, Outcome, Owner, PoolRef, PoolSource,
-    PoolSpec, Rejection, Strategy,
+    ChildBlock, ClaimFrom, ClaimSpec, Name, NodeBlock, Outcome, PoolSource, PoolSpec, Rejection,
+    Strategy,
 };
 
-/// Maximum number of a host's child pools that are examined.
-const NODE_BLOCKS_EXAMINED_MAX: usize = 1_000;
+use super::pool_selection::node_block_owner;
 
 impl State {
     /// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
@@ -67,26 +65,6 @@ impl State {
         }
     }
 
-    /// A host's blocks of a pool, oldest first.
-    pub(super) fn node_block_pools(
-        &self,
-        tenant: TenantId,
-        parent: &PoolRef,
-        node: &Name,
-    ) -> Vec<PoolId> {
-        let owned =
-            self.index
-                .owners
-                .pools
-                .ids_of_owner(&self.tables, tenant, &node_block_owner(node));
-        let mut blocks: Vec<PoolId> = owned
-            .take(NODE_BLOCKS_EXAMINED_MAX)
-            .filter(|id| self.is_child_of_referenced_pool(self.tables.pool(*id), parent))
-            .collect();
-        blocks.sort_by_key(|id| self.tables.pool(*id).created_revision);
-        blocks
-    }
-
     /// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
     /// holders share a link, the network and broadcast addresses are excluded.
     pub(super) fn next_node_block_spec(
@@ -126,11 +104,6 @@ impl State {
             ..PoolSpec::new(spec.tenant.clone(), name, source)
         })
     }
-}
-
-/// The owner key of a host's blocks.
-fn node_block_owner(node: &Name) -> Owner {
-    Owner::new(node.as_str()).expect("a name can be an owner")
 }
 
 /// Rewrites the rejection of a host's block in terms of the claim's fields.

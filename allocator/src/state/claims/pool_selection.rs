@@ -3,18 +3,19 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
+use crate::record::{Pool, PoolId, TenantId};
 use crate::state::State;
 use crate::state::validation::invalid_field_rejection;
-use crate::types::{Alias, ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
-
-use super::decision::ClaimDecision;
+use crate::types::{ClaimFrom, ClaimSpec, Name, Owner, PoolRef, PoolSelector, Rejection};
 
 /// Maximum number of pools that a claim tries.
 pub(crate) const CANDIDATE_POOLS_MAX: usize = 64;
 /// Maximum number of pools examined to find them. If the selector requires a label with a single value, only the pools
 /// with that label count; otherwise all of the tenant's.
 const SELECTOR_POOLS_EXAMINED_MAX: usize = 2_000;
+
+/// Maximum number of a host's child pools that are examined.
+const NODE_BLOCKS_EXAMINED_MAX: usize = 1_000;
 
 impl State {
     /// The pools that a claim may be served from, in the order in which they are tried.
@@ -69,110 +70,6 @@ impl State {
         Ok(())
     }
 
-    /// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
-    /// whose labels do not match.
-    pub(super) fn grace_block_in_merged_pool(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Option<AllocationId> {
-        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index.aliases.is_empty() {
-            return None;
-        }
-        let mut kept = self.grace_blocks_of_holder(spec, tenant).into_iter();
-        kept.find(|id| {
-            self.is_merged_block_requested(self.tables.allocation(*id), spec, tenant)
-                && self.is_returned_by_its_pool(*id, spec, tenant)
-        })
-    }
-
-    /// Whether a block was claimed by the same selector, from a pool that is now an alias.
-    pub(super) fn is_merged_block_requested(
-        &self,
-        kept: &Allocation,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> bool {
-        let ClaimFrom::Selector(selector) = &spec.from else {
-            return false;
-        };
-        let pool = self.tables.pool(kept.pool);
-        let allows = |alias: &Alias| {
-            alias.covers(kept.block)
-                && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
-        };
-        kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
-            && self.is_within_pool_limit(kept.pool)
-            && pool.spec.aliases.iter().any(allows)
-    }
-
-    /// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.
-    pub(super) fn grace_blocks_of_holder(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Vec<AllocationId> {
-        let (index, tables) = (&self.index, &self.tables);
-        match &spec.owner {
-            Some(owner) => {
-                let kept = index
-                    .owners
-                    .grace_blocks
-                    .ids_of_owner(tables, tenant, owner);
-                kept.take(CANDIDATE_POOLS_MAX).collect()
-            }
-            None => Vec::from_iter(
-                index
-                    .lifecycle
-                    .grace_block_by_claim_name(tables, tenant, &spec.name),
-            ),
-        }
-    }
-
-    /// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
-    /// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
-    /// first error. `None` if there are no pools.
-    pub(crate) fn claim_decide_among_pools(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        candidates: Vec<PoolId>,
-    ) -> Option<Result<ClaimDecision, Rejection>> {
-        let mut refused = None;
-        let mut open = Vec::new();
-        // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
-        let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
-        let tried = if is_exact { 1 } else { usize::MAX };
-        for id in candidates.into_iter().take(tried) {
-            match self.check_claim_against_pool(spec, id) {
-                Ok(wanted) => {
-                    if let Some(grace_block) =
-                        self.find_reusable_grace_block(tenant, id, spec, &wanted)
-                    {
-                        return Some(Ok(ClaimDecision::ReuseGraceBlock {
-                            tenant,
-                            grace_block,
-                        }));
-                    }
-                    open.push((id, wanted));
-                }
-                Err(refusal) => refused = refused.or(Some(refusal)),
-            }
-        }
-        let (mut full, mut quota) = (None, None);
-        for (id, wanted) in open {
-            match self.claim_decide_new_block(spec, tenant, id, &wanted) {
-                Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-                // The block's size, and so its quota usage, differs between pools: another may fit.
-                Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
-                Err(refusal) => refused = refused.or(Some(refusal)),
-                decision => return Some(decision),
-            }
-        }
-        // Prefer the error of a full pool, since expiry may free space in it.
-        full.or(quota).or(refused).map(Err)
-    }
-
     /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
     pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
         let pools = self.pools_matching_selector(caller, selector).into_iter();
@@ -206,4 +103,29 @@ impl State {
             .take(CANDIDATE_POOLS_MAX)
             .collect()
     }
+
+    /// A host's blocks of a pool, oldest first.
+    pub(crate) fn node_block_pools(
+        &self,
+        tenant: TenantId,
+        parent: &PoolRef,
+        node: &Name,
+    ) -> Vec<PoolId> {
+        let owned =
+            self.index
+                .owners
+                .pools
+                .ids_of_owner(&self.tables, tenant, &node_block_owner(node));
+        let mut blocks: Vec<PoolId> = owned
+            .take(NODE_BLOCKS_EXAMINED_MAX)
+            .filter(|id| self.is_child_of_referenced_pool(self.tables.pool(*id), parent))
+            .collect();
+        blocks.sort_by_key(|id| self.tables.pool(*id).created_revision);
+        blocks
+    }
+}
+
+/// The owner key of a host's blocks.
+pub(super) fn node_block_owner(node: &Name) -> Owner {
+    Owner::new(node.as_str()).expect("a name can be an owner")
 }

@@ -27,7 +27,7 @@ use crate::types::{
     Prefix, Purpose, Rejection, len_to_u64,
 };
 
-use super::create::validate_claim_fields;
+use super::checks::validate_claim_fields;
 use super::node_block::{reword_node_block_rejection, validate_node_block_fields};
 
 /// Maximum number of allocations that one recovery claim or pool replaces.
@@ -164,7 +164,7 @@ impl State {
     }
 
     /// The innermost of the claim's pools that contains the block.
-    pub(super) fn claim_pool_containing(
+    pub(crate) fn claim_pool_containing(
         &self,
         spec: &ClaimSpec,
         cidr: Prefix,
@@ -219,7 +219,7 @@ impl State {
     }
 
     /// In a closed pool, ends the backup's allocations that overlap a block. Fails if one of them must stay.
-    pub(super) fn evict_backup_allocations(
+    pub(crate) fn evict_backup_allocations(
         &mut self,
         actor: RequestActor<'_>,
         pool: PoolId,
@@ -283,7 +283,7 @@ impl State {
     }
 
     /// Ends a claim without a grace period: its holder had given it up before the cluster was lost.
-    pub(super) fn end_replaced_claim(&mut self, actor: RequestActor<'_>, id: AllocationId) {
+    pub(crate) fn end_replaced_claim(&mut self, actor: RequestActor<'_>, id: AllocationId) {
         let kind = match self.tables.allocation(id).grace_period() {
             Some(_) => EventKind::Reclaimed,
             None => EventKind::Released,
@@ -317,6 +317,22 @@ impl State {
             RECOVERY_REPLACEMENTS_MAX,
         )?;
         Ok(allocations)
+    }
+
+    /// Creates a claim, after the pools of its class have been carved.
+    pub(crate) fn claim_create_or_recover(
+        &mut self,
+        actor: RequestActor<'_>,
+        spec: &ClaimSpec,
+    ) -> Result<Outcome, Rejection> {
+        if spec.recovery {
+            return self.claim_recover(actor, spec);
+        }
+        match &spec.node_block {
+            None => self
+                .claim_with_expiry_sweep(spec, |state| state.claim_decide_and_execute(actor, spec)),
+            Some(node) => self.claim_from_node_blocks(actor, spec, node),
+        }
     }
 }
 

@@ -5,17 +5,21 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, GracePeriod, Holder, Lifecycle,
-    Pool, seconds_to_ms,
+    Pool, PoolId, seconds_to_ms,
 };
 use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
+use crate::state::pools::closing::check_pool_open;
+use crate::state::pools::dhcp::check_no_leased_range;
 use crate::state::store::RequestActor;
+use crate::state::validation::count_limit_check;
 use crate::types::{
-    ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, NetworkConfig, Outcome, Phase,
-    PoolLifecycle, ReclaimPolicy, Rejection,
+    CASCADE_POOLS_MAX, ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, NetworkConfig,
+    Outcome, Phase, PoolLifecycle, ReclaimPolicy, Rejection, len_to_u64,
 };
 
 /// The decision for a release.
@@ -249,5 +253,52 @@ impl State {
                     .unwrap_or_else(|| pool_lifecycle.grace()),
             ),
         }
+    }
+
+    /// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
+    pub(crate) fn range_claim_release(
+        &mut self,
+        actor: RequestActor<'_>,
+        id: AllocationId,
+    ) -> Result<(), Rejection> {
+        // Each pool comes after its parent.
+        let mut pools = Vec::from([self.tables.allocation(id).pool]);
+        let mut next = 0_usize;
+        while let Some(pool) = pools.get(next).copied() {
+            if next > 0 {
+                self.check_no_range_claim(pool)?;
+            }
+            pools.extend(self.carved_children_or_reject(pool)?);
+            count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;
+            next = next.saturating_add(1);
+        }
+        self.allocation_free_commit(actor, id, EventKind::Released);
+        for pool in pools.into_iter().rev() {
+            self.pool_delete_commit(actor, pool);
+        }
+        Ok(())
+    }
+
+    /// The child pools of a pool that has nothing but carved pools in it.
+    pub(crate) fn carved_children_or_reject(&self, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
+        let (pool, held) = (self.tables.pool(id), &self.pool_index(id).usage);
+        // The backup may lack blocks that are in use.
+        check_pool_open(pool)?;
+        check_no_leased_range(pool)?;
+        let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
+        let is_carved = |child: &PoolId| {
+            let child = self.tables.pool(*child);
+            child.tenant == pool.tenant && child.spec.carved_for.is_some()
+        };
+        let claims = held.claims.allocated.saturating_add(held.claims.released);
+        if claims == 0 && children.iter().all(is_carved) {
+            return Ok(children);
+        }
+        Err(Rejection::PoolInUse {
+            pool: pool.spec.name.clone(),
+            claims,
+            children: len_to_u64(children.len()),
+            holders: self.first_pool_holders(id),
+        })
     }
 }

@@ -28,7 +28,7 @@ use crate::types::{
     Phase, PoolRef, Prefix, Rejection,
 };
 
-use super::create::optional_fields_from_spec;
+use super::record::optional_fields_from_spec;
 use super::succession::GenerationEventKinds;
 
 const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {

@@ -4,8 +4,8 @@
 //! and in a pool that returns by name no other.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-use crate::legacy;
 use crate::record::{
     Allocation, AllocationId, Claim, Holder, PoolId, PreviousAllocationTimes, TenantId,
 };
@@ -14,9 +14,13 @@ use crate::state::State;
 use crate::state::store::RequestActor;
 use crate::state::store::index::lifecycle::LifecycleIndex;
 use crate::state::store::keys::GracePeriodHolder;
-use crate::types::{ClaimSpec, EventKind, Owner, Phase, Placement, Prefix, address_number};
+use crate::types::{
+    Alias, ClaimFrom, ClaimSpec, EventKind, Owner, Phase, Placement, PoolRef, Prefix, Rejection,
+    address_number,
+};
 
 use super::decision::BlockRequest;
+use super::pool_selection::CANDIDATE_POOLS_MAX;
 
 impl State {
     /// The block that a claim of this name and owner has released, in whichever pool the request may use.
@@ -156,18 +160,6 @@ impl State {
         .then_some(id)
     }
 
-    /// Whether a claim has moved from this block, which its host may still use.
-    pub(crate) fn is_old_block_of_moved_claim(&self, kept: &Allocation) -> bool {
-        if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            return kept.grace_period().is_some_and(|it| it.moved);
-        }
-        self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            && kept.grace_period().is_some()
-            && kept
-                .claim()
-                .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
-    }
-
     /// Returns a block in its grace period to its previous holder, as a new allocation.
     pub(crate) fn grace_block_reuse_commit(
         &mut self,
@@ -220,5 +212,109 @@ impl State {
         self.mark_allocations_changed(pool);
         self.event_push(actor, self.build_claim_event(EventKind::Returned, id, true));
         id
+    }
+
+    /// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
+    pub(crate) fn grace_block_in_inserted_pool(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> Option<AllocationId> {
+        if self.index.lifecycle.grace_blocks.is_empty() {
+            return None;
+        }
+        let kept = self
+            .grace_blocks_of_holder(spec, tenant)
+            .into_iter()
+            .map(|id| self.tables.allocation(id));
+        kept.filter(|kept| self.is_taken_in_block_requested(kept, spec, tenant))
+            .find_map(|kept| {
+                let wanted = self.check_claim_for_return(spec, kept, tenant).ok()?;
+                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
+            })
+    }
+
+    /// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
+    /// whose labels do not match.
+    pub(crate) fn grace_block_in_merged_pool(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> Option<AllocationId> {
+        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index.aliases.is_empty() {
+            return None;
+        }
+        let mut kept = self.grace_blocks_of_holder(spec, tenant).into_iter();
+        kept.find(|id| {
+            self.is_merged_block_requested(self.tables.allocation(*id), spec, tenant)
+                && self.is_returned_by_its_pool(*id, spec, tenant)
+        })
+    }
+
+    /// Whether a block was claimed by the same selector, from a pool that is now an alias.
+    pub(crate) fn is_merged_block_requested(
+        &self,
+        kept: &Allocation,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> bool {
+        let ClaimFrom::Selector(selector) = &spec.from else {
+            return false;
+        };
+        let pool = self.tables.pool(kept.pool);
+        let allows = |alias: &Alias| {
+            alias.covers(kept.block)
+                && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
+        };
+        kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
+            && self.is_within_pool_limit(kept.pool)
+            && pool.spec.aliases.iter().any(allows)
+    }
+
+    /// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.
+    pub(crate) fn grace_blocks_of_holder(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> Vec<AllocationId> {
+        let (index, tables) = (&self.index, &self.tables);
+        match &spec.owner {
+            Some(owner) => {
+                let kept = index
+                    .owners
+                    .grace_blocks
+                    .ids_of_owner(tables, tenant, owner);
+                kept.take(CANDIDATE_POOLS_MAX).collect()
+            }
+            None => Vec::from_iter(
+                index
+                    .lifecycle
+                    .grace_block_by_claim_name(tables, tenant, &spec.name),
+            ),
+        }
+    }
+
+    /// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
+    /// also be an alias of that pool, whose addresses then do not limit the claim.
+    pub(crate) fn check_claim_for_return(
+        &self,
+        spec: &ClaimSpec,
+        kept: &Allocation,
+        tenant: TenantId,
+    ) -> Result<BlockRequest, Rejection> {
+        let pool = &self.tables.pool(kept.pool).spec;
+        if let Some(named) = spec.pool()
+            && self.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
+            && !pool.matches_name_or_alias(&named.name, kept.block)
+            && self.is_taken_in_block_requested(kept, spec, tenant)
+        {
+            let mut direct = spec.clone();
+            direct.from = ClaimFrom::Pool(PoolRef {
+                tenant: Some(pool.tenant.clone()),
+                name: pool.name.clone(),
+            });
+            return self.check_claim_against_pool(&direct, kept.pool);
+        }
+        self.check_claim_against_pool(spec, kept.pool)
     }
 }

@@ -24,8 +24,8 @@ use crate::types::{
     Placement, Prefix, Rejection,
 };
 
-use super::create::optional_fields_from_spec;
 use super::lifecycle::range_claim_field_rejection;
+use super::record::optional_fields_from_spec;
 
 /// How the history and the events report that one generation has replaced another.
 #[derive(Clone, Copy)]

@@ -9,12 +9,10 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::legacy;
-use crate::record::{Allocation, AllocationId, PoolId, TenantId};
+use crate::record::{Allocation, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
-use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, Rejection};
-
-use super::decision::BlockRequest;
+use crate::types::{ClaimSpec, Name, PoolRef};
 
 impl State {
     /// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
@@ -44,50 +42,6 @@ impl State {
                 && self
                     .ancestors_of_inserted_pool(allocation.pool)
                     .any(is_named))
-    }
-
-    /// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
-    pub(super) fn grace_block_in_inserted_pool(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Option<AllocationId> {
-        if self.index.lifecycle.grace_blocks.is_empty() {
-            return None;
-        }
-        let kept = self
-            .grace_blocks_of_holder(spec, tenant)
-            .into_iter()
-            .map(|id| self.tables.allocation(id));
-        kept.filter(|kept| self.is_taken_in_block_requested(kept, spec, tenant))
-            .find_map(|kept| {
-                let wanted = self.check_claim_for_return(spec, kept, tenant).ok()?;
-                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
-            })
-    }
-
-    /// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
-    /// also be an alias of that pool, whose addresses then do not limit the claim.
-    pub(super) fn check_claim_for_return(
-        &self,
-        spec: &ClaimSpec,
-        kept: &Allocation,
-        tenant: TenantId,
-    ) -> Result<BlockRequest, Rejection> {
-        let pool = &self.tables.pool(kept.pool).spec;
-        if let Some(named) = spec.pool()
-            && self.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
-            && !pool.matches_name_or_alias(&named.name, kept.block)
-            && self.is_taken_in_block_requested(kept, spec, tenant)
-        {
-            let mut direct = spec.clone();
-            direct.from = ClaimFrom::Pool(PoolRef {
-                tenant: Some(pool.tenant.clone()),
-                name: pool.name.clone(),
-            });
-            return self.check_claim_against_pool(&direct, kept.pool);
-        }
-        self.check_claim_against_pool(spec, kept.pool)
     }
 
     /// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.

@@ -1,10 +1,9 @@
 //! Finds or carves the pools of a chain of classes for a scope.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use crate::digest::RecordHasher;
 use crate::record::{PoolBlock, PoolId, TenantId, table};
@@ -31,17 +30,6 @@ pub(super) struct CarvedPoolRequest<'a> {
 }
 
 impl State {
-    /// The class's carved pool for a claim's scope, if it exists.
-    pub(super) fn find_carved_pool(
-        &self,
-        tenant: TenantId,
-        class: &ClassSpec,
-        scope: &Labels,
-    ) -> Option<PoolId> {
-        let scope = self.carved_pool_scope(tenant, class, scope);
-        self.index.classes.carved_pool(tenant, &class.name, &scope)
-    }
-
     /// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
     /// failure. The recursion is as deep as the chain.
     pub(super) fn find_or_carve_pool_chain(
@@ -85,17 +73,6 @@ impl State {
             }
         }
         Err(full.or(refused).expect("a parent was tried"))
-    }
-
-    /// The part of a claim's scope that identifies a carved pool of the class.
-    fn carved_pool_scope(&self, tenant: TenantId, class: &ClassSpec, scope: &Labels) -> Labels {
-        let roles = self.carved_pool_scope_roles(tenant, class);
-        let values = roles
-            .iter()
-            .filter_map(|it| scope.get_key_value(it.as_str()));
-        values
-            .map(|(role, value)| (role.clone(), value.clone()))
-            .collect()
     }
 
     /// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and

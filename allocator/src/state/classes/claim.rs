@@ -2,15 +2,16 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::vec::Vec;
 
-use crate::record::{Allocation, Claim, PoolId, TenantId};
+use crate::record::{Allocation, TenantId};
 use crate::state::State;
-use crate::state::claims::create::validate_claim_fields;
+use crate::state::claims::checks::validate_claim_fields;
 use crate::state::claims::lifecycle::{
     check_range_claim_lifecycle, claim_lifecycle_check, range_claim_field_rejection,
 };
 use crate::state::claims::recover::missing_cidr_rejection;
+use crate::state::class_rules::claims::resolve_class_prefix_length;
+use crate::state::class_rules::names::check_scope_roles;
 use crate::state::store::RequestActor;
 use crate::state::validation::{FieldProblems, first_differing_field, invalid_field_rejection};
 use crate::types::{
@@ -19,7 +20,6 @@ use crate::types::{
 };
 
 use super::chain::CarvedPoolRequest;
-use super::fields::check_scope_roles;
 
 impl State {
     pub(crate) fn claim_create_from_class(
@@ -74,26 +74,6 @@ impl State {
         })
     }
 
-    /// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
-    pub(crate) fn class_candidate_pools(
-        &self,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        if let Some(pool) = &choice.pool {
-            return Ok(Vec::from([self.pool_find_or_reject(&spec.tenant, pool)?]));
-        }
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        let class = self.resolve_claim_class(tenant, spec, choice)?;
-        match self.ancestor_classes(tenant, class).next() {
-            None => self.pools_offering_class(tenant, &class.name, &choice.scope, spec.cidr),
-            Some(parent) => {
-                let pool = self.find_carved_pool(tenant, parent, &choice.scope);
-                Ok(pool.into_iter().collect())
-            }
-        }
-    }
-
     /// Checks the class of an imported claim, if it has one. The class may have changed since the claim was made.
     pub(crate) fn imported_class_check(
         &self,
@@ -108,43 +88,6 @@ impl State {
             || invalid_field_rejection("class", "is missing", String::from("the name of a class"));
         self.class_find_or_reject(tenant, choice.name.as_ref().ok_or_else(missing)?)
             .map(drop)
-    }
-
-    /// Checks that the class of a claim, if it has one, allows a block of this length.
-    pub(crate) fn check_class_allows_length(
-        &self,
-        claim: &Claim,
-        length: u8,
-    ) -> Result<(), Rejection> {
-        let name = claim.class_choice().and_then(|choice| choice.name.as_ref());
-        match name.and_then(|name| self.class_named(claim.tenant, name)) {
-            Some(class) => resolve_class_prefix_length(class, Some(length)).map(drop),
-            None => Ok(()),
-        }
-    }
-
-    /// The class that the claim names, or else the default class of its family.
-    fn resolve_claim_class(
-        &self,
-        tenant: TenantId,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-    ) -> Result<&ClassSpec, Rejection> {
-        let id = match (&choice.name, spec.family) {
-            (Some(name), _) => self.class_find_or_reject(tenant, name)?,
-            (None, Some(family)) => {
-                let id = self.index.classes.default_class(tenant, family);
-                id.ok_or_else(|| ClassRefusal::NoDefault {
-                    tenant: spec.tenant.clone(),
-                    family,
-                })?
-            }
-            (None, None) => {
-                let allowed = String::from("a class, or a family for its default class");
-                return Err(invalid_field_rejection("class", "is missing", allowed));
-            }
-        };
-        Ok(&self.tables.class(id).spec)
     }
 
     /// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
@@ -301,23 +244,4 @@ fn validate_class_choice(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), R
         ("owner", spec.owner.is_none()),
     ]);
     stated.map_or(Ok(()), |field| Err(range_claim_field_rejection(field)))
-}
-
-/// The requested prefix length or the class's default, checked against the class's bounds. `None` leaves it to the pool,
-/// which only a class without bounds does.
-fn resolve_class_prefix_length(
-    class: &ClassSpec,
-    asked: Option<u8>,
-) -> Result<Option<u8>, Rejection> {
-    let (min, max) = class.bounds();
-    match asked.or(class.length()) {
-        Some(length) if (min..=max).contains(&length) => Ok(Some(length)),
-        None if (min, max) == (0, class.family.bits()) => Ok(None),
-        Some(_) | None => Err(Rejection::from(ClassRefusal::Length {
-            class: class.name.clone(),
-            asked,
-            min,
-            max,
-        })),
-    }
 }

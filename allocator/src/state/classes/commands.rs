@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::record::{Class, ClassId, TenantId};
 use crate::state::State;
+use crate::state::class_rules::offers::class_offer_problem;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{FieldProblems, check_expected_revision, count_limit_check};
 use crate::types::{
@@ -15,7 +16,6 @@ use crate::types::{
 };
 
 use super::fields::{class_spec_after_edit, first_differing_class_field, validate_class_fields};
-use super::offers::class_offer_problem;
 
 impl State {
     pub(crate) fn class_create(

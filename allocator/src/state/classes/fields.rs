@@ -1,13 +1,12 @@
 //! Validates the fields of a class and of a scope, compares two classes, and applies an edit. These functions do not read
 //! the state.
 
-use alloc::collections::BTreeSet;
-
+use crate::state::class_rules::names::{check_name_list, is_valid_scope_role};
 use crate::state::pools::fields::check_end_reservations;
 use crate::state::validation::{FieldProblems, check_label_counts, first_differing_field};
 use crate::types::{
-    ClassChange, ClassSpec, LABEL_KEY_BYTES_MAX, Labels, Name, ROLE_TENANT, ROLES_MAX, Rejection,
-    ReservationsChange, SCOPE_VALUE_BYTES_MAX, same_name_set,
+    ClassChange, ClassSpec, LABEL_KEY_BYTES_MAX, ROLES_MAX, Rejection, ReservationsChange,
+    same_name_set,
 };
 
 /// Validates the fields that need no state.
@@ -58,53 +57,6 @@ pub(super) fn validate_class_fields(spec: &ClassSpec) -> Result<(), Rejection> {
         problems.add(&"retentionSeconds", "is 0", &allowed);
     }
     problems.into_result()
-}
-
-/// Checks that a list of names is within its limit and has no name twice.
-pub(super) fn check_name_list(
-    field: &str,
-    names: &[Name],
-    most: usize,
-    problems: &mut FieldProblems,
-) {
-    if names.len() > most {
-        let allowed = format_args!("at most {most}");
-        problems.add(&field, "has too many entries", &allowed);
-    } else if names.iter().collect::<BTreeSet<_>>().len() < names.len() {
-        problems.add(&field, "has a name twice", &"each name once");
-    }
-}
-
-/// Checks the scope of a pool or a claim.
-pub(super) fn check_scope_roles(scope: &Labels, problems: &mut FieldProblems) {
-    if scope.len() > ROLES_MAX {
-        let allowed = format_args!("at most {ROLES_MAX}");
-        problems.add(&"scope", "has too many roles", &allowed);
-        return;
-    }
-    for (role, value) in scope {
-        if !is_valid_scope_role(role) {
-            let allowed = format_args!("names of at most {LABEL_KEY_BYTES_MAX} bytes");
-            problems.add(&"scope", "has a role that is not a valid name", &allowed);
-        } else if **role == *ROLE_TENANT {
-            let field = format_args!("scope.{role}");
-            problems.add(&field, "is reserved for the tenant", &"another role");
-        } else if !(1..=SCOPE_VALUE_BYTES_MAX).contains(&value.len())
-            || !value.bytes().all(|byte| byte.is_ascii_graphic())
-        {
-            problems.add(
-                &format_args!("scope.{role}"),
-                "is not a valid value",
-                &format_args!(
-                    "1 to {SCOPE_VALUE_BYTES_MAX} bytes of printable ASCII without spaces"
-                ),
-            );
-        }
-    }
-}
-
-fn is_valid_scope_role(text: &str) -> bool {
-    text.len() <= LABEL_KEY_BYTES_MAX && Name::new(text).is_ok()
 }
 
 /// The first field in which the existing class differs from the request.

@@ -13,6 +13,5 @@ mod chain;
 mod claim;
 mod commands;
 mod fields;
-mod offers;
 mod range;
 mod reads;

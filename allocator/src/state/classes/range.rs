@@ -5,17 +5,13 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::vec::Vec;
 
-use crate::record::{Allocation, AllocationId, Claim, Holder, PoolId};
+use crate::record::{Allocation, Claim, Holder, PoolId};
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
-use crate::state::pools::dhcp::check_no_leased_range;
 use crate::state::store::RequestActor;
-use crate::state::validation::{count_limit_check, invalid_field_rejection};
-use crate::types::{
-    CASCADE_POOLS_MAX, ClaimSpec, ClassRefusal, EventKind, Outcome, Phase, Rejection, len_to_u64,
-};
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{ClaimSpec, EventKind, Outcome, Phase, Rejection};
 
 impl State {
     /// Makes a new claim the holder of a carved pool.
@@ -91,64 +87,5 @@ impl State {
         Ok(Outcome::ClaimCreated(Box::new(
             self.claim_view_by_id(range),
         )))
-    }
-
-    /// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
-    pub(crate) fn range_claim_release(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: AllocationId,
-    ) -> Result<(), Rejection> {
-        // Each pool comes after its parent.
-        let mut pools = Vec::from([self.tables.allocation(id).pool]);
-        let mut next = 0_usize;
-        while let Some(pool) = pools.get(next).copied() {
-            if next > 0 {
-                self.check_no_range_claim(pool)?;
-            }
-            pools.extend(self.carved_children_or_reject(pool)?);
-            count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;
-            next = next.saturating_add(1);
-        }
-        self.allocation_free_commit(actor, id, EventKind::Released);
-        for pool in pools.into_iter().rev() {
-            self.pool_delete_commit(actor, pool);
-        }
-        Ok(())
-    }
-
-    /// Checks that no range claim holds the pool.
-    pub(crate) fn check_no_range_claim(&self, pool: PoolId) -> Result<(), Rejection> {
-        let range = self.index.classes.range_claim_of_pool(pool);
-        match range.and_then(|id| self.tables.allocation(id).claim()) {
-            None => Ok(()),
-            Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
-                pool: self.tables.pool(pool).spec.name.clone(),
-                claim: claim.name.clone(),
-            })),
-        }
-    }
-
-    /// The child pools of a pool that has nothing but carved pools in it.
-    fn carved_children_or_reject(&self, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
-        let (pool, held) = (self.tables.pool(id), &self.pool_index(id).usage);
-        // The backup may lack blocks that are in use.
-        check_pool_open(pool)?;
-        check_no_leased_range(pool)?;
-        let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
-        let is_carved = |child: &PoolId| {
-            let child = self.tables.pool(*child);
-            child.tenant == pool.tenant && child.spec.carved_for.is_some()
-        };
-        let claims = held.claims.allocated.saturating_add(held.claims.released);
-        if claims == 0 && children.iter().all(is_carved) {
-            return Ok(children);
-        }
-        Err(Rejection::PoolInUse {
-            pool: pool.spec.name.clone(),
-            claims,
-            children: len_to_u64(children.len()),
-            holders: self.first_pool_holders(id),
-        })
     }
 }

@@ -4,12 +4,11 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Event, Holder, PoolId, TenantId,
-    low_32_bits,
+    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, PoolId, TenantId,
 };
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
-use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
+use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
     HoldingEnd, HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
@@ -400,17 +399,6 @@ impl State {
         })
     }
 
-    /// The revision at which an allocation began; `None` if that event is no longer retained.
-    pub(crate) fn allocation_start_revision(&self, generation: u64) -> Option<u64> {
-        Some(self.allocation_start_event(generation)?.revision)
-    }
-
-    /// Who requested an allocation.
-    pub(crate) fn allocation_start_requester(&self, generation: u64) -> Option<Asker> {
-        self.allocation_start_event(generation)
-            .map(|event| self.requester_of_event(event))
-    }
-
     /// Who requested the end of an allocation at that revision.
     fn allocation_end_requester(&self, revision: u64, generation: u64) -> Option<Asker> {
         let mut events = self
@@ -418,48 +406,6 @@ impl State {
             .take(LIST_ROWS_EXAMINED_MAX);
         let event = events.find(|event| event.generation == generation)?;
         (event.kind != EventKind::Expired).then(|| self.requester_of_event(event))
-    }
-
-    /// The event with which an allocation began.
-    fn allocation_start_event(&self, generation: u64) -> Option<&Event> {
-        let ring = &self.tables.events;
-        let number = self
-            .tables
-            .events
-            .partition_point(|event| self.generation_counter_at(event) < generation);
-        let event = ring.get(number)?;
-        let gives = matches!(
-            event.kind,
-            EventKind::Allocated
-                | EventKind::Returned
-                | EventKind::ClaimGrown
-                | EventKind::ClaimHandedOver
-                | EventKind::PoolCreated
-                | EventKind::PoolBlockAdded
-        );
-        (gives && event.generation == generation).then_some(event)
-    }
-
-    /// The allocation with that generation, if its first event is retained and it is still active or in its grace
-    /// period.
-    pub(crate) fn live_allocation_by_generation(&self, generation: u64) -> Option<&Allocation> {
-        let number = self
-            .tables
-            .events
-            .partition_point(|event| self.generation_counter_at(event) < generation);
-        let event = self.tables.events.get(number)?;
-        let allocation = self.tables.allocations.get(event.allocation)?;
-        (event.generation == generation && allocation.generation == generation)
-            .then_some(allocation)
-    }
-
-    /// The generation counter at the time of an event, which stores only the low 32 bits. The counter jumps at a
-    /// restore, so the high bits of an earlier event come from the backup's last generation.
-    fn generation_counter_at(&self, event: &Event) -> u64 {
-        let mut restores = self.meta.restores.iter();
-        let next = restores.find(|restore| event.revision < restore.revision);
-        let now = next.map_or(self.meta.generation, |restore| restore.backup_generation);
-        now.saturating_sub(u64::from(low_32_bits(now).wrapping_sub(event.given)))
     }
 
     /// Resolves a point in the history to a revision.

@@ -12,7 +12,7 @@ use core::ops::Range;
 use crate::record::{Event, TenantId};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
-use crate::state::reads::list::ListPageBuilder;
+use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
     Asker, ChangeLogKey, ChangeView, ClaimView, EventKind, Name, ObjectChange, Page, Rejection,

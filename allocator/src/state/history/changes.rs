@@ -1,13 +1,12 @@
 //! The audit log: lists which client made which change, for as long as the events are retained.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::Event;
 use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
-use crate::state::reads::list::{ListPageBuilder, passes_optional_filter};
-use crate::types::{Asker, ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
+use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
+use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
 use super::events::EventAllocation;
 
@@ -89,13 +88,6 @@ impl State {
                 self.succession_of_event(first.filter(|it| it.kind == EventKind::Released)?)
             }
             _ => None,
-        }
-    }
-
-    pub(crate) fn requester_of_event(&self, event: &Event) -> Asker {
-        Asker {
-            actor: Box::from(self.tables.text(event.actor)),
-            source: Box::from(self.tables.text(event.source)),
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
-use crate::record::{EndedAllocation, Event, Pool, PoolId};
+use crate::record::{EndedAllocation, Event, Pool};
 use crate::state::State;
-use crate::state::reads::list::ListPageBuilder;
+use crate::state::reads::page::ListPageBuilder;
 use crate::types::{
     ClaimBlock, Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection,
     WatchedObject,
@@ -90,15 +90,6 @@ impl State {
     /// Whether a tenant has a pool or an alias of that name.
     pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
         self.pools_by_name_or_alias(tenant, name).is_ok()
-    }
-
-    pub(crate) fn last_pool_change(&self, id: PoolId) -> u64 {
-        let content = self
-            .tables
-            .pool_statuses
-            .get(id)
-            .map_or(0, |it| it.revision);
-        self.tables.pool(id).revision.max(content)
     }
 }
 

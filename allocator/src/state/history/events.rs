@@ -286,7 +286,7 @@ mod tests {
         apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
         assert_eq!(
             state.tables.events.len(),
-            402 - crate::state::EVENTS_DROPPED_PER_ENTRY_MAX
+            402 - crate::state::commands::EVENTS_DROPPED_PER_ENTRY_MAX
         );
         apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
         assert_eq!(state.tables.events.len(), 0);

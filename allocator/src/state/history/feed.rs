@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use crate::record::{Closure, Event, Extras};
 use crate::state::State;
-use crate::state::reads::list::ListPageBuilder;
+use crate::state::reads::page::ListPageBuilder;
 use crate::types::{
     EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
 };

@@ -13,5 +13,4 @@ mod past_pools;
 pub(super) mod past_search;
 mod released;
 pub(super) mod retention;
-mod spaces;
 pub(super) mod watch;

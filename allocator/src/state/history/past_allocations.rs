@@ -12,7 +12,8 @@ use crate::record::{
 use crate::state::State;
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
 use crate::state::store::index::edits::ReplacedKey;
-use crate::state::views::{ClaimAndPoolNames, inherited_network_config};
+use crate::state::views::claims::ClaimAndPoolNames;
+use crate::state::views::inherited_network_config;
 use crate::types::{
     AllocationView, ClaimView, FreedBy, Name, Owner, Phase, ReservedAs, Succession,
 };

@@ -1,7 +1,7 @@
 //! Reports how far back the retained history reaches, and by how much that falls short of the configured age.
 
 use crate::state::State;
-use crate::types::Reach;
+use crate::types::{Compacted, EventId, Reach};
 
 impl State {
     /// How far back the history reaches.
@@ -28,6 +28,27 @@ impl State {
             since_ms: meta.dropped_at_ms,
             dropped: Some(dropped),
             shortfall_ms: if is_full { shortfall_ms } else { 0 },
+        }
+    }
+
+    /// The position after the newest event.
+    pub fn events_end(&self) -> EventId {
+        EventId::end_of(self.meta.revision)
+    }
+
+    /// Checks that all events after that position are still retained.
+    ///
+    /// # Errors
+    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
+    pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
+        if let Some(restore) = self.restore_that_lost(after.revision) {
+            return Err(self.lost_history_error(restore));
+        }
+        match self.meta.dropped {
+            Some(dropped) if after < dropped => Err(Compacted {
+                oldest: dropped.revision.saturating_add(1),
+            }),
+            Some(_) | None => Ok(()),
         }
     }
 }

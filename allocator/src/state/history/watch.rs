@@ -18,27 +18,6 @@ struct InternedEventFilter {
 }
 
 impl State {
-    /// The position after the newest event.
-    pub fn events_end(&self) -> EventId {
-        EventId::end_of(self.meta.revision)
-    }
-
-    /// Checks that all events after that position are still retained.
-    ///
-    /// # Errors
-    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
-    pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
-        if let Some(restore) = self.restore_that_lost(after.revision) {
-            return Err(self.lost_history_error(restore));
-        }
-        match self.meta.dropped {
-            Some(dropped) if after < dropped => Err(Compacted {
-                oldest: dropped.revision.saturating_add(1),
-            }),
-            Some(_) | None => Ok(()),
-        }
-    }
-
     /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
     /// objects of at most `limit`. The page ends at [`PAGE_VIEW_BYTES`]. A position in the future yields no events.
     ///

@@ -7,13 +7,13 @@ use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
 use crate::state::State;
-use crate::state::access::pool_limit::lineage;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
+use crate::state::store::pool_limit::lineage;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{EventKind, Grant, Name, Rejection, Sharing, len_to_u64};
 
 use super::draft::format_truncated_list;
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 /// A pool that the change is about, with the pools whose addresses it gets.
 struct PoolWithSources<'a> {

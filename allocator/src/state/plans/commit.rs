@@ -10,7 +10,7 @@ use crate::state::store::tables::RecordSwap;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::types::{EventKind, FreedBy, Name, PoolOrigin, Prefix, Rejection, SpaceMove};
 
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 impl State {
     /// Fails only if a pool would have too many reservations; the caller then rolls back.

@@ -26,6 +26,7 @@ mod regroup;
 mod relocate;
 mod resize;
 mod take_in;
+mod validated;
 mod vlans;
 
 use alloc::boxed::Box;

@@ -14,7 +14,7 @@ use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
 
 use super::draft::format_truncated_list;
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 impl State {
     pub(super) fn plan_host_networks_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {

@@ -7,6 +7,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
+use ipam_types::prefix_set::intersect_blocks;
+
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::state::State;
 use crate::state::claims::lifecycle::claim_lifecycle_check;
@@ -14,26 +16,13 @@ use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
-use crate::state::tenant::check_usage_within_quota;
+use crate::state::quota::check_usage_within_quota;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::{
-    Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs, len_to_u64,
-};
-use ipam_types::prefix_set::intersect_blocks;
+use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs};
 
 use super::complete::reserved_special_addresses;
 use super::draft::{PlanDraft, format_truncated_list};
-
-/// A change that can be committed.
-pub(super) struct ValidatedPlan {
-    pub(super) draft: PlanDraft,
-    /// The records of the drafted pools.
-    pub(super) pools: BTreeMap<PoolId, Pool>,
-    /// The claims in the CIDRs that are replaced or taken in, each with its pool afterwards.
-    pub(super) claims: Vec<(AllocationId, PoolId)>,
-    /// The reservations in those CIDRs, and those of gateways that child pools take over.
-    pub(super) reservations: Vec<AllocationId>,
-}
+use super::validated::ValidatedPlan;
 
 /// The blocks that are put into each pool's tries, with the allocations that have them now.
 type IncomingBlocksByPool = BTreeMap<PoolId, Vec<(Prefix, Option<AllocationId>)>>;
@@ -97,19 +86,6 @@ impl State {
             .map_or(0, |usage| usage.pools);
         check_usage_within_quota("pools", limit.map(u128::from), used.into(), added.into())?;
         Ok(plan)
-    }
-
-    /// By how many the number of pools grows.
-    pub(super) fn added_pool_count(&self, plan: &ValidatedPlan) -> u64 {
-        let ids = plan.pools.keys();
-        let new = ids.filter(|id| self.tables.pools.get(**id).is_none());
-        len_to_u64(new.count().saturating_sub(plan.draft.removed_pools.len()))
-    }
-
-    /// A pool's record after the change.
-    pub(super) fn pool_after_plan<'a>(&'a self, plan: &'a ValidatedPlan, id: PoolId) -> &'a Pool {
-        let drafted = plan.pools.get(&id);
-        drafted.unwrap_or_else(|| self.tables.pool(id))
     }
 
     /// Finds a pool for each allocation in the CIDRs that are replaced.

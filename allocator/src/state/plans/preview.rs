@@ -7,13 +7,13 @@ use core::ops::ControlFlow;
 use crate::record::{AllocationId, Pool, PoolId};
 use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
-use crate::state::views::cidr_view;
+use crate::state::views::pools::cidr_view;
 use crate::types::{
     EventKind, HolderChange, PLAN_CLAIMS_MAX, PlanChange, PlanChanged, PlanPool, PoolSource,
     PoolSpec, PoolView, Rejection, RoutesChange,
 };
 
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 /// Maximum number of holders that the result of a change lists. A preview lists all.
 const PLAN_RESULT_HOLDERS_MAX: usize = 100;

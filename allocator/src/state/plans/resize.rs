@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 use core::iter;
 use core::ops::ControlFlow;
 
+use ipam_types::prefix_set::subtract_blocks;
+
 use crate::free::AddressSpan;
 use crate::record::{PoolBlock, PoolId};
 use crate::state::State;
@@ -14,12 +16,11 @@ use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{
     EventKind, PLAN_CLAIMS_MAX, Prefix, Rejection, address_number, address_of_number,
 };
-use ipam_types::prefix_set::subtract_blocks;
 
 use super::draft::{
     PlanDraft, check_cidr_count_and_family, new_pool_block, replacement_pool_block,
 };
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 /// Maximum number of alternative sizes that are checked in full.
 const ALTERNATIVE_SIZES_MAX: usize = 3;

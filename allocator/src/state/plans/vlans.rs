@@ -19,7 +19,7 @@ use crate::types::{
 };
 
 use super::draft::{PoolDraft, format_truncated_list};
-use super::placement::ValidatedPlan;
+use super::validated::ValidatedPlan;
 
 impl State {
     /// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.

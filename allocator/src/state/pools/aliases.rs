@@ -8,16 +8,17 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use ipam_types::prefix_set::{coalesce_blocks, intersect_blocks};
+
 use crate::record::{Pool, PoolId, TenantId};
 use crate::state::State;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
-use crate::state::views::{cidr_view, utilization_e4};
+use crate::state::views::pools::{cidr_view, utilization_e4};
 use crate::types::{
     Alias, Capacity, ChildBlock, ClaimCounts, EventKind, Name, Outcome, PLAN_PARTS_MAX, PoolCidr,
     PoolCidrView, PoolSource, PoolSpec, PoolView, Prefix, Rejection, add_counts, len_to_u64,
 };
-use ipam_types::prefix_set::{coalesce_blocks, intersect_blocks};
 
 /// The aliases that a pool with these CIDRs keeps of the given ones: one for each name, by name.
 pub(crate) fn clip_aliases_to_cidrs(

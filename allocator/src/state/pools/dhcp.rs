@@ -166,7 +166,7 @@ pub(crate) fn check_no_leased_range(pool: &Pool) -> Result<(), Rejection> {
 }
 
 /// The parts of former ranges that lie in none of the holes.
-pub(crate) fn former_ranges_without(
+pub(super) fn former_ranges_without(
     former: &[FormerDhcpRange],
     holes: &[Range],
 ) -> Vec<FormerDhcpRange> {

@@ -7,7 +7,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::planted_bugs::{Bug, planted};
 use crate::record::{AllocationId, FormerDhcpRange, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
@@ -16,8 +15,6 @@ use crate::state::layout::{
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
 };
 use crate::state::managers::{Metadata, MetadataChange};
-use crate::state::pools::changes::{metadata_change, pool_spec_after_edit};
-use crate::state::pools::{dhcp, former};
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{
     check_expected_revision, check_label_counts, invalid_field_rejection,
@@ -27,10 +24,11 @@ use crate::types::{
     Prefix, Range, Rejection,
 };
 
+use super::changes::{metadata_change, pool_spec_after_edit};
 use super::constraints::check_family_matches_pool;
 use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
 use super::network_config::check_network_config;
-use super::{aliases, fields, gateways};
+use super::{aliases, dhcp, fields, former, gateways};
 
 /// What an edit says about former addresses.
 struct FormerAddressEdit {
@@ -80,33 +78,11 @@ impl State {
             {
                 self.with_rollback_on_rejection(|state| state.pool_edit_commit(actor, edited))?;
             }
-            if planted(Bug::RenumberedOnEdit) {
-                self.planted_bug_renumber_claim(actor, id)?;
-            }
         }
         if opens {
             self.pool_open_commit(actor, id);
         }
         Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
-    }
-
-    /// The planted bug `RenumberedOnEdit`: gives one claim of the pool a new allocation.
-    fn planted_bug_renumber_claim(
-        &mut self,
-        actor: RequestActor<'_>,
-        pool: PoolId,
-    ) -> Result<(), Rejection> {
-        let held = self.tables.allocations.iter().find_map(|(id, allocation)| {
-            let claim = allocation
-                .claim()
-                .filter(|_| allocation.grace_period().is_none())?;
-            (allocation.pool == pool).then(|| (id, self.claim_view(allocation, claim).spec))
-        });
-        if let Some((id, spec)) = held {
-            self.release_commit(actor, id, EventKind::Released);
-            self.claim_create(actor, &spec)?;
-        }
-        Ok(())
     }
 
     fn former_address_edit(

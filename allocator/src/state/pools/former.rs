@@ -8,7 +8,6 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::legacy;
@@ -22,7 +21,7 @@ use crate::types::{
     PoolSource, PoolSpec, Prefix, Range, Rejection, ReservedAs, len_to_u64,
 };
 
-use super::dhcp::{check_dhcp_ranges, former_ranges_without};
+use super::dhcp::former_ranges_without;
 use super::fields::EXCLUSIONS_MAX;
 
 impl State {
@@ -116,44 +115,6 @@ impl State {
         }
         leased.sort_unstable();
         Ok(leased)
-    }
-
-    /// Frees the former addresses in a block that the pool reserves.
-    pub(crate) fn reclaim_former_addresses(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: PoolId,
-        range: Range,
-    ) -> Result<(), Rejection> {
-        let mut after = self.tables.pool(id).clone();
-        drop_former_addresses(
-            &mut Arc::make_mut(&mut after.spec).exclude,
-            &mut after.former_dhcp_ranges,
-            range,
-        );
-        check_dhcp_ranges(&after)?;
-        self.commit_freed_addresses(actor, id, after);
-        Ok(())
-    }
-
-    /// Frees the former DHCP ranges of a pool whose deadline is this one.
-    pub(crate) fn expire_former_dhcp_ranges(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: PoolId,
-        due_ms: u64,
-    ) {
-        let mut after = self.tables.pool(id).clone();
-        after
-            .former_dhcp_ranges
-            .retain(|it| it.reclaim_ms != Some(due_ms));
-        self.commit_freed_addresses(actor, id, after);
-    }
-
-    fn commit_freed_addresses(&mut self, actor: RequestActor<'_>, id: PoolId, after: Pool) {
-        self.commit_former_addresses(actor, id, after);
-        self.sync_gateway_reservations();
-        self.former_gateways_expire(actor, id);
     }
 
     /// Replaces a pool with one that has other former addresses. The caller settles the gateways.

@@ -5,7 +5,6 @@
 //! among its exclusions too, for as long as the pool has hosts.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
@@ -13,10 +12,8 @@ use crate::legacy;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::{
-    DefaultClaimMode, default_claim_mode, excludes_outside_former_gateway,
-    is_former_gateway_exclusion, is_positional_gateway,
+    DefaultClaimMode, default_claim_mode, is_former_gateway_exclusion, is_positional_gateway,
 };
-use crate::state::store::RequestActor;
 use crate::state::store::index::gateways::root_pool_tenant;
 use crate::state::{State, layout};
 use crate::types::{
@@ -254,31 +251,6 @@ impl State {
                     .pools_containing_address(tenant, &pool.space, address)
                     .is_empty()
             })
-    }
-
-    /// Drops the former gateways outside a pool whose last host has gone. The hosts of a closed pool have yet to be recovered.
-    pub(crate) fn former_gateways_expire(&mut self, actor: RequestActor<'_>, id: PoolId) {
-        let pool = self.tables.pool(id);
-        // A role that is limited to pools leaves the reservations of other pools, so that its release succeeds.
-        let may_free = |one: &Exclusion| {
-            let around = self.pools_containing_address(pool.tenant, &pool.space, one.first);
-            around
-                .last()
-                .is_some_and(|id| self.is_within_pool_limit(*id))
-        };
-        let is_outside = |one: &Exclusion| {
-            excludes_outside_former_gateway(one, &pool.blocks)
-                && (self.pool_limit.is_none() || may_free(one))
-        };
-        if self.has_hosts(id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {
-            return;
-        }
-        let mut after = pool.clone();
-        Arc::make_mut(&mut after.spec)
-            .exclude
-            .retain(|one| !is_outside(one));
-        self.pool_change_commit(actor, id, after);
-        self.sync_gateway_reservations();
     }
 
     /// Before state version 6: checks that no address that is allocated in the pool itself becomes a gateway through a rule.

@@ -4,7 +4,7 @@ use crate::state::validation::FieldProblems;
 use crate::types::{PoolLifecycle, ReclaimPolicy};
 
 /// Checks that the settings for grace periods and leases are consistent.
-pub(crate) fn check_pool_lifecycle(lifecycle: &PoolLifecycle, problems: &mut FieldProblems) {
+pub(super) fn check_pool_lifecycle(lifecycle: &PoolLifecycle, problems: &mut FieldProblems) {
     if lifecycle.grace_max() < lifecycle.grace() {
         problems.add(
             &"graceSeconds",

@@ -154,7 +154,7 @@ fn check_item_count(field: &str, number: usize, most: usize, problems: &mut Fiel
 }
 
 /// Applies changes to a pool's own DNS configuration.
-pub(crate) fn apply_dns_changes(there: &mut Option<Arc<Dns>>, changes: Option<&[DnsChange]>) {
+pub(super) fn apply_dns_changes(there: &mut Option<Arc<Dns>>, changes: Option<&[DnsChange]>) {
     let Some(changes) = changes else {
         *there = None;
         return;
@@ -172,7 +172,7 @@ pub(crate) fn apply_dns_changes(there: &mut Option<Arc<Dns>>, changes: Option<&[
 }
 
 /// Applies a change to a pool's own parameters.
-pub(crate) fn apply_parameters_change(
+pub(super) fn apply_parameters_change(
     there: &mut Option<Arc<Labels>>,
     change: Option<&LabelsChange>,
 ) {

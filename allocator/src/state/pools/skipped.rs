@@ -3,56 +3,13 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::record::{Holder, Pool, PoolBlock, PoolId};
+use crate::record::{Holder, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::unusable_addresses;
-use crate::state::store::index::gateways::pool_and_ancestors;
-use crate::types::{
-    Address, Count, DNS_ENTRIES_MAX, Exclusion, Family, PoolSpec, Prefix, Range, len_to_u64,
-};
+use crate::types::{Address, Exclusion, PoolSpec, Prefix, Range};
 
 impl State {
-    /// The network, broadcast and anycast addresses of the subnets that have a gateway, and the pool's name servers; each once.
-    pub(crate) fn skipped_special_addresses(&self, id: PoolId) -> impl Iterator<Item = Address> {
-        let pool = self.tables.pool(id);
-        let ends = self.blocks_with_skipped_ends(pool).flat_map(|block| {
-            let addresses = unusable_addresses(block.subnet).map(|(address, _)| address);
-            addresses.filter(|it| block.cidr.contains_address(*it))
-        });
-        let dns = pool_and_ancestors(&self.tables, pool)
-            .find_map(|it| it.spec.network_config.dns.as_deref());
-        let dns = dns.filter(|_| self.is_rule_active(VersionedRule::NameServersAreSkipped));
-        let servers = dns.map_or(&[][..], |it| &it.nameservers);
-        let distinct = servers
-            .iter()
-            .enumerate()
-            .filter_map(move |(index, server)| {
-                let is_first = !servers.iter().take(index).any(|it| it == server);
-                (is_first && Family::of(*server) == pool.family).then_some(*server)
-            });
-        let all = ends.filter(|it| !servers.contains(it)).chain(distinct);
-        all.filter(move |address| {
-            let single = Prefix::single(*address);
-            let trie = self.pool_index(id).trie_containing(single);
-            trie.is_some_and(|it| it.covering_allocation(&self.index.nodes, single).is_none())
-        })
-    }
-
-    /// Whether a pool of single addresses has free addresses, but skips all of them.
-    pub(crate) fn are_all_free_addresses_skipped(&self, id: PoolId) -> bool {
-        let (pool, free) = (
-            self.tables.pool(id),
-            self.pool_index(id).available_address_count(),
-        );
-        let size = |addresses: usize| Count::new(len_to_u64(addresses).into());
-        let ends = pool.blocks.len().saturating_mul(2);
-        pool.defaults_to_single_address()
-            && free != Count::ZERO
-            && free <= size(ends.saturating_add(DNS_ENTRIES_MAX))
-            && free == size(self.skipped_special_addresses(id).count())
-    }
-
     /// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
     pub(crate) fn refresh_exhaustion_below(&mut self, mut pools: Vec<PoolId>) {
         if !self.is_rule_active(VersionedRule::NameServersAreSkipped) {
@@ -112,17 +69,6 @@ impl State {
             }
         }
         spec.exclude.extend(former.into_values());
-    }
-
-    fn blocks_with_skipped_ends<'p>(
-        &self,
-        pool: &'p Pool,
-    ) -> impl Iterator<Item = &'p PoolBlock> + use<'p> {
-        let skips = self.is_rule_active(VersionedRule::UnusableAddressesAreSkipped)
-            && !pool.spec.all_addresses;
-        pool.blocks
-            .iter()
-            .filter(move |it| skips && it.gateway.is_some())
     }
 
     /// Whether a claim in one of the pools has the address, or a child pool that is not among them.

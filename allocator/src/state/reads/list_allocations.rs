@@ -9,10 +9,8 @@ use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
 
-use super::list::{
-    ListPageBuilder, ListTenantScope, block_matches_filter, owner_matches_filter,
-    passes_optional_filter,
-};
+use super::list::{block_matches_filter, owner_matches_filter};
+use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
 impl State {
     /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools

@@ -6,7 +6,7 @@ use crate::state::State;
 use crate::state::store::keys::grace_block_name_key;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
-use super::list::ListPageBuilder;
+use super::page::ListPageBuilder;
 
 /// A position in a list by name.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use crate::types::{
     PoolFilter, PoolView, TenantKey,
 };
 
-use super::list::{ListPageBuilder, ListTenantScope};
+use super::page::{ListPageBuilder, ListTenantScope};
 
 impl State {
     /// Pools of all tenants, by name of the tenant and of the pool.

@@ -11,7 +11,7 @@ use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::types::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMatch, PoolFilter};
 
-use super::list::ListTenantScope;
+use super::page::ListTenantScope;
 
 /// The owners that a filter names.
 fn owner_match_from_filter(owner: Option<&Owner>, prefix: Option<&Owner>) -> Option<OwnerMatch> {

@@ -9,5 +9,6 @@ pub(super) mod list_everywhere;
 pub(super) mod list_owned;
 pub(super) mod lookup;
 pub(super) mod map;
+pub(super) mod page;
 pub mod search;
 pub(super) mod tree;

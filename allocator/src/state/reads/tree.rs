@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::record::PoolId;
 use crate::state::State;
-use crate::state::views::{pool_address_capacity, utilization_e4};
+use crate::state::views::pools::{pool_address_capacity, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 
 /// Maximum number of pools in a tree view.

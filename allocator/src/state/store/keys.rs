@@ -43,15 +43,15 @@ impl<'a> GracePeriodHolder<'a> {
     }
 }
 
-pub(crate) fn tenant_key(tenant: &Tenant) -> IndexKey<'_> {
+pub(super) fn tenant_key(tenant: &Tenant) -> IndexKey<'_> {
     IndexKey::from_text(0, tenant.spec.name.as_str())
 }
 
-pub(crate) fn pool_key(pool: &Pool) -> IndexKey<'_> {
+pub(super) fn pool_key(pool: &Pool) -> IndexKey<'_> {
     IndexKey::from_text(u64::from(pool.tenant), pool.spec.name.as_str())
 }
 
-pub(crate) fn claim_key(claim: &Claim) -> IndexKey<'_> {
+pub(super) fn claim_key(claim: &Claim) -> IndexKey<'_> {
     IndexKey::from_text(u64::from(claim.tenant), claim.name.as_str())
 }
 
@@ -69,7 +69,7 @@ fn invert_serial_for_sorting(serial: u64) -> u64 {
 }
 
 /// The key of a block in a grace period, by its holder.
-pub(crate) fn grace_block_holder_key(allocation: &Allocation) -> IndexKey<'_> {
+pub(super) fn grace_block_holder_key(allocation: &Allocation) -> IndexKey<'_> {
     let claim = allocation
         .claim()
         .expect("only a claim's block has a grace period");
@@ -91,7 +91,7 @@ pub(crate) fn grace_block_name_key(allocation: &Allocation) -> IndexKey<'_> {
 }
 
 /// The key of an allocation by its next deadline.
-pub(crate) fn next_deadline_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
+pub(super) fn next_deadline_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
     IndexKey {
         // Above 0, so that a deadline at time 0 also sorts after the lowest key.
         tail: u64::from(id).saturating_add(1),
@@ -100,7 +100,7 @@ pub(crate) fn next_deadline_key(id: AllocationId, allocation: &Allocation) -> In
 }
 
 /// The key of an allocation by pool and end time.
-pub(crate) fn pool_expiry_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
+pub(super) fn pool_expiry_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
     let end_ms = allocation.lease_or_grace_end_ms().unwrap_or(u64::MAX);
     IndexKey {
         tail: end_ms << 32_u32 | u64::from(id),
@@ -108,11 +108,11 @@ pub(crate) fn pool_expiry_key(id: AllocationId, allocation: &Allocation) -> Inde
     }
 }
 
-pub(crate) fn scope_key(scope: &ReconcileScopeRecord) -> IndexKey<'_> {
+pub(super) fn scope_key(scope: &ReconcileScopeRecord) -> IndexKey<'_> {
     IndexKey::from_text(u64::from(scope.tenant), &scope.key)
 }
 
-pub(crate) fn suspect_key(suspect: &SuspectedOrphan) -> IndexKey<'_> {
+pub(super) fn suspect_key(suspect: &SuspectedOrphan) -> IndexKey<'_> {
     suspect_holder_key(suspect.scope, &suspect.holder)
 }
 

@@ -1,7 +1,8 @@
 //! Running totals of the estimated memory of all records, updated with each write.
 
 use crate::record::{MemoryFootprint, table};
-use crate::types::MemoryUse;
+use crate::state::State;
+use crate::types::{MemoryBudget, MemoryUse};
 
 use super::index::usage::AddOrRemove;
 use super::tables::Tables;
@@ -68,5 +69,30 @@ impl MemoryCounts {
         for (_, record) in records {
             self.add_or_remove_record(table, record, AddOrRemove::Add);
         }
+    }
+}
+
+/// The alarm, as it was when the current command began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MemoryAlarm {
+    pub(crate) used_bytes: u64,
+    pub(crate) limit_bytes: u64,
+}
+
+impl State {
+    /// The memory that the state takes.
+    pub fn memory_use(&self) -> MemoryUse {
+        self.memory.to_memory_use()
+    }
+
+    /// The budgets that voters have reported, by node.
+    pub fn memory_budgets(&self) -> &[MemoryBudget] {
+        &self.meta.memory_budgets
+    }
+
+    /// The budget that applies: the smallest.
+    pub fn memory_budget(&self) -> Option<MemoryBudget> {
+        let budgets = self.memory_budgets().iter().copied();
+        budgets.min_by_key(|budget| budget.bytes)
     }
 }

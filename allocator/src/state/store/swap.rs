@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use crate::record::{InternedStringId, PoolId, table};
+use crate::record::{InternedStringId, table};
 use crate::state::State;
 
 use super::journal::UndoEntry;
@@ -51,10 +51,5 @@ impl State {
         for text in unused {
             self.release_text_reference(text);
         }
-    }
-
-    /// Removes the status record of a pool that is about to go.
-    pub(crate) fn remove_pool_status(&mut self, pool: PoolId) {
-        self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), None);
     }
 }

@@ -18,17 +18,16 @@ use crate::record::{
 };
 use crate::rules::VersionedRule;
 use crate::state::State;
+use crate::state::claims::checks::validate_claim_fields;
+use crate::state::claims::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::RequestActor;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
-    ClaimFrom, ClaimSpec, EventKind, ExportedMarks, ExportedStatus, Outcome, Phase, PoolLifecycle,
-    Prefix, Rejection,
+    ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, ExportedStatus, Outcome, Phase,
+    PoolLifecycle, Prefix, Rejection,
 };
-
-use super::create::validate_claim_fields;
-use super::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
 
 impl State {
     /// Imports an exported claim. The caller rolls back a rejection.
@@ -39,8 +38,8 @@ impl State {
         status: ExportedStatus,
     ) -> Result<Outcome, Rejection> {
         let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        if spec.is_range() {
-            return self.range_claim_import(actor, spec, status, tenant);
+        if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
+            return self.range_claim_import(actor, spec, choice, status, tenant);
         }
         let (pool, cidr) = self.validate_claim_import(spec, status, tenant)?;
         if let Some(id) = self.import_find_existing_claim(spec, status, tenant, (pool, cidr)) {
@@ -86,6 +85,7 @@ impl State {
         &mut self,
         actor: RequestActor<'_>,
         spec: &ClaimSpec,
+        choice: &ClassChoice,
         status: ExportedStatus,
         tenant: TenantId,
     ) -> Result<Outcome, Rejection> {
@@ -99,7 +99,7 @@ impl State {
         };
         let restored = (self.claim_find(tenant, &spec.name))
             .filter(|id| spec.recovery && self.is_unrecovered_backup_claim(*id));
-        let mut outcome = self.claim_create(actor, &plain)?;
+        let mut outcome = self.claim_create_from_class(actor, &plain, choice)?;
         if let Some(id) = restored
             && let Outcome::ClaimRepeated(view) = &mut outcome
         {

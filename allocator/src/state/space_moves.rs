@@ -6,8 +6,9 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::state::State;
 use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
+
+use super::State;
 
 impl State {
     /// Adds a move, and forgets those that are older than the retained events.
@@ -23,7 +24,7 @@ impl State {
     }
 
     /// The moves in a range of revisions, oldest first.
-    pub(super) fn space_moves_in_revisions(
+    pub(crate) fn space_moves_in_revisions(
         &self,
         revisions: Range<u64>,
     ) -> impl DoubleEndedIterator<Item = &SpaceMove> {
@@ -34,7 +35,7 @@ impl State {
     }
 
     /// A space, and those to which a part of the block has moved from it after a revision.
-    pub(super) fn spaces_block_moved_through<'a>(
+    pub(crate) fn spaces_block_moved_through<'a>(
         &'a self,
         space: &'a Name,
         block: Prefix,
@@ -50,7 +51,7 @@ impl State {
     }
 
     /// The space in which a block was before the moves in a range of revisions.
-    pub(super) fn space_before_moves(
+    pub(crate) fn space_before_moves(
         &self,
         revisions: Range<u64>,
         tenant: &Name,

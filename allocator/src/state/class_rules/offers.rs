@@ -12,12 +12,12 @@ use crate::types::{
     PoolSource, PoolSpec, Prefix, Rejection, len_to_u64,
 };
 
-use super::fields::{check_name_list, check_scope_roles};
+use super::names::{check_name_list, check_scope_roles};
 
 impl State {
     /// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
     /// `cidr`, only those.
-    pub(super) fn pools_offering_class(
+    pub(crate) fn pools_offering_class(
         &self,
         tenant: TenantId,
         class: &Name,
@@ -125,7 +125,7 @@ impl State {
 }
 
 /// Why a pool of this family cannot offer the class.
-pub(super) fn class_offer_problem(class: &ClassSpec, family: Family) -> Option<&'static str> {
+pub(crate) fn class_offer_problem(class: &ClassSpec, family: Family) -> Option<&'static str> {
     if class.family == family {
         let has_parent = class.parent.is_some();
         has_parent.then_some("allocates from the pools of its parent class")

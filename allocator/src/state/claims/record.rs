@@ -1,0 +1,71 @@
+//! Builds the stored record of a claim from its request.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+
+use crate::record::{
+    Claim, ClaimMarks, Extras, PackedLabels, PoolId, PreviousAllocationTimes, RequestedClaimFields,
+    TenantId,
+};
+use crate::state::State;
+use crate::types::{ClaimFrom, ClaimSpec, ClassChoice};
+
+impl State {
+    /// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
+    pub(crate) fn build_claim_record(
+        &self,
+        tenant: TenantId,
+        pool: PoolId,
+        spec: &ClaimSpec,
+        past: Option<PreviousAllocationTimes>,
+    ) -> Claim {
+        Claim {
+            tenant,
+            asked: RequestedClaimFields {
+                prefix_length: spec.prefix_length,
+                cidr: spec.cidr.is_some(),
+                family: spec.family.is_some(),
+                reservation: spec.reservation,
+                marks: ClaimMarks {
+                    manager: self.manager_to_store(spec),
+                    placement: spec.placement,
+                    taken_in: false,
+                },
+            },
+            name: spec.name.clone(),
+            extras: optional_fields_from_spec(spec),
+            lifecycle: self.initial_lifecycle(spec, &self.tables.pool(pool).spec.lifecycle, past),
+        }
+    }
+}
+
+/// The claim's optional fields; `None` if it has none.
+pub(super) fn optional_fields_from_spec(spec: &ClaimSpec) -> Option<Arc<Extras>> {
+    let plain = spec.owner.is_none()
+        && spec.within.is_empty()
+        && matches!(spec.from, ClaimFrom::Pool(_))
+        && spec.exported_marks.selector.is_none()
+        && spec.labels.is_empty()
+        && spec.annotations.is_empty()
+        && spec.description.is_empty();
+    (!plain).then(|| {
+        Arc::new(Extras {
+            owner: spec.owner.clone(),
+            within: Box::from(&*spec.within),
+            selector: match &spec.from {
+                ClaimFrom::Pool(_) => spec.exported_marks.selector.clone(),
+                ClaimFrom::Class(_) => None,
+                ClaimFrom::Selector(selector) => Some(selector.clone()),
+            },
+            labels: PackedLabels::new(&spec.labels),
+            annotations: PackedLabels::new(&spec.annotations),
+            description: spec.description.clone(),
+            class: spec.class().map(|choice| {
+                Box::new(ClassChoice {
+                    pool: None,
+                    ..choice.clone()
+                })
+            }),
+        })
+    })
+}

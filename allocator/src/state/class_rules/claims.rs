@@ -1,0 +1,133 @@
+//! Resolves what a class means for a claim: the pools, the prefix length and the lifecycle limits.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::{Claim, Pool, PoolId, TenantId};
+use crate::state::State;
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{
+    ClaimSpec, ClassChoice, ClassRefusal, ClassSpec, PoolLifecycle, ReclaimPolicy, Rejection,
+};
+
+impl State {
+    /// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
+    pub(crate) fn class_candidate_pools(
+        &self,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+    ) -> Result<Vec<PoolId>, Rejection> {
+        if let Some(pool) = &choice.pool {
+            return Ok(Vec::from([self.pool_find_or_reject(&spec.tenant, pool)?]));
+        }
+        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
+        let class = self.resolve_claim_class(tenant, spec, choice)?;
+        match self.ancestor_classes(tenant, class).next() {
+            None => self.pools_offering_class(tenant, &class.name, &choice.scope, spec.cidr),
+            Some(parent) => {
+                let pool = self.find_carved_pool(tenant, parent, &choice.scope);
+                Ok(pool.into_iter().collect())
+            }
+        }
+    }
+
+    /// The class that the claim names, or else the default class of its family.
+    pub(crate) fn resolve_claim_class(
+        &self,
+        tenant: TenantId,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+    ) -> Result<&ClassSpec, Rejection> {
+        let id = match (&choice.name, spec.family) {
+            (Some(name), _) => self.class_find_or_reject(tenant, name)?,
+            (None, Some(family)) => {
+                let id = self.index.classes.default_class(tenant, family);
+                id.ok_or_else(|| ClassRefusal::NoDefault {
+                    tenant: spec.tenant.clone(),
+                    family,
+                })?
+            }
+            (None, None) => {
+                let allowed = String::from("a class, or a family for its default class");
+                return Err(invalid_field_rejection("class", "is missing", allowed));
+            }
+        };
+        Ok(&self.tables.class(id).spec)
+    }
+
+    /// Checks that the class of a claim, if it has one, allows a block of this length.
+    pub(crate) fn check_class_allows_length(
+        &self,
+        claim: &Claim,
+        length: u8,
+    ) -> Result<(), Rejection> {
+        let name = claim.class_choice().and_then(|choice| choice.name.as_ref());
+        match name.and_then(|name| self.class_named(claim.tenant, name)) {
+            Some(class) => resolve_class_prefix_length(class, Some(length)).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// How long a claim's block is kept under `Retain`: the shorter of the class's retention and the pool's
+    /// `maxRetentionSeconds`. `None` if neither is set.
+    pub(crate) fn retain_policy_seconds(
+        &self,
+        choice: Option<&ClassChoice>,
+        pool: &Pool,
+    ) -> Option<u32> {
+        let class = choice.and_then(|choice| self.class_of_claim(pool.tenant, choice));
+        let of_class = class.and_then(|class| class.retention_seconds);
+        let of_pool = pool.spec.max_retention_seconds;
+        of_class.into_iter().chain(of_pool).min()
+    }
+
+    /// The pool's limits for a claim. Unless the pool decides, a claim of a class may also request `Retain` if that is
+    /// the class's policy or the retention ends.
+    pub(crate) fn lifecycle_limits(
+        &self,
+        choice: Option<&ClassChoice>,
+        pool: &Pool,
+    ) -> PoolLifecycle {
+        let mut limits = pool.spec.lifecycle;
+        if let Some(choice) = choice {
+            let class = self.class_of_claim(pool.tenant, choice);
+            if class.is_some_and(|class| class.reclaim_policy == Some(ReclaimPolicy::Retain))
+                || self.retain_policy_seconds(Some(choice), pool).is_some()
+            {
+                limits.allow_retain.get_or_insert(true);
+            }
+        }
+        limits
+    }
+
+    /// Checks that no range claim holds the pool.
+    pub(crate) fn check_no_range_claim(&self, pool: PoolId) -> Result<(), Rejection> {
+        let range = self.index.classes.range_claim_of_pool(pool);
+        match range.and_then(|id| self.tables.allocation(id).claim()) {
+            None => Ok(()),
+            Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
+                pool: self.tables.pool(pool).spec.name.clone(),
+                claim: claim.name.clone(),
+            })),
+        }
+    }
+}
+
+/// The requested prefix length or the class's default, checked against the class's bounds. `None` leaves it to the pool,
+/// which only a class without bounds does.
+pub(crate) fn resolve_class_prefix_length(
+    class: &ClassSpec,
+    asked: Option<u8>,
+) -> Result<Option<u8>, Rejection> {
+    let (min, max) = class.bounds();
+    match asked.or(class.length()) {
+        Some(length) if (min..=max).contains(&length) => Ok(Some(length)),
+        None if (min, max) == (0, class.family.bits()) => Ok(None),
+        Some(_) | None => Err(Rejection::from(ClassRefusal::Length {
+            class: class.name.clone(),
+            asked,
+            min,
+            max,
+        })),
+    }
+}

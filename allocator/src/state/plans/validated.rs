@@ -1,0 +1,36 @@
+//! A change of the address plan that has been completed, and can be checked, previewed and committed.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::record::{AllocationId, Pool, PoolId};
+use crate::state::State;
+use crate::types::len_to_u64;
+
+use super::draft::PlanDraft;
+
+/// A change that can be committed.
+pub(super) struct ValidatedPlan {
+    pub(super) draft: PlanDraft,
+    /// The records of the drafted pools.
+    pub(super) pools: BTreeMap<PoolId, Pool>,
+    /// The claims in the CIDRs that are replaced or taken in, each with its pool afterwards.
+    pub(super) claims: Vec<(AllocationId, PoolId)>,
+    /// The reservations in those CIDRs, and those of gateways that child pools take over.
+    pub(super) reservations: Vec<AllocationId>,
+}
+
+impl State {
+    /// A pool's record after the change.
+    pub(super) fn pool_after_plan<'a>(&'a self, plan: &'a ValidatedPlan, id: PoolId) -> &'a Pool {
+        let drafted = plan.pools.get(&id);
+        drafted.unwrap_or_else(|| self.tables.pool(id))
+    }
+
+    /// By how many the number of pools grows.
+    pub(super) fn added_pool_count(&self, plan: &ValidatedPlan) -> u64 {
+        let ids = plan.pools.keys();
+        let new = ids.filter(|id| self.tables.pools.get(**id).is_none());
+        len_to_u64(new.count().saturating_sub(plan.draft.removed_pools.len()))
+    }
+}

@@ -1,0 +1,90 @@
+//! Enforces a tenant's quotas on pools, claims and addresses.
+
+use alloc::string::String;
+
+use crate::record::TenantId;
+use crate::types::{Family, Prefix, Rejection, Usage, block_quota_usage};
+
+use super::State;
+
+impl State {
+    /// Checks that the tenant's quotas allow one more claim of this size.
+    pub(crate) fn claim_quota_check(
+        &self,
+        tenant: TenantId,
+        block: Prefix,
+    ) -> Result<(), Rejection> {
+        let quota = &self.tables.tenant(tenant).spec.quota;
+        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        check_usage_within_quota(
+            "claims",
+            quota.claims.map(u128::from),
+            used.claims.into(),
+            1,
+        )?;
+        self.addresses_quota_check(tenant, block.family(), block_quota_usage(block))
+    }
+
+    /// Checks that the tenant's quotas allow a claim to grow.
+    pub(crate) fn growth_quota_check(
+        &self,
+        tenant: TenantId,
+        before: Prefix,
+        after: Prefix,
+    ) -> Result<(), Rejection> {
+        let (had, mut asked) = (block_quota_usage(before), block_quota_usage(after));
+        asked.ipv4_addresses = asked.ipv4_addresses.saturating_sub(had.ipv4_addresses);
+        asked.ipv6_prefixes_64 = asked.ipv6_prefixes_64.saturating_sub(had.ipv6_prefixes_64);
+        self.addresses_quota_check(tenant, after.family(), asked)
+    }
+
+    pub(crate) fn addresses_quota_check(
+        &self,
+        tenant: TenantId,
+        family: Family,
+        asked: Usage,
+    ) -> Result<(), Rejection> {
+        let quota = &self.tables.tenant(tenant).spec.quota;
+        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        match family {
+            Family::IPv4 => check_usage_within_quota(
+                "ipv4Addresses",
+                quota.ipv4_addresses.map(u128::from),
+                used.ipv4_addresses.into(),
+                asked.ipv4_addresses.into(),
+            ),
+            Family::IPv6 => check_usage_within_quota(
+                "ipv6Prefixes64",
+                quota.ipv6_prefixes_64,
+                used.ipv6_prefixes_64,
+                asked.ipv6_prefixes_64,
+            ),
+        }
+    }
+
+    pub(crate) fn pool_quota_check(&self, tenant: TenantId) -> Result<(), Rejection> {
+        let limit = self.tables.tenant(tenant).spec.quota.pools.map(u128::from);
+        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        check_usage_within_quota("pools", limit, used.pools.into(), 1)
+    }
+}
+
+/// Checks that the current usage plus the request is within a limit.
+pub(super) fn check_usage_within_quota(
+    quota: &str,
+    limit: Option<u128>,
+    used: u128,
+    asked: u128,
+) -> Result<(), Rejection> {
+    match limit {
+        Some(limit) if used.checked_add(asked).is_none_or(|sum| sum > limit) => {
+            Err(Rejection::QuotaExceeded {
+                quota: String::from(quota),
+                limit,
+                used,
+                asked,
+            })
+        }
+        Some(_) | None => Ok(()),
+    }
+}

@@ -1,0 +1,197 @@
+//! Appends events and ended allocations to the history, drops them at the retention limits, and interns their texts.
+
+use alloc::sync::Arc;
+
+use crate::record::{
+    AllocationId, EVENT_SIZE_BYTES, EndedAllocation, Event, InternedStringId, PoolId, low_32_bits,
+    table,
+};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::types::EventKind;
+
+use super::index::usage::AddOrRemove;
+use super::interner::slot_to_string_id;
+use super::journal::{NewEvent, RequestActor, UndoEntry};
+
+impl State {
+    /// The id of a text that is about to be referred to.
+    pub(crate) fn text_intern(&mut self, text: &str) -> InternedStringId {
+        if text.is_empty() {
+            return None;
+        }
+        let existing = self.interner.find(&self.tables, text);
+        if existing.is_some() {
+            return existing;
+        }
+        let slot = self.tables.strings.next_id();
+        self.text_insert_at(slot, Arc::from(text));
+        slot_to_string_id(slot)
+    }
+
+    pub(crate) fn text_insert_at(&mut self, slot: u32, text: Arc<str>) {
+        self.interner.add(&self.tables, slot, &text);
+        self.add_to_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
+        self.tables.strings.insert_at(slot, text, self.epoch);
+    }
+
+    pub(crate) fn release_text_reference(&mut self, id: InternedStringId) {
+        if !self.interner.release_reference(id) {
+            return;
+        }
+        let slot = id.map_or(0, |number| number.get().saturating_sub(1));
+        let text = self.tables.strings.remove(slot, self.epoch);
+        self.interner.remove(slot, &text);
+        self.subtract_from_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
+        self.record_undo(UndoEntry::TextRemoved(slot, text));
+    }
+
+    /// Appends an event at the current revision.
+    pub(crate) fn event_push(&mut self, requester: RequestActor<'_>, new_event: NewEvent) {
+        let actor = self.text_intern(requester.actor);
+        let source = self.text_intern(requester.source);
+        let event = Event {
+            revision: self.ensure_command_revision(),
+            at_ms: self.meta.clock.wall_ms(),
+            now_ms: self.meta.clock.now_ms(),
+            generation: new_event.generation,
+            tenant: new_event.tenant,
+            pool: new_event.pool,
+            actor,
+            source,
+            ordinal: self.ordinal,
+            given: low_32_bits(self.meta.generation),
+            allocation: new_event.allocation,
+            kind: new_event.kind,
+            ends: new_event.ends,
+        };
+        for text in event.interned_string_ids() {
+            self.interner.add_reference(text);
+        }
+        self.interner.add_history_tenant_use(event.tenant);
+        self.ordinal = self.ordinal.saturating_add(1);
+        let number = self.tables.events.next_sequence_number();
+        self.index
+            .edits
+            .update_event(number, &event, AddOrRemove::Add);
+        self.add_to_digest_and_memory(table::EVENTS_TABLE_ID, number, &event);
+        self.tables.events.push(event, self.epoch);
+        self.record_undo(UndoEntry::EventPushed);
+    }
+
+    /// The event contents for a claim's allocation. `ends` says whether the event removes an allocation.
+    pub(crate) fn build_claim_event(
+        &self,
+        kind: EventKind,
+        id: AllocationId,
+        ends: bool,
+    ) -> NewEvent {
+        let allocation = self.tables.allocation(id);
+        let claim = allocation
+            .claim()
+            .expect("the allocation belongs to a claim");
+        let tenant = self.tables.tenant(claim.tenant).text;
+        NewEvent {
+            generation: allocation.generation,
+            allocation: id,
+            ends,
+            ..NewEvent::for_tenant_or_pool(kind, tenant, self.tables.pool(allocation.pool).text)
+        }
+    }
+
+    /// The size that the history counts against its byte limit.
+    pub(crate) fn history_bytes_used(&self) -> u64 {
+        if self.is_rule_active(VersionedRule::HistoryCountsMemory) {
+            return self.memory.history_bytes;
+        }
+        let events = self.tables.events.len().saturating_mul(EVENT_SIZE_BYTES);
+        events.saturating_add(self.index.ended.bytes)
+    }
+
+    /// The bound on bytes: the setting, or less if memory is short.
+    pub(crate) fn events_bytes_max(&self) -> u64 {
+        let budget = self.memory_budget();
+        let room = budget.map_or(u64::MAX, |it| {
+            it.history_bytes_max(self.memory.to_memory_use())
+        });
+        self.meta.bounds.bytes.min(room)
+    }
+
+    /// Drops up to `most` events that exceed a retention limit, oldest first, with the history records of the
+    /// allocations that they ended and of the values that they replaced.
+    pub(crate) fn drop_expired_events(&mut self, most: u64) {
+        for _ in 0..most {
+            let Some(event) = self.drop_oldest_expired_event() else {
+                return;
+            };
+            self.meta.dropped = Some(event.id());
+            self.meta.dropped_at_ms = event.at_ms;
+            self.drop_replaced_records(event.revision);
+            if event.ends {
+                self.drop_oldest_ended_allocation();
+            }
+        }
+    }
+
+    /// Drops the oldest event if it exceeds a retention limit.
+    pub(crate) fn drop_oldest_expired_event(&mut self) -> Option<Event> {
+        let ring = &self.tables.events;
+        let (number, count, bounds) = (ring.first_sequence_number(), ring.len(), &self.meta.bounds);
+        let bytes = self.history_bytes_used();
+        let now_ms = self.meta.clock.now_ms();
+        let age_ms = now_ms.saturating_sub(ring.get(number)?.now_ms);
+        if count <= bounds.count && bytes <= self.events_bytes_max() && age_ms <= bounds.age_ms {
+            return None;
+        }
+        let event = self.tables.events.pop_oldest(self.epoch)?;
+        self.clean_up_dropped_event(number, &event);
+        Some(event)
+    }
+
+    pub(crate) fn clean_up_dropped_event(&mut self, number: u64, event: &Event) {
+        self.subtract_from_digest_and_memory(table::EVENTS_TABLE_ID, number, event);
+        self.index
+            .edits
+            .update_event(number, event, AddOrRemove::Remove);
+        self.interner.remove_history_tenant_use(event.tenant);
+        for text in event.interned_string_ids() {
+            self.release_text_reference(text);
+        }
+    }
+
+    /// Interns a pool's routing domain, for a record that is about to refer to it.
+    pub(crate) fn intern_pool_space(&mut self, pool: PoolId) -> InternedStringId {
+        let space = self.tables.pool(pool).space.clone();
+        self.text_intern(space.as_str())
+    }
+
+    /// Appends the history record of an ended allocation.
+    pub(crate) fn push_ended_allocation(&mut self, ended: EndedAllocation) {
+        for text in ended.interned_string_ids() {
+            self.interner.add_reference(text);
+        }
+        self.interner.add_history_tenant_use(ended.pool_tenant);
+        let number = self.tables.ended.next_sequence_number();
+        self.index.ended.add(number, &ended);
+        self.add_to_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, &ended);
+        self.tables.ended.push(ended, self.epoch);
+        self.record_undo(UndoEntry::EndedPushed);
+    }
+
+    /// Drops the oldest history record of an ended allocation.
+    pub(crate) fn drop_oldest_ended_allocation(&mut self) {
+        let number = self.tables.ended.first_sequence_number();
+        if let Some(ended) = self.tables.ended.pop_oldest(self.epoch) {
+            self.clean_up_dropped_allocation(number, &ended);
+        }
+    }
+
+    pub(crate) fn clean_up_dropped_allocation(&mut self, number: u64, ended: &EndedAllocation) {
+        self.index.ended.remove(number, ended);
+        self.subtract_from_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, ended);
+        self.interner.remove_history_tenant_use(ended.pool_tenant);
+        for text in ended.interned_string_ids() {
+            self.release_text_reference(text);
+        }
+    }
+}

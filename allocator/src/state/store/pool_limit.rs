@@ -1,0 +1,72 @@
+//! The pools to which a role confines the current command. `access::pool_limit` enforces the limit.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::iter;
+
+use crate::record::{Pool, PoolId};
+use crate::state::State;
+use crate::types::{Name, Permission, PoolLimitCause, PoolLimitRefusal, Rejection};
+
+/// Maximum number of a role's pools that a refusal names.
+const REFUSAL_POOLS_MAX: usize = 8;
+
+/// The pools in which the current command may write.
+#[derive(Debug)]
+pub(crate) struct PoolLimit {
+    pub(crate) permission: Permission,
+    pub(crate) tenant: Name,
+    /// The listed pools, except those below another one, with their names.
+    pub(crate) listed: BTreeMap<PoolId, Name>,
+}
+
+impl PoolLimit {
+    /// Whether a pool is listed or below a listed one, in the tree that `pool` describes.
+    pub(crate) fn contains<'p>(
+        &self,
+        id: PoolId,
+        pool: impl Fn(PoolId) -> Option<&'p Pool>,
+    ) -> bool {
+        lineage(id, pool).any(|id| self.listed.contains_key(&id))
+    }
+
+    pub(crate) fn refuse(&self, cause: PoolLimitCause) -> Rejection {
+        let names: BTreeSet<&Name> = self.listed.values().collect();
+        Rejection::PoolLimit(Box::new(PoolLimitRefusal {
+            role: self.permission.role(),
+            tenant: self.tenant.clone(),
+            has_more_pools: names.len() > REFUSAL_POOLS_MAX,
+            pools: names.into_iter().take(REFUSAL_POOLS_MAX).cloned().collect(),
+            cause,
+        }))
+    }
+
+    /// The refusal does not name a pool of another tenant.
+    pub(crate) fn refuse_outside(&self, pool: Option<&Pool>) -> Rejection {
+        let own = pool.filter(|it| it.spec.tenant == self.tenant);
+        self.refuse(PoolLimitCause::Outside(own.map(|it| it.spec.name.clone())))
+    }
+}
+
+impl State {
+    /// Whether the current command may write in a pool.
+    pub(crate) fn is_within_pool_limit(&self, id: PoolId) -> bool {
+        let limit = self.pool_limit.as_ref();
+        limit.is_none_or(|limit| limit.contains(id, |id| self.tables.pools.get(id)))
+    }
+
+    /// Fails if the current command has a pool limit.
+    pub(crate) fn refuse_limited_role(&self, cause: PoolLimitCause) -> Result<(), Rejection> {
+        self.pool_limit
+            .as_ref()
+            .map_or(Ok(()), |it| Err(it.refuse(cause)))
+    }
+}
+
+/// A pool and its ancestors.
+pub(crate) fn lineage<'p>(
+    id: PoolId,
+    pool: impl Fn(PoolId) -> Option<&'p Pool>,
+) -> impl Iterator<Item = PoolId> {
+    iter::successors(Some(id), move |id| pool(*id)?.parent_id()).take(u8::MAX.into())
+}

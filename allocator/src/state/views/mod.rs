@@ -1,0 +1,144 @@
+//! Converts stored records into the view types that queries and commands return.
+
+pub(super) mod claims;
+pub(super) mod pools;
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+
+use crate::record::{
+    Allocation, AllocationId, Event, GracePeriod, Holder, InternedStringId, Pool, TenantId,
+};
+use crate::rules::VersionedRule;
+use crate::types::{
+    AllocationView, Asker, Name, NetworkConfig, ReservedAs, TenantSpec, TenantView, VLAN_KEY,
+};
+
+use super::State;
+use super::store::index::gateways::pool_and_ancestors;
+use super::store::index::vlans::effective_vlan;
+
+impl State {
+    /// A name that was interned.
+    pub(super) fn interned_name(&self, id: InternedStringId) -> Name {
+        Name::new(self.tables.text(id)).expect("the text was a name when it was interned")
+    }
+
+    pub(super) fn tenant_view(&self, id: TenantId) -> TenantView {
+        let tenant = self.tables.tenant(id);
+        TenantView {
+            spec: TenantSpec::clone(&tenant.spec),
+            usage: self.index.tenant_usage(id).copied().unwrap_or_default(),
+            revision: tenant.revision,
+            created_at_ms: tenant.created_at_ms,
+            updated_at_ms: tenant.updated_at_ms,
+        }
+    }
+
+    /// Older nodes could not decode the ID in a result.
+    pub(super) fn vlan_for_view<'p>(&self, lineage: impl Iterator<Item = &'p Pool>) -> Option<u16> {
+        effective_vlan(lineage).filter(|_| self.is_rule_active(VersionedRule::PoolsHaveVlans))
+    }
+
+    /// Why a pool has one of its own reservations.
+    pub(super) fn reservation_kind(&self, reservation: &Allocation) -> ReservedAs {
+        let why = self
+            .pool_index(reservation.pool)
+            .policy
+            .reserved(reservation.block);
+        why.map_or(ReservedAs::Exclusion, |it| it.kind)
+    }
+
+    fn reclaim_at_ms(&self, kept: Option<&GracePeriod>) -> Option<u64> {
+        Some(self.meta.clock.earliest_wall_ms_at(kept?.reclaim_ms?))
+    }
+
+    pub(super) fn allocation_view(&self, id: AllocationId) -> AllocationView {
+        let allocation = self.tables.allocation(id);
+        let pool = self.tables.pool(allocation.pool);
+        let (claim, child, reason, owner) = match &allocation.holder {
+            Holder::Claim(claim) => {
+                let names = (self.tenant_name(claim.tenant).clone(), claim.name.clone());
+                (Some(names), None, None, claim.owner().cloned())
+            }
+            Holder::Child { pool } => {
+                let owner = self.tables.pool(*pool).spec.owner.clone();
+                (None, Some(self.tenant_and_pool_name(*pool)), None, owner)
+            }
+            Holder::Reservation { reason } => {
+                let reason = Some(&**reason).filter(|reason| !reason.is_empty());
+                (None, None, reason.map(String::from), None)
+            }
+        };
+        AllocationView {
+            cidr: allocation.block,
+            space: pool.space.clone(),
+            tenant: pool.spec.tenant.clone(),
+            pool: pool.spec.name.clone(),
+            purpose: allocation.purpose(),
+            claim,
+            child,
+            reason,
+            owner,
+            phase: allocation.phase,
+            generation: allocation.generation,
+            allocated_at_ms: allocation.allocated_at_ms,
+            expires_at_ms: allocation
+                .lease()
+                .map(|lease| self.meta.clock.earliest_wall_ms_at(lease.expires_ms)),
+            released_at_ms: allocation.grace_period().map(|kept| kept.released_at_ms),
+            reclaim_at_ms: self.reclaim_at_ms(allocation.grace_period()),
+            revision: allocation.revision,
+            reserved_as: match &allocation.holder {
+                Holder::Reservation { .. }
+                    if self.is_rule_active(VersionedRule::GatewaysAreReserved) =>
+                {
+                    Some(self.reservation_kind(allocation))
+                }
+                _ => None,
+            },
+        }
+    }
+
+    /// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
+    /// it.
+    pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
+        inherited_network_config(pool_and_ancestors(&self.tables, pool))
+    }
+
+    /// Who requested an allocation.
+    pub(crate) fn allocation_start_requester(&self, generation: u64) -> Option<Asker> {
+        self.allocation_start_event(generation)
+            .map(|event| self.requester_of_event(event))
+    }
+
+    pub(crate) fn requester_of_event(&self, event: &Event) -> Asker {
+        Asker {
+            actor: Box::from(self.tables.text(event.actor)),
+            source: Box::from(self.tables.text(event.source)),
+        }
+    }
+}
+
+/// The network configuration of the first pool of a lineage. The field `vlan` overrides that key of inherited parameters.
+pub(super) fn inherited_network_config<'p>(
+    lineage: impl Iterator<Item = &'p Pool>,
+) -> NetworkConfig {
+    let (mut config, mut vlan) = (NetworkConfig::default(), None);
+    for pool in lineage {
+        config.inherit_unset_fields(&pool.spec.network_config);
+        if config.has_all_fields() {
+            break;
+        }
+        if config.parameters.is_none() {
+            vlan = vlan.or(pool.spec.vlan.number());
+        }
+    }
+    if let Some((id, parameters)) = vlan.zip(config.parameters.as_mut())
+        && parameters.contains_key(VLAN_KEY)
+    {
+        Arc::make_mut(parameters).insert(VLAN_KEY.into(), id.to_string().into());
+    }
+    config
+}

@@ -1,0 +1,249 @@
+//! Builds the view of a pool, with its usage and its inherited settings.
+
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolBlock, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::State;
+use crate::state::layout::{is_positional_gateway, resolve_gateway, unusable_addresses};
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::index::pool::PoolIndex;
+use crate::state::store::index::vlans::{effective_vlan_domain, effective_vlan_ranges};
+use crate::types::{
+    Blocks, Capacity, ClaimCounts, Count, ExclusionKind, FormerAddresses, FormerUse, Fullness,
+    Inherited, NetworkConfig, PoolCidrView, PoolSpec, PoolView, Range, ReservedAs, VlanView,
+    add_counts, len_to_u64, subtract_counts,
+};
+
+impl State {
+    pub(crate) fn pool_view(&self, id: PoolId) -> PoolView {
+        let pool = self.tables.pool(id);
+        let index = self.pool_index(id);
+        let capacity = pool_address_capacity(index);
+        let largest = index.largest_free_length();
+        let content = self.tables.pool_statuses.get(id);
+        PoolView {
+            network_config: self.effective_network_config(pool),
+            capacity,
+            blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
+                prefix_length,
+                total: total_block_count(&pool.blocks, prefix_length),
+                available: self.claimable_block_count(id, prefix_length),
+            }),
+            utilization_e4: utilization_e4(&capacity),
+            fragmentation_e4: fragmentation_e4(pool.family.bits(), capacity.available, largest),
+            largest_free_prefix_length: largest,
+            out_of_policy: self.count_policy_violations(id),
+            out_of_policy_since_ms: content.and_then(|content| content.out_of_policy_since_ms),
+            exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
+            children: len_to_u64(index.usage.child_pools.len()),
+            claims: index.usage.claims,
+            content_revision: content.map_or(pool.revision, |content| content.revision),
+            content_changed_at_ms: content.and_then(|content| content.changed_at_ms),
+            leasable_ranges: self.leasable_ranges(id),
+            fullness: self
+                .is_rule_active(VersionedRule::PoolsReportFullness)
+                .then(|| self.pool_fullness(id)),
+            vlan: self.vlan_view(pool),
+            ..self.pool_view_without_usage(pool)
+        }
+    }
+
+    pub(crate) fn vlan_view(&self, pool: &Pool) -> VlanView {
+        let lineage = || pool_and_ancestors(&self.tables, pool);
+        VlanView {
+            id: self.vlan_for_view(lineage()),
+            domain: effective_vlan_domain(lineage()).cloned(),
+            ranges: effective_vlan_ranges(lineage())
+                .unwrap_or_default()
+                .to_vec(),
+        }
+    }
+
+    /// How many more claims of this length the pool can serve.
+    pub(crate) fn claimable_block_count(&self, id: PoolId, length: u8) -> Count {
+        let pool = self.tables.pool(id);
+        let skipped = self
+            .skipped_special_addresses(id)
+            .filter(|_| pool.defaults_to_single_address() && length == pool.family.bits())
+            .count();
+        subtract_counts(
+            self.pool_index(id).count_allocatable_blocks(length),
+            Count::from(len_to_u64(skipped)),
+        )
+    }
+
+    /// The one definition of how full a pool is.
+    pub(crate) fn pool_fullness(&self, id: PoolId) -> Fullness {
+        let (pool, usage) = (self.tables.pool(id), &self.pool_index(id).usage);
+        let (bits, children) = (pool.family.bits(), &self.index.child_blocks);
+        let planned = children.planned_addresses(id, bits);
+        let used = add_counts(usage.allocated, usage.released)
+            .checked_sub(add_counts(planned, usage.placed))
+            .unwrap_or_default();
+        let is_site = !planned.is_zero();
+        // A host whose block is full gets another, so it is the parent that runs out.
+        if pool.is_host_block() || (is_site && used.is_zero()) {
+            return Fullness::default();
+        }
+        // Until a site's claims amount to one default block, that length is only the size of its subnets.
+        let default = pool.default_prefix_length.filter(|length| {
+            !is_site || Count::power_of_two(bits.saturating_sub(*length)) <= Some(used)
+        });
+        let length = children.carved_length(id).or(default).unwrap_or(bits);
+        let free = self
+            .claimable_block_count(id, length)
+            .checked_shl(bits.saturating_sub(length))
+            .expect("the free blocks lie in the address space");
+        Fullness { used, free }
+    }
+
+    /// The part of a pool's view that follows from its own record, which may be a past one.
+    pub(crate) fn pool_view_without_usage(&self, pool: &Pool) -> PoolView {
+        PoolView {
+            spec: PoolSpec::clone(&pool.spec),
+            space: pool.space.clone(),
+            cidrs: pool
+                .blocks
+                .iter()
+                .map(|block| self.cidr_view_with_inherited(block))
+                .collect(),
+            family: pool.family,
+            min_prefix_length: pool.min_prefix_length,
+            max_prefix_length: pool.max_prefix_length,
+            default_prefix_length: pool.default_prefix_length,
+            draining_since_ms: pool.not_allocating_since_ms(),
+            closed_since_ms: pool.closed_since_ms(),
+            revision: pool.revision,
+            content_revision: pool.revision,
+            content_changed_at_ms: None,
+            created_at_ms: pool.created_at_ms,
+            updated_at_ms: pool.updated_at_ms,
+            alias_of: Vec::new(),
+            origin: pool.origins.get(&pool.spec.name).cloned(),
+            former_addresses: self
+                .is_rule_active(VersionedRule::MarksAreTyped)
+                .then(|| self.former_addresses(pool)),
+            network_config: NetworkConfig::default(),
+            capacity: Capacity::default(),
+            blocks: None,
+            utilization_e4: 0,
+            fragmentation_e4: 0,
+            largest_free_prefix_length: None,
+            out_of_policy: 0,
+            out_of_policy_since_ms: None,
+            exhausted_since_ms: None,
+            children: 0,
+            claims: ClaimCounts::default(),
+            leasable_ranges: Vec::new(),
+            fullness: None,
+            vlan: VlanView::default(),
+        }
+    }
+
+    pub(crate) fn former_addresses(&self, pool: &Pool) -> Vec<FormerAddresses> {
+        let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
+            ExclusionKind::Former(was) => Some(FormerAddresses {
+                range: it.range(),
+                was,
+                reclaim_at_ms: None,
+            }),
+            ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
+        });
+        let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
+            range: it.range,
+            was: FormerUse::DhcpRange,
+            reclaim_at_ms: it
+                .reclaim_ms
+                .map(|ms| self.meta.clock.earliest_wall_ms_at(ms)),
+        });
+        let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
+        all.sort_by_key(|it| it.range);
+        all
+    }
+
+    /// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
+    pub(crate) fn leasable_ranges(&self, id: PoolId) -> Vec<Range> {
+        let pool = self.tables.pool(id);
+        if pool.spec.dhcp_ranges.is_empty() {
+            return Vec::new();
+        }
+        let reservations = self
+            .pool_index(id)
+            .excluded_blocks
+            .values()
+            .map(|id| self.tables.allocation(*id));
+        let leased = reservations.filter(|it| self.reservation_kind(it) == ReservedAs::DhcpRange);
+        Range::coalesce(leased.flat_map(|it| {
+            let around = pool
+                .block_containing(it.block)
+                .expect("an allocation lies in its pool");
+            let unusable = unusable_addresses(around.subnet).map(|(address, _)| address);
+            // A pool of wider blocks does not reserve its gateway.
+            Range::from(it.block).without(unusable.chain(around.gateway).map(Range::single))
+        }))
+    }
+
+    /// The view of a CIDR with what it passes on. Older nodes could not decode that.
+    pub(crate) fn cidr_view_with_inherited(&self, block: &PoolBlock) -> PoolCidrView {
+        let mut view = cidr_view(block);
+        if self.is_rule_active(VersionedRule::GatewaysAreReserved) {
+            view.inherited = Inherited {
+                gateway: block.rule,
+                flat: Some(block.flat),
+            };
+        }
+        view
+    }
+
+    /// The number of holders that violate the pool's current policy.
+    pub(crate) fn count_policy_violations(&self, id: PoolId) -> u64 {
+        self.pool_index(id)
+            .policy_violation_count(self.tables.pool(id))
+    }
+}
+
+pub(crate) fn cidr_view(block: &PoolBlock) -> PoolCidrView {
+    PoolCidrView {
+        cidr: block.cidr,
+        subnet: block.subnet,
+        gateway: block.gateway,
+        gateway_stays: is_positional_gateway(block.rule)
+            && block.gateway != resolve_gateway(block.subnet, block.rule),
+        inherited: Inherited::default(),
+    }
+}
+
+/// A pool's capacity in addresses.
+pub(crate) fn pool_address_capacity(index: &PoolIndex) -> Capacity {
+    Capacity {
+        total: index.total,
+        allocated: index.usage.allocated,
+        in_use: index.usage.in_use,
+        released: index.usage.released,
+        reserved: index.usage.reserved,
+        available: index.available_address_count(),
+    }
+}
+
+/// (allocated + released) / (total − reserved) in ten-thousandths, rounded down.
+pub(crate) fn utilization_e4(capacity: &Capacity) -> u32 {
+    add_counts(capacity.allocated, capacity.released)
+        .ratio_in_basis_points(subtract_counts(capacity.total, capacity.reserved))
+}
+
+/// 1 − largest free block / free in ten-thousandths, rounded down: what is not in the largest block.
+fn fragmentation_e4(bits: u8, free: Count, largest: Option<u8>) -> u32 {
+    let largest = largest.and_then(|length| Count::power_of_two(bits.saturating_sub(length)));
+    largest.map_or(0, |largest| {
+        subtract_counts(free, largest).ratio_in_basis_points(free)
+    })
+}
+
+/// How many blocks of a length the pool's blocks have in all.
+fn total_block_count(blocks: &[PoolBlock], length: u8) -> Count {
+    let each = blocks
+        .iter()
+        .filter_map(|block| Count::power_of_two(length.checked_sub(block.cidr.length())?));
+    each.fold(Count::ZERO, add_counts)
+}

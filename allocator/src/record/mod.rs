@@ -26,7 +26,7 @@ pub(crate) use event::{EVENT_SIZE_BYTES, Event, InternedStringId, low_32_bits};
 pub(crate) use footprint::{MemoryFootprint, network_config_footprint};
 pub(crate) use labels::PackedLabels;
 pub(crate) use lifecycle::{GracePeriod, Lease, Lifecycle, PreviousAllocationTimes, seconds_to_ms};
-pub(crate) use meta::Meta;
+pub(crate) use meta::{EventRetentionLimits, Meta};
 pub(crate) use pool::{
     Closure, Content, FormerDhcpRange, GatewayRole, GatewayRolesByAddress, Pool, PoolBlock,
 };

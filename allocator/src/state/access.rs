@@ -21,13 +21,12 @@ use crate::types::{
     PoolSource, PoolSpec, PresentedCredential, Rejection, Role, Scope, TokenHash, is_of_node,
 };
 
-use self::node_role::{
-    node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields,
-};
-use super::State;
+use super::store::Store;
+use super::store::journal::NewEvent;
 use super::store::pool_limit::PoolLimit;
-use super::store::{NewEvent, RequestActor};
+use super::store::txn::Txn;
 use super::validation::count_limit_check;
+use node_role::{node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields};
 
 /// The name of the first admin token.
 const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap";
@@ -45,16 +44,11 @@ pub struct Held {
     pub used_at_ms: Option<u64>,
 }
 
-impl State {
-    /// The revision at which access control was enabled.
-    pub fn access_since(&self) -> Option<u64> {
-        self.meta.access_since
-    }
-
-    /// The credential of a bearer.
-    pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
-        let id = self.index.credentials.bearers.get(bearer)?;
-        let credential = self.tables.credentials.get(*id)?;
+impl Store {
+    /// Implements [`State::credential_of`](crate::State::credential_of).
+    pub(crate) fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
+        let id = self.index().credentials.bearers.get(bearer)?;
+        let credential = self.tables().credentials.get(*id)?;
         Some(Held {
             id: credential.serial,
             spec: self.effective_credential_spec(credential),
@@ -62,39 +56,28 @@ impl State {
         })
     }
 
-    /// A counter that increases whenever a privilege is lost. While it is unchanged, earlier authorizations stay valid.
-    pub fn access_lost(&self) -> u64 {
-        self.access_lost
-    }
-
-    /// Whether the credential with that id still exists.
-    pub fn credential_is_valid(&self, id: u64) -> bool {
-        self.index.credentials.serials.contains_key(&id)
-    }
-
-    /// The first revision of a tenant, or of all tenants, that a credential may see. A role in one tenant does not
-    /// extend to an earlier or later tenant of the same name. `None` if the credential is revoked or has no role there.
-    pub fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
-        let credential = self.credential_by_id(*self.index.credentials.serials.get(&id)?);
+    /// Implements [`State::credential_sees_from`](crate::State::credential_sees_from).
+    pub(crate) fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
+        let credential = self.credential_by_id(*self.index().credentials.serials.get(&id)?);
         let from = |grant: &Grant| match grant.tenant() {
             None => Some(0),
             Some(own) if Some(own) == tenant => {
                 let own = self.tenant_find_or_reject(own).ok()?;
-                Some(self.tables.tenant(own).created_revision)
+                Some(self.tenant(own).created_revision)
             }
             Some(_) => None,
         };
         self.effective_grants(credential).filter_map(from).min()
     }
 
-    /// Lists the credentials of one kind, by name.
-    pub fn credentials(
+    /// Implements [`State::credentials`](crate::State::credentials).
+    pub(crate) fn credentials_list(
         &self,
         kind: CredentialKind,
         after: Option<&Name>,
         limit: usize,
     ) -> Page<CredentialView, Name> {
-        let names = &self.index.credentials.names;
+        let names = &self.index().credentials.names;
         let mut left = match after {
             Some(after) => {
                 let begin = Bound::Excluded((kind, after.clone()));
@@ -116,7 +99,7 @@ impl State {
     }
 
     fn credential_by_id(&self, id: CredentialId) -> &Credential {
-        let credential = self.tables.credentials.get(id);
+        let credential = self.tables().credentials.get(id);
         credential.expect("the credential exists")
     }
 
@@ -136,7 +119,7 @@ impl State {
         let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
             grant.tenant().is_none_or(|name| {
                 let id = self.tenant_find_or_reject(name);
-                id.is_ok_and(|id| self.tables.tenant(id).serial == **serial)
+                id.is_ok_and(|id| self.tenant(id).serial == **serial)
             })
         };
         let grants = credential.spec.grants.iter().zip(&credential.tenants);
@@ -174,26 +157,29 @@ impl State {
             used_at_ms: credential.used_at_ms,
         }
     }
+}
 
+impl Txn<'_> {
     pub(super) fn credential_create(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &CredentialSpec,
     ) -> Result<Outcome, Rejection> {
         let kind = spec.bearer.kind();
-        let wall_ms = self.meta.clock.wall_ms();
+        let wall_ms = self.store().clock().wall_ms();
         for tenant in spec.grants.iter().filter_map(Grant::tenant) {
-            self.tenant_find_or_reject(tenant)?;
+            self.store().tenant_find_or_reject(tenant)?;
         }
-        let spec = &self.with_current_pool_names(spec)?;
-        let index = &self.index.credentials;
+        let spec = &self.store().with_current_pool_names(spec)?;
+        let index = &self.store().index().credentials;
         let named = index.names.get(&(kind, spec.name.clone())).copied();
         let known = index.bearers.get(&spec.bearer).copied();
         if let Some(id) = named.or(known) {
-            let existing = self.effective_credential_spec(self.credential_by_id(id));
+            let existing = self
+                .store()
+                .effective_credential_spec(self.store().credential_by_id(id));
             if *existing == *spec {
                 return Ok(Outcome::CredentialRepeated(Box::new(
-                    self.credential_view(id),
+                    self.store().credential_view(id),
                 )));
             }
             let is_over = existing.ends_at_ms.is_some_and(|end| end <= wall_ms);
@@ -210,65 +196,62 @@ impl State {
             self.ensure_command_revision();
             self.credential_remove(id);
         } else {
-            let count = u64::try_from(self.index.credentials.serials.len()).unwrap_or(u64::MAX);
+            let count =
+                u64::try_from(self.store().index().credentials.serials.len()).unwrap_or(u64::MAX);
             count_limit_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
         }
         // Each new credential removes up to two that expired long ago.
         for _ in 0..2 {
-            let first = self.index.credentials.by_expiry.first().copied();
+            let first = self.store().index().credentials.by_expiry.first().copied();
             if let Some((end, id)) = first
-                && end.saturating_add(ENDED_KEPT_MS) < self.meta.clock.wall_without_jumps_ms()
+                && end.saturating_add(ENDED_KEPT_MS) < self.store().clock().wall_without_jumps_ms()
             {
                 self.ensure_command_revision();
                 self.credential_remove(id);
             }
         }
-        let id = self.credential_create_commit(actor, spec);
+        let id = self.credential_create_commit(spec);
         Ok(Outcome::CredentialCreated(Box::new(
-            self.credential_view(id),
+            self.store().credential_view(id),
         )))
     }
 
-    fn credential_create_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &CredentialSpec,
-    ) -> CredentialId {
+    fn credential_create_commit(&mut self, spec: &CredentialSpec) -> CredentialId {
         let revision = self.ensure_command_revision();
-        self.meta.serial = self.meta.serial.saturating_add(1);
+        let own_serial = self.issue_serial();
         let serial = |grant: &Grant| {
             let id = grant
                 .tenant()
-                .and_then(|name| self.tenant_find_or_reject(name).ok());
-            id.map_or(0, |id| self.tables.tenant(id).serial)
+                .and_then(|name| self.store().tenant_find_or_reject(name).ok());
+            id.map_or(0, |id| self.store().tenant(id).serial)
         };
         let tenants = spec.grants.iter().map(serial).collect();
         let id = self.credential_insert(Credential {
             spec: Arc::new(spec.clone()),
             tenants,
-            serial: self.meta.serial,
+            serial: own_serial,
             revision,
-            created_at_ms: self.meta.clock.wall_ms(),
-            created_by: Box::from(actor.actor),
+            created_at_ms: self.store().clock().wall_ms(),
+            created_by: Box::from(self.actor().actor),
             used_at_ms: None,
-            pools: self.resolve_granted_pools(spec),
+            pools: self.store().resolve_granted_pools(spec),
         });
         let kind = match spec.bearer.kind() {
             CredentialKind::Token => EventKind::TokenCreated,
             CredentialKind::Binding => EventKind::BindingCreated,
         };
-        self.record_credential_event(actor, kind, &spec.name);
+        self.record_credential_event(kind, &spec.name);
         id
     }
 
     pub(super) fn credential_delete(
         &mut self,
-        actor: RequestActor<'_>,
         kind: CredentialKind,
         name: &Name,
     ) -> Result<Outcome, Rejection> {
         let id = self
-            .index
+            .store()
+            .index()
             .credentials
             .names
             .get(&(kind, name.clone()))
@@ -278,79 +261,84 @@ impl State {
             name: name.clone(),
         })?;
         self.ensure_command_revision();
-        let view = self.credential_view(id);
+        let view = self.store().credential_view(id);
         self.credential_remove(id);
         let event = match kind {
             CredentialKind::Token => EventKind::TokenRevoked,
             CredentialKind::Binding => EventKind::BindingDeleted,
         };
-        self.record_credential_event(actor, event, name);
+        self.record_credential_event(event, name);
         Ok(Outcome::CredentialDeleted(Box::new(view)))
     }
 
     /// Records a credential event. The credential's name goes into the event's pool field.
-    fn record_credential_event(&mut self, actor: RequestActor<'_>, kind: EventKind, name: &Name) {
+    fn record_credential_event(&mut self, kind: EventKind, name: &Name) {
         let name = self.text_intern(name.as_str());
-        self.event_push(actor, NewEvent::for_tenant_or_pool(kind, None, name));
+        self.event_push(NewEvent::for_tenant_or_pool(kind, None, name));
     }
 
     /// Enables access control and creates the first admin token. This happens only once.
-    pub(super) fn access_control_enable(
-        &mut self,
-        actor: RequestActor<'_>,
-        hash: TokenHash,
-    ) -> Outcome {
-        if self.meta.access_since.is_none() || self.awaits_first_token() {
+    pub(super) fn access_control_enable(&mut self, hash: TokenHash) -> Outcome {
+        if self.store().meta().access_since.is_none() || self.store().awaits_first_token() {
             let revision = self.ensure_command_revision();
-            self.meta.access_since = Some(revision);
-            self.admin_token_create(actor, BOOTSTRAP_TOKEN_NAME, hash);
+            self.set_access_since(Some(revision));
+            self.admin_token_create(BOOTSTRAP_TOKEN_NAME, hash);
         }
         Outcome::Done
     }
 
     /// Creates another admin token, for a cluster whose admin tokens are all lost.
-    pub(super) fn admin_access_recover(
-        &mut self,
-        actor: RequestActor<'_>,
-        hash: TokenHash,
-    ) -> Outcome {
-        let is_new = !self.is_rule_active(VersionedRule::RecoveryTokenOnce)
+    pub(super) fn admin_access_recover(&mut self, hash: TokenHash) -> Outcome {
+        let is_new = !self
+            .store()
+            .is_rule_active(VersionedRule::RecoveryTokenOnce)
             || self.consume_recovery_token(hash);
-        if self.awaits_first_token() {
-            return self.access_control_enable(actor, hash);
+        if self.store().awaits_first_token() {
+            return self.access_control_enable(hash);
         }
         if !is_new {
             return Outcome::Done;
         }
-        self.admin_token_create(actor, "recovery", hash);
+        self.admin_token_create("recovery", hash);
         Outcome::Done
     }
 
     /// Records a recovery token as used, and returns whether it was unused.
     fn consume_recovery_token(&mut self, hash: TokenHash) -> bool {
-        let used = self.meta.recovery_tokens.as_deref().unwrap_or_default();
+        let used = self
+            .store()
+            .meta()
+            .recovery_tokens
+            .as_deref()
+            .unwrap_or_default();
         if used.contains(&hash) {
             return false;
         }
         let forgotten = usize::from(used.len() >= USED_RECOVERY_TOKENS_MAX);
         let used = used.iter().skip(forgotten).copied().chain([hash]).collect();
         self.ensure_command_revision();
-        self.meta.recovery_tokens = Some(used);
+        self.set_used_recovery_tokens(used);
         true
     }
 
     /// Creates an admin token, adding a number to the name if it is taken. An existing token with that hash stays.
-    fn admin_token_create(&mut self, actor: RequestActor<'_>, name: &str, hash: TokenHash) {
+    fn admin_token_create(&mut self, name: &str, hash: TokenHash) {
         let bearer = Bearer::Token(hash);
-        if self.index.credentials.bearers.contains_key(&bearer) {
+        if self
+            .store()
+            .index()
+            .credentials
+            .bearers
+            .contains_key(&bearer)
+        {
             return;
         }
         let taken = |name: &Name| {
             let key = (CredentialKind::Token, name.clone());
-            self.index.credentials.names.contains_key(&key)
+            self.store().index().credentials.names.contains_key(&key)
         };
         let first = Name::new(name).ok();
-        let next = self.meta.serial.saturating_add(1);
+        let next = self.store().meta().serial.saturating_add(1);
         let name = first
             .filter(|name| !taken(name))
             .or_else(|| Name::new(&alloc::format!("{name}-{next}")).ok())
@@ -364,19 +352,26 @@ impl State {
             }],
             ends_at_ms: None,
         };
-        self.credential_create_commit(actor, &spec);
+        self.credential_create_commit(&spec);
     }
 
     /// Records when credentials were used, skipping those that have been deleted.
     pub(super) fn record_credential_uses(&mut self, uses: &[(u64, u64)]) -> Outcome {
         for (serial, at_ms) in uses {
-            let Some(id) = self.index.credentials.serials.get(serial).copied() else {
+            let Some(id) = self
+                .store()
+                .index()
+                .credentials
+                .serials
+                .get(serial)
+                .copied()
+            else {
                 continue;
             };
-            let credential = self.credential_by_id(id);
+            let credential = self.store().credential_by_id(id);
             // A use may be recorded after the clock that dated it was corrected.
-            let is_corrected = !self.meta.corrections.is_empty();
-            let latest_ms = is_corrected.then(|| self.meta.clock.wall_ms());
+            let is_corrected = !self.store().meta().corrections.is_empty();
+            let latest_ms = is_corrected.then(|| self.store().clock().wall_ms());
             let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
             if credential.used_at_ms < Some(at_ms) {
                 let credential = Credential {
@@ -389,7 +384,9 @@ impl State {
         }
         Outcome::Done
     }
+}
 
+impl Store {
     /// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the command is
     /// confined, if the caller's role is limited.
     pub(super) fn authorize_command(
@@ -397,11 +394,11 @@ impl State {
         command: &Command,
         shown: Option<&PresentedCredential>,
     ) -> Result<Option<PoolLimit>, Rejection> {
-        let (Some(permission), Some(_)) = (command.permission(), self.meta.access_since) else {
+        let (Some(permission), Some(_)) = (command.permission(), self.meta().access_since) else {
             return Ok(None);
         };
         let shown = shown.ok_or(Rejection::CredentialInvalid)?;
-        let id = self.index.credentials.serials.get(&shown.id);
+        let id = self.index().credentials.serials.get(&shown.id);
         if id.is_none() && planted(Bug::RevokedTokenAccepted) {
             return Ok(None);
         }
@@ -418,7 +415,7 @@ impl State {
         if is_covered {
             return Ok(None);
         }
-        let serials = &self.index.credentials.serials;
+        let serials = &self.index().credentials.serials;
         let others = shown.others.iter().filter_map(|id| serials.get(id));
         let all = others
             .map(|id| self.credential_by_id(*id))
@@ -538,11 +535,11 @@ impl State {
         is_near && (is_named || self.node_owns_pool(&grant.tenant, node, &pool.name))
     }
 
-    /// Whether a grant is for all pools, or lists this name or an alias of the whole pool.
-    pub fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
+    /// Implements [`State::node_lists`](crate::State::node_lists).
+    pub(crate) fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
         let is_renamed = |id| {
             let mut names = grant.pools.iter();
-            names.any(|name| self.tables.pool(id).has_name_or_full_alias(name))
+            names.any(|name| self.pool(id).has_name_or_full_alias(name))
         };
         grant.pools.is_empty()
             || grant.pools.contains(pool)
@@ -553,7 +550,7 @@ impl State {
 
     fn node_owns_pool(&self, tenant: &Name, node: &Name, pool: &Name) -> bool {
         let is_own = |id| {
-            let owner = self.tables.pool(id).spec.owner.as_ref();
+            let owner = self.pool(id).spec.owner.as_ref();
             owner.is_some_and(|owner| is_of_node(owner, node))
         };
         self.pools_by_name_or_alias(tenant, pool)
@@ -567,7 +564,7 @@ impl State {
         tenant: &Name,
         host: &Name,
     ) -> bool {
-        let id = self.index.credentials.serials.get(&caller.id);
+        let id = self.index().credentials.serials.get(&caller.id);
         let mut grants = id
             .into_iter()
             .flat_map(|id| self.effective_grants(self.credential_by_id(*id)));
@@ -577,11 +574,11 @@ impl State {
         })
     }
 
-    /// Whether the claim belongs to the host, or does not exist.
-    pub fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
+    /// Implements [`State::node_holds`](crate::State::node_holds).
+    pub(crate) fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
         let id = self.tenant_find_or_reject(tenant).ok();
         let id = id.and_then(|tenant| self.claim_find(tenant, claim));
-        let claim = id.and_then(|id| self.tables.allocation(id).claim());
+        let claim = id.and_then(|id| self.allocation(id).claim());
         claim.is_none_or(|claim| claim.owner().is_some_and(|owner| is_of_node(owner, node)))
     }
 }

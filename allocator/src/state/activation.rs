@@ -8,24 +8,36 @@ use alloc::vec::Vec;
 use crate::legacy;
 use crate::record::{AllocationId, ClaimMarks, Holder, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::pools::former::type_exclusions_by_reason;
 
-impl State {
+use super::pools::former::type_exclusions_by_reason;
+use super::store::txn::Txn;
+
+impl Txn<'_> {
     /// Converts the records of the version `from` to the active version.
     pub(super) fn convert_records(&mut self, from: u32) {
-        let active = self.meta.version;
+        let active = self.store().meta().version;
         let is_new = |rule: VersionedRule| !rule.is_active_in(from) && rule.is_active_in(active);
 
         if is_new(VersionedRule::MarksAreTyped) {
-            let mut pools: Vec<PoolId> = self.tables.pools.iter().map(|(id, _)| id).collect();
+            let mut pools: Vec<PoolId> = self
+                .store()
+                .tables()
+                .pools
+                .iter()
+                .map(|(id, _)| id)
+                .collect();
             // A pool inherits names from its converted ancestors.
-            pools.sort_by_key(|id| self.tables.pool(*id).depth);
+            pools.sort_by_key(|id| self.store().pool(*id).depth);
             for id in pools {
                 self.convert_pool_marks(id);
             }
-            let allocations: Vec<AllocationId> =
-                self.tables.allocations.iter().map(|(id, _)| id).collect();
+            let allocations: Vec<AllocationId> = self
+                .store()
+                .tables()
+                .allocations
+                .iter()
+                .map(|(id, _)| id)
+                .collect();
             for id in allocations {
                 self.convert_claim_marks(id);
             }
@@ -36,24 +48,25 @@ impl State {
         }
         if is_new(VersionedRule::NameServersAreSkipped) {
             let with_dns = self
-                .tables
+                .store()
+                .tables()
                 .pools
                 .iter()
                 .filter(|(_, it)| it.spec.network_config.dns.is_some());
             self.refresh_exhaustion_below(with_dns.map(|(id, _)| id).collect());
         }
         if is_new(VersionedRule::ReplacedValuesAreKept) {
-            self.meta.keeps_replaced_after = Some(self.meta.revision);
+            self.start_keeping_replaced_records();
         }
     }
 
     fn convert_pool_marks(&mut self, id: PoolId) {
-        let before = self.tables.pool(id);
+        let before = self.store().pool(id);
         let mut pool = before.clone();
-        pool.next_hops = self.effective_next_hops(before);
+        pool.next_hops = self.store().effective_next_hops(before);
         let spec = Arc::make_mut(&mut pool.spec);
         spec.manager = legacy::pool_manager(spec);
-        spec.taken_from = self.annotated_taken_from(before);
+        spec.taken_from = self.store().annotated_taken_from(before);
         type_exclusions_by_reason(&mut spec.exclude);
         if pool != *before {
             self.pool_replace(id, pool);
@@ -61,14 +74,14 @@ impl State {
     }
 
     fn convert_claim_marks(&mut self, id: AllocationId) {
-        let before = self.tables.allocation(id);
+        let before = self.store().allocation(id);
         let Some(claim) = before.claim() else {
             return;
         };
         let marks = ClaimMarks {
             manager: claim.declared_manager(),
             // Nothing says which of the pool's claims came later.
-            taken_in: !self.tables.pool(before.pool).spec.taken_from.is_empty(),
+            taken_in: !self.store().pool(before.pool).spec.taken_from.is_empty(),
             ..claim.asked.marks
         };
         let (key, value) = legacy::MOVED_ANNOTATION;

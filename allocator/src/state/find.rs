@@ -9,17 +9,17 @@ use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::types::{Alias, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
-use super::State;
+use super::store::Store;
 
 /// Maximum number of rows that one call examines.
 pub(crate) const LIST_ROWS_EXAMINED_MAX: usize = 2_000;
 
-impl State {
+impl Store {
     /// The tenant of that name, or a not-found rejection.
     pub(crate) fn tenant_find_or_reject(&self, name: &Name) -> Result<TenantId, Rejection> {
-        let found = self.index.tenant_names.get(
+        let found = self.index().tenant_names.get(
             IndexKey::from_text(0, name.as_str()),
-            self.tables.tenant_keys(),
+            self.tables().tenant_keys(),
         );
         found.ok_or_else(|| Rejection::TenantNotFound {
             tenant: name.clone(),
@@ -28,9 +28,9 @@ impl State {
 
     /// The pool of that name.
     pub(crate) fn pool_find(&self, tenant: TenantId, name: &Name) -> Option<PoolId> {
-        self.index.pool_names.get(
+        self.index().pool_names.get(
             IndexKey::from_text(u64::from(tenant), name.as_str()),
-            self.tables.pool_keys(),
+            self.tables().pool_keys(),
         )
     }
 
@@ -71,7 +71,7 @@ impl State {
         pool: &Name,
     ) -> Result<PoolId, Rejection> {
         match *self.pools_by_name_or_alias(tenant, pool)? {
-            [id] if self.tables.pool(id).has_name_or_full_alias(pool) => Ok(id),
+            [id] if self.pool(id).has_name_or_full_alias(pool) => Ok(id),
             _ => self.pool_find_or_reject(tenant, pool),
         }
     }
@@ -83,7 +83,7 @@ impl State {
         name: &Name,
         is_new_name: bool,
     ) -> Option<Rejection> {
-        let pools = self.index.aliases.pools_with_alias(tenant, name);
+        let pools = self.index().aliases.pools_with_alias(tenant, name);
         let pools: Vec<Name> = pools.map(|id| self.tenant_and_pool_name(id).1).collect();
         (!pools.is_empty()).then(|| Rejection::PoolIsAlias {
             alias: name.clone(),
@@ -107,10 +107,13 @@ impl State {
             return Err(hidden);
         };
         let may_use = |id: &PoolId| {
-            let alias = self.tables.pool(*id).spec.alias(&reference.name);
+            let alias = self.pool(*id).spec.alias(&reference.name);
             tenant == caller.0 || alias.is_some_and(|alias| alias.shared_with.allows(caller.1))
         };
-        let pools = self.index.aliases.pools_with_alias(tenant, &reference.name);
+        let pools = self
+            .index()
+            .aliases
+            .pools_with_alias(tenant, &reference.name);
         let pools: Vec<PoolId> = pools.filter(may_use).collect();
         if pools.is_empty() {
             return Err(hidden);
@@ -137,7 +140,7 @@ impl State {
                     .tenant
                     .as_ref()
                     .and_then(|it| self.pool_find_or_reject(it, &reference.name).ok());
-                let id = id.filter(|id| self.tables.pool(*id).spec.aliases.iter().any(allows));
+                let id = id.filter(|id| self.pool(*id).spec.aliases.iter().any(allows));
                 id.map(|id| Vec::from([id])).ok_or(hidden)
             })
     }
@@ -149,7 +152,7 @@ impl State {
         asked: &PoolRef,
         caller: &Name,
     ) -> bool {
-        let pool = &self.tables.pool(pool).spec;
+        let pool = &self.pool(pool).spec;
         *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
             && pool.matches_name_or_alias(&asked.name, block)
     }
@@ -158,7 +161,7 @@ impl State {
     pub(crate) fn allocation_covering(&self, pool: PoolId, block: Prefix) -> Option<AllocationId> {
         self.pool_index(pool)
             .trie_containing(block)?
-            .covering_allocation(&self.index.nodes, block)
+            .covering_allocation(&self.index().nodes, block)
     }
 
     /// Whether a reference names the parent of a child pool, directly or by an alias.
@@ -186,7 +189,7 @@ impl State {
                 .ok_or_else(hidden);
         }
         let id = self.tenant_find_or_reject(tenant).map_err(|_| hidden())?;
-        let shared = |id: &PoolId| self.tables.pool(*id).spec.shared_with.allows(caller);
+        let shared = |id: &PoolId| self.pool(*id).spec.shared_with.allows(caller);
         self.pool_find(id, &reference.name)
             .filter(shared)
             .ok_or_else(hidden)
@@ -194,9 +197,9 @@ impl State {
 
     /// The claim of that name.
     pub(crate) fn claim_find(&self, tenant: TenantId, name: &Name) -> Option<AllocationId> {
-        self.index.claim_names.get(
+        self.index().claim_names.get(
             IndexKey::from_text(u64::from(tenant), name.as_str()),
-            self.tables.claim_keys(),
+            self.tables().claim_keys(),
         )
     }
 
@@ -206,10 +209,10 @@ impl State {
         tenant: TenantId,
         owners: &OwnerMatch,
     ) -> Box<dyn Iterator<Item = AllocationId> + 's> {
-        let index = &self.index.owners;
+        let index = &self.index().owners;
         index
             .claims
-            .ids_matching_owners(&self.tables, tenant, owners)
+            .ids_matching_owners(self.tables(), tenant, owners)
     }
 
     /// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, the
@@ -223,7 +226,7 @@ impl State {
         let depth = |chain: &(Vec<PoolId>, Vec<AllocationId>)| {
             let innermost = chain.1.last();
             innermost.map_or(0, |id| {
-                self.tables.allocation(*id).block.length().saturating_add(1)
+                self.allocation(*id).block.length().saturating_add(1)
             })
         };
         let further = |one: (Vec<PoolId>, Vec<AllocationId>),
@@ -247,20 +250,20 @@ impl State {
         space: &Name,
         block: Prefix,
     ) -> impl Iterator<Item = (Vec<PoolId>, Vec<AllocationId>)> {
-        let root = self.index.root_overlapping(tenant, space, block);
+        let root = self.index().root_overlapping(tenant, space, block);
         let root = root.filter(|(cidr, _)| cidr.contains(block));
         let own =
             root.map(|(_, pool)| self.containment_chain_from(tenant, Some(pool), None, block));
         let elsewhere = self
-            .index
+            .index()
             .cross_tenant
             .allocations_containing(tenant, block)
             .filter(move |id| {
-                let pool = self.tables.allocation(*id).pool;
-                self.tables.pool(pool).space == *space
+                let pool = self.allocation(*id).pool;
+                self.pool(pool).space == *space
             })
             .map(move |id| {
-                let next = match self.tables.allocation(id).holder {
+                let next = match self.allocation(id).holder {
                     Holder::Child { pool } => Some(pool),
                     Holder::Claim(_) | Holder::Reservation { .. } => None,
                 };
@@ -280,7 +283,7 @@ impl State {
         let mut allocations: Vec<AllocationId> = begin.into_iter().collect();
         let mut pools: Vec<PoolId> = allocations
             .iter()
-            .map(|id| self.tables.allocation(*id).pool)
+            .map(|id| self.allocation(*id).pool)
             .collect();
         // A child lies in its parent and is one deeper: at most as many steps as pools nest.
         while let Some(pool) = next {
@@ -288,17 +291,17 @@ impl State {
             let allocation = self
                 .pool_index(pool)
                 .trie_containing(block)
-                .and_then(|trie| trie.covering_allocation(&self.index.nodes, block));
+                .and_then(|trie| trie.covering_allocation(&self.index().nodes, block));
             next = allocation.and_then(|id| {
                 allocations.push(id);
-                match self.tables.allocation(id).holder {
+                match self.allocation(id).holder {
                     Holder::Child { pool } => Some(pool),
                     Holder::Claim(_) | Holder::Reservation { .. } => None,
                 }
             });
             // The contents of another tenant's child pool are private.
             next = next.filter(|id| {
-                let pool = self.tables.pool(*id);
+                let pool = self.pool(*id);
                 pool.tenant == tenant || pool.spec.shared_with.allows(self.tenant_name(tenant))
             });
         }
@@ -313,32 +316,32 @@ impl State {
         space: &Name,
         block: Prefix,
     ) -> impl Iterator<Item = AllocationId> {
-        self.index
+        self.index()
             .cross_tenant
             .allocations_inside(tenant, block)
             .take(LIST_ROWS_EXAMINED_MAX)
             .filter(move |id| {
-                let pool = self.tables.allocation(*id).pool;
-                self.tables.pool(pool).space == *space
+                let pool = self.allocation(*id).pool;
+                self.pool(pool).space == *space
             })
     }
 
     pub(crate) fn tenant_name(&self, id: TenantId) -> &Name {
-        &self.tables.tenant(id).spec.name
+        &self.tenant(id).spec.name
     }
 
     pub(crate) fn tenant_and_pool_name(&self, id: PoolId) -> (Name, Name) {
-        let spec = &self.tables.pool(id).spec;
+        let spec = &self.pool(id).spec;
         (spec.tenant.clone(), spec.name.clone())
     }
 
     pub(crate) fn last_pool_change(&self, id: PoolId) -> u64 {
         let content = self
-            .tables
+            .tables()
             .pool_statuses
             .get(id)
             .map_or(0, |it| it.revision);
-        self.tables.pool(id).revision.max(content)
+        self.pool(id).revision.max(content)
     }
 
     /// Whether a claim has moved from this block, which its host may still use.

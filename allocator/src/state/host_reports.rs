@@ -13,32 +13,35 @@ use crate::types::{
     PresentedCredential, REPORTS_MAX, RecoveryReport, Rejection, len_to_u64,
 };
 
-use super::State;
-use super::store::RequestActor;
+use super::store::Store;
+use super::store::txn::Txn;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
-impl State {
-    /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller
-    /// with the role `node` sees only its own.
-    pub fn host_reports(
+impl Store {
+    /// Implements [`State::host_reports`](crate::State::host_reports).
+    pub(crate) fn host_reports_list(
         &self,
         tenant: &Name,
         caller: Option<&PresentedCredential>,
     ) -> Vec<(Name, HostReport)> {
         let id = self.tenant_find_or_reject(tenant).ok();
-        let reports = id.iter().flat_map(|id| &*self.tables.tenant(*id).reports);
+        let reports = id.iter().flat_map(|id| &*self.tenant(*id).reports);
         reports
             .filter(|(node, _)| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
             .map(|(node, report)| (node.clone(), report.clone()))
             .collect()
     }
 
-    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
-    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
+    /// Implements [`State::awaited_hosts`](crate::State::awaited_hosts).
+    pub(crate) fn awaited_hosts(
+        &self,
+        tenant: &Name,
+        caller: Option<&PresentedCredential>,
+    ) -> Vec<Name> {
         let Ok(id) = self.tenant_find_or_reject(tenant) else {
             return Vec::new();
         };
-        let record = self.tables.tenant(id);
+        let record = self.tenant(id);
         let asked = record.roll_call.iter();
         asked
             .filter(|node| !record.reports.contains_key(*node))
@@ -47,21 +50,29 @@ impl State {
             .collect()
     }
 
-    /// How many addresses of running pods the hosts of all tenants could not recover.
-    pub fn host_conflict_count(&self) -> u64 {
-        let tenants = self.tables.tenants.iter();
+    /// Implements [`State::host_conflict_count`](crate::State::host_conflict_count).
+    pub(crate) fn host_conflict_count(&self) -> u64 {
+        let tenants = self.tables().tenants.iter();
         let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
         reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
     }
+}
 
+impl Txn<'_> {
     pub(crate) fn store_host_recovery_report(
         &mut self,
-        actor: RequestActor<'_>,
         report: &RecoveryReport,
     ) -> Result<Outcome, Rejection> {
-        let id = self.tenant_find_or_reject(&report.tenant)?;
-        let last = self.meta.restores.last().map(|restore| restore.revision);
-        let reports_any_time = self.is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
+        let id = self.store().tenant_find_or_reject(&report.tenant)?;
+        let last = self
+            .store()
+            .meta()
+            .restores
+            .last()
+            .map(|restore| restore.revision);
+        let reports_any_time = self
+            .store()
+            .is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
         if last.or(reports_any_time.then_some(0)) != Some(report.restore_revision) {
             let allowed = last.map_or_else(
                 || String::from("none: the cluster was never restored"),
@@ -70,7 +81,7 @@ impl State {
             let problem = "it is not the revision of the last restore";
             return Err(invalid_field_rejection("restoreRevision", problem, allowed));
         }
-        let mut tenant: Tenant = self.tables.tenant(id).clone();
+        let mut tenant: Tenant = self.store().tenant(id).clone();
         let details = &report.details;
         let longest = details.gateways.len().max(details.other_host_ids.len());
         count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
@@ -82,7 +93,7 @@ impl State {
         let has_roll_call = !tenant.roll_call.is_empty();
         let reports = Arc::make_mut(&mut tenant.reports);
         // An earlier report is no answer.
-        if has_roll_call && !was_asking && !self.meta.recovering {
+        if has_roll_call && !was_asking && !self.store().meta().recovering {
             reports.clear();
         }
         reports.remove(&report.node);
@@ -94,7 +105,7 @@ impl State {
         let stored: usize = reports.values().map(|other| other.messages.len()).sum();
         let room = CONFLICT_MESSAGES_MAX.saturating_sub(stored);
         let host = HostReport {
-            at_ms: self.meta.clock.wall_ms(),
+            at_ms: self.store().clock().wall_ms(),
             recovered: report.recovered,
             conflicts: len_to_u64(report.conflicts.len()),
             messages: report.conflicts.iter().take(room).cloned().collect(),
@@ -103,29 +114,35 @@ impl State {
         // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
         let is_empty =
             host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
-        let is_answer = (self.meta.recovering || has_roll_call) && report.roll_call.is_none();
+        let is_answer =
+            (self.store().meta().recovering || has_roll_call) && report.roll_call.is_none();
         if is_answer
             || !is_empty
             || !reports_any_time
-            || self.is_controller_of_closed_pool(id, &report.node)
+            || self.store().is_controller_of_closed_pool(id, &report.node)
         {
             reports.insert(report.node.clone(), host.clone());
         }
-        if is_answer && self.is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds) {
-            self.with_rollback_on_rejection(|state| {
-                state.reserve_ends_of_reported_subnets(actor, id, details)
+        if is_answer
+            && self
+                .store()
+                .is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds)
+        {
+            self.with_rollback_on_rejection(|txn| {
+                txn.reserve_ends_of_reported_subnets(id, details)
             })?;
         }
         self.ensure_command_revision();
         self.tenant_replace(id, tenant);
-        if was_asking && !has_roll_call && !self.meta.recovering {
+        if was_asking && !has_roll_call && !self.store().meta().recovering {
             let pools = self
-                .tables
+                .store()
+                .tables()
                 .pools
                 .iter()
                 .filter(|(_, pool)| pool.tenant == id);
             let pools = pools.map(|(pool, _)| pool).collect();
-            self.pools_open(actor, pools);
+            self.pools_open(pools);
         }
         Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
     }

@@ -383,7 +383,7 @@ pub(super) fn current_and_former_gateways(
 }
 
 /// A pool's exclusions, followed by its reservations at the ends of each CIDR.
-pub(crate) fn effective_exclusions<'a>(
+pub(super) fn effective_exclusions<'a>(
     spec: &'a PoolSpec,
     blocks: &[PoolBlock],
 ) -> Cow<'a, [Exclusion]> {

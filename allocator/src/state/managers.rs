@@ -3,11 +3,13 @@
 
 use alloc::format;
 
-use crate::legacy::{self, LegacyKey, LegacyKeys};
+use crate::legacy;
+use crate::legacy::{LegacyKey, LegacyKeys};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection};
+
+use super::store::Store;
+use super::validation::invalid_field_rejection;
 
 /// A change of an edit that can affect the manager.
 #[derive(Clone, Copy)]
@@ -68,7 +70,7 @@ impl<'a> Metadata<'a> {
     }
 }
 
-impl State {
+impl Store {
     /// The manager of a new claim. None is stored before state version 6.
     pub(super) fn manager_to_store(&self, spec: &ClaimSpec) -> Option<Manager> {
         legacy::claim_manager(spec).filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))

@@ -9,10 +9,11 @@
 //! 3. History never triggers the alarm: it is trimmed to fit the memory that the objects leave.
 
 use crate::rules::VersionedRule;
-use crate::types::{ClaimSpec, Command, Conditional, MemoryBudget, Outcome, Rejection, SliceWrite};
+use crate::types::{ClaimSpec, Command, Conditional, Outcome, Rejection, SliceWrite};
 
-use super::State;
+use super::store::Store;
 use super::store::memory::MemoryAlarm;
+use super::store::txn::Txn;
 
 /// When a command is allowed to grow the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub(crate) enum MemoryGrowthClass {
     BlockedByAlarm,
 }
 
-impl State {
+impl Store {
     pub(super) fn active_memory_alarm(&self) -> Option<MemoryAlarm> {
         let (budget, used) = (self.memory_budget()?, self.memory_use());
         budget.is_full(used).then(|| MemoryAlarm {
@@ -33,29 +34,25 @@ impl State {
             limit_bytes: budget.objects_bytes_max(),
         })
     }
+}
 
-    /// Sets a voter's budget. Like a clock change, this creates no revision, so clients do not see it.
-    pub(super) fn voter_memory_budget_set(&mut self, node: u64, bytes: Option<u64>) -> Outcome {
-        let budgets = &mut self.meta.memory_budgets;
-        budgets.retain(|budget| budget.node != node);
-        budgets.extend(bytes.map(|bytes| MemoryBudget { node, bytes }));
-        budgets.sort_unstable_by_key(|budget| budget.node);
-        Outcome::Done
-    }
-
+impl Txn<'_> {
     /// Makes a change, unless it grows the objects during the alarm.
     pub(crate) fn with_memory_alarm_check(
         &mut self,
         growth: MemoryGrowthClass,
         change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
-        let Some(alarm) = self.alarm.filter(|alarm| growth.is_rejected_by(*alarm)) else {
+        let Some(alarm) = self
+            .memory_alarm()
+            .filter(|alarm| growth.is_rejected_by(*alarm))
+        else {
             return change(self);
         };
-        let before = self.memory.objects_bytes;
+        let before = self.store().memory_counts().objects_bytes;
         let savepoint = self.savepoint();
         let result = change(self);
-        if self.memory.objects_bytes <= before {
+        if self.store().memory_counts().objects_bytes <= before {
             self.savepoint_commit(&savepoint);
             return result;
         }
@@ -65,7 +62,9 @@ impl State {
             limit_bytes: alarm.limit_bytes,
         })
     }
+}
 
+impl Store {
     /// Drops events that are past a bound until the state takes no more than it did before the command. A large claim
     /// displaces hundreds of small events.
     pub(super) fn drop_events_to_offset_growth(&mut self, total_bytes_before: u64) {
@@ -73,9 +72,9 @@ impl State {
             return;
         }
         while self.memory_use().total_bytes() > total_bytes_before {
-            let events = self.tables.events.len();
+            let events = self.tables().events.len();
             self.drop_expired_events(1);
-            if self.tables.events.len() == events {
+            if self.tables().events.len() == events {
                 return;
             }
         }

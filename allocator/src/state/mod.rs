@@ -50,6 +50,7 @@ mod claims;
 mod class_rules;
 mod classes;
 mod commands;
+mod facade;
 mod find;
 mod history;
 mod host_reports;
@@ -71,21 +72,8 @@ mod verify;
 mod views;
 mod wall_time;
 
-use alloc::vec::Vec;
-
-use crate::clock::Clock;
-use crate::cow_pages::LOADED;
-use crate::digest::RecordHasher;
-use crate::record::Meta;
-use crate::types::{Activated, Answer, Entry, Position, Stamp, Swept};
-use store::UndoEntry;
-use store::index::StateIndexes;
-use store::interner::StringInterner;
-use store::memory::{MemoryAlarm, MemoryCounts};
-use store::pool_limit::PoolLimit;
-use store::tables::Tables;
-
 pub use access::Held;
+pub use facade::State;
 pub use history::effects::{ClaimBlockChange, EventRef};
 pub use history::past_search::SearchedHistory;
 pub use ipam_types::history::Compacted;
@@ -94,122 +82,3 @@ pub use reads::list_by_claim::ListKey;
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
 pub use verify::VerifyFailure;
-
-/// The replicated state of the allocator.
-#[derive(Debug)]
-pub struct State {
-    meta: Meta,
-    tables: Tables,
-    index: StateIndexes,
-    interner: StringInterner,
-    /// The digest, excluding the metadata record.
-    digest_sum: u128,
-    hasher: RecordHasher,
-    memory: MemoryCounts,
-    /// The memory alarm for the current command.
-    alarm: Option<MemoryAlarm>,
-    /// The pools to which the current command is confined; `None` between commands.
-    pool_limit: Option<PoolLimit>,
-    /// The epoch that is stamped on changed pages.
-    epoch: u64,
-    /// Whether a savepoint is open, so that writes are journaled.
-    is_journaling: bool,
-    /// Whether the writes undo others, and so add nothing to the history.
-    is_rolling_back: bool,
-    /// The undo journal.
-    journal: Vec<UndoEntry>,
-    /// Whether the current command has created its revision.
-    has_new_revision: bool,
-    /// Ordinal of the next event of that revision.
-    ordinal: u32,
-    /// The expirations that the current command has processed.
-    swept: Swept,
-    /// The number of allocations that the current command ended and then rolled back, because that did not help it.
-    swept_rolled_back: usize,
-    /// The number of credentials and tenants deleted since this state was loaded.
-    access_lost: u64,
-}
-
-impl Default for State {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl State {
-    /// The state before the first entry.
-    pub fn new() -> Self {
-        Self {
-            meta: Meta::new(),
-            tables: Tables::default(),
-            index: StateIndexes::default(),
-            interner: StringInterner::default(),
-            digest_sum: 0,
-            hasher: RecordHasher::default(),
-            memory: MemoryCounts::default(),
-            alarm: None,
-            pool_limit: None,
-            epoch: LOADED.saturating_add(1),
-            is_journaling: false,
-            is_rolling_back: false,
-            journal: Vec::new(),
-            has_new_revision: false,
-            ordinal: 0,
-            swept: Swept::default(),
-            swept_rolled_back: 0,
-            access_lost: 0,
-        }
-    }
-
-    /// Begins an entry, and advances the clock.
-    pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
-        self.advance_clocks(at, stamp);
-    }
-
-    /// Applies an entry, and returns one result for each of its commands.
-    pub fn apply(&mut self, at: Position, entry: &Entry) -> Vec<Answer> {
-        self.entry_begin(at, &entry.stamp);
-        let answers = entry
-            .commands
-            .iter()
-            .map(|envelope| self.command_apply(envelope))
-            .collect();
-        self.entry_end();
-        answers
-    }
-
-    /// The number that increases by one with each command that changes something; initially 0.
-    pub fn revision(&self) -> u64 {
-        self.meta.revision
-    }
-
-    /// The last generation issued; initially 0.
-    pub fn generation(&self) -> u64 {
-        self.meta.generation
-    }
-
-    /// Id of the cluster, once it is formed.
-    pub fn cluster_id(&self) -> Option<u128> {
-        self.meta.cluster_id
-    }
-
-    /// The active version of formats and rules.
-    pub fn version(&self) -> u32 {
-        self.meta.version
-    }
-
-    /// When the active version was activated; `None` for the first version.
-    pub fn activated(&self) -> Option<Activated> {
-        self.meta.activated
-    }
-
-    /// The log clock.
-    pub fn clock(&self) -> &Clock {
-        &self.meta.clock
-    }
-
-    /// How many claims are held, over all tenants.
-    pub fn claims_total(&self) -> u64 {
-        self.index.claims
-    }
-}

@@ -5,17 +5,21 @@ use alloc::string::String;
 use crate::record::TenantId;
 use crate::types::{Family, Prefix, Rejection, Usage, block_quota_usage};
 
-use super::State;
+use super::store::Store;
 
-impl State {
+impl Store {
     /// Checks that the tenant's quotas allow one more claim of this size.
     pub(crate) fn claim_quota_check(
         &self,
         tenant: TenantId,
         block: Prefix,
     ) -> Result<(), Rejection> {
-        let quota = &self.tables.tenant(tenant).spec.quota;
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        let quota = &self.tenant(tenant).spec.quota;
+        let used = self
+            .index()
+            .tenant_usage(tenant)
+            .copied()
+            .unwrap_or_default();
         check_usage_within_quota(
             "claims",
             quota.claims.map(u128::from),
@@ -44,8 +48,12 @@ impl State {
         family: Family,
         asked: Usage,
     ) -> Result<(), Rejection> {
-        let quota = &self.tables.tenant(tenant).spec.quota;
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        let quota = &self.tenant(tenant).spec.quota;
+        let used = self
+            .index()
+            .tenant_usage(tenant)
+            .copied()
+            .unwrap_or_default();
         match family {
             Family::IPv4 => check_usage_within_quota(
                 "ipv4Addresses",
@@ -63,8 +71,12 @@ impl State {
     }
 
     pub(crate) fn pool_quota_check(&self, tenant: TenantId) -> Result<(), Rejection> {
-        let limit = self.tables.tenant(tenant).spec.quota.pools.map(u128::from);
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        let limit = self.tenant(tenant).spec.quota.pools.map(u128::from);
+        let used = self
+            .index()
+            .tenant_usage(tenant)
+            .copied()
+            .unwrap_or_default();
         check_usage_within_quota("pools", limit, used.pools.into(), 1)
     }
 }

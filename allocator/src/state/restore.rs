@@ -13,13 +13,12 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, Tenant};
 use crate::rules;
 use crate::types::{
-    Activated, Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, Restore,
-    RestoredTail,
+    Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, RestoredTail,
 };
 
-use super::State;
 use super::recovery::ACCESS_SINCE_NO_TOKEN_YET;
-use super::store::RequestActor;
+use super::store::Store;
+use super::store::txn::{RequestActor, Txn};
 
 /// Counters stay below this, so that JSON numbers represent them exactly.
 const JSON_SAFE_COUNTER_LIMIT: u64 = 1 << 53_u32;
@@ -27,14 +26,15 @@ const JSON_SAFE_COUNTER_LIMIT: u64 = 1 << 53_u32;
 const COUNTER_JUMP_MIN: u64 = 1_000_000_000_000;
 /// The random part of a jump is at most the remaining range divided by this, which allows 200 successive restores.
 const COUNTER_JUMP_RANGE_DIVISOR: u64 = 32;
-/// Maximum number of restores that the state lists.
-const RESTORE_RECORDS_MAX: usize = 64;
 /// A pool that was written this shortly before the end of a backup is the most likely to lack a write.
 const RECENT_WRITE_MS: u64 = 60_000;
 /// The state version that stores a [`RestoredTail`].
 const RESTORED_TAIL_VERSION: u32 = 7;
 /// The actor in the history.
-const RESTORE_ACTOR_NAME: &str = "restore";
+const RESTORE_ACTOR: RequestActor<'static> = RequestActor {
+    actor: "restore",
+    source: "",
+};
 
 /// The inputs of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,20 +58,14 @@ pub struct Restored {
     pub bindings: Vec<Name>,
 }
 
-impl State {
-    /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
-    /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
-    pub fn restore(&mut self, options: RestoreOptions) -> Restored {
-        self.restore_to_version(options, rules::NEWEST)
-    }
-
-    /// Like [`State::restore`] in the release whose newest state version is `version`.
-    pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
+impl Store {
+    /// Implements [`State::restore_to_version`](crate::State::restore_to_version).
+    pub(crate) fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
         self.restore_with_tail(options, version, None)
     }
 
-    /// Like [`State::restore`], for the state of a continuous backup.
-    pub fn restore_replayed(
+    /// Implements [`State::restore_replayed`](crate::State::restore_replayed).
+    pub(crate) fn restore_replayed(
         &mut self,
         options: RestoreOptions,
         completeness: Completeness,
@@ -85,38 +79,36 @@ impl State {
         version: u32,
         completeness: Option<Completeness>,
     ) -> Restored {
-        if version >= RESTORED_TAIL_VERSION {
-            self.meta.restored_tail = Some(Arc::new(self.describe_tail(completeness)));
-        }
-        let secured_since = self.meta.access_since;
-        let backup_version = self.meta.version;
-        self.jump_counters_after_restore(options, version);
-        self.meta.cluster_id = None;
-        self.meta.clock = self.meta.clock.for_restored_cluster();
-        self.meta.recovering = true;
+        let (secured_since, backup_version) = (self.meta().access_since, self.meta().version);
+        let tail = (version >= RESTORED_TAIL_VERSION).then(|| self.describe_tail(completeness));
+        let skip = self.counter_jump(options.random);
+        let mut txn = Txn::begin(self, RESTORE_ACTOR, None);
+        txn.begin_recovery(tail, skip, version, options.wall_ms);
         // The following commands need no credential.
-        self.meta.access_since = None;
+        txn.set_access_since(None);
+        txn.finish();
 
         let tokens_dropped = if options.keep_tokens {
             0
         } else {
             self.delete_all_tokens()
         };
-        self.recovery_reports_drop();
-        self.has_new_revision = false;
+        let mut txn = Txn::begin(self, RESTORE_ACTOR, None);
+        txn.recovery_reports_drop();
         // 0.4.0 repeated the activation of its version in every restore, which can take a revision.
-        self.convert_records(if version == 5 {
+        txn.convert_records(if version == 5 {
             backup_version.min(4)
         } else {
             backup_version
         });
-        let closed = self.close_all_pools(options.wall_ms);
-        self.meta.access_since = if options.keep_tokens {
+        let closed = txn.close_all_pools(options.wall_ms);
+        txn.set_access_since(if options.keep_tokens {
             secured_since
         } else {
             secured_since.map(|_| ACCESS_SINCE_NO_TOKEN_YET)
-        };
-        let names = self.index.credentials.names.keys();
+        });
+        txn.finish();
+        let names = self.index().credentials.names.keys();
         let bindings = names.filter(|(kind, _)| *kind == CredentialKind::Binding);
         Restored {
             closed,
@@ -125,14 +117,21 @@ impl State {
         }
     }
 
-    /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what
-    /// the previous backup lacked.
-    pub fn restorable_completeness(&self, backup: Option<Completeness>) -> Option<Completeness> {
-        let Some(restore) = self.meta.restores.last().filter(|_| self.meta.recovering) else {
+    /// Implements [`State::restorable_completeness`](crate::State::restorable_completeness).
+    pub(crate) fn restorable_completeness(
+        &self,
+        backup: Option<Completeness>,
+    ) -> Option<Completeness> {
+        let Some(restore) = self
+            .meta()
+            .restores
+            .last()
+            .filter(|_| self.meta().recovering)
+        else {
             return backup;
         };
         let previous = self
-            .meta
+            .meta()
             .restored_tail
             .as_ref()
             .and_then(|it| it.completeness);
@@ -143,20 +142,20 @@ impl State {
     }
 
     fn describe_tail(&self, completeness: Option<Completeness>) -> RestoredTail {
-        let end_ms = completeness.map_or(self.meta.clock.wall_ms(), |it| it.until_ms);
+        let end_ms = completeness.map_or(self.clock().wall_ms(), |it| it.until_ms);
         let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
         // Before state version 6, only the history dates a pool's last allocation.
-        let events = &self.tables.events;
+        let events = &self.tables().events;
         let first = events.get(events.partition_point(|event| event.at_ms < since_ms));
-        let written = self.tables.pools.iter().filter(|(id, pool)| {
+        let written = self.tables().pools.iter().filter(|(id, pool)| {
             pool.updated_at_ms >= since_ms
-                || self.tables.pool_statuses.get(*id).is_some_and(|content| {
+                || self.tables().pool_statuses.get(*id).is_some_and(|content| {
                     content.changed_at_ms >= Some(since_ms)
                         || first.is_some_and(|event| content.revision >= event.id().revision)
                 })
         });
         let specs = written.map(|(_, pool)| match pool.parent {
-            Some((parent, _)) if pool.is_host_block() => &self.tables.pool(parent).spec,
+            Some((parent, _)) if pool.is_host_block() => &self.pool(parent).spec,
             _ => &pool.spec,
         });
         let names: BTreeSet<_> = specs
@@ -169,47 +168,26 @@ impl State {
         }
     }
 
-    fn jump_counters_after_restore(&mut self, options: RestoreOptions, version: u32) {
-        let meta = &mut self.meta;
+    /// How far the revision, generation and serial number jump ahead.
+    fn counter_jump(&self, random: u64) -> u64 {
+        let meta = self.meta();
         let used = meta.revision.max(meta.generation).max(meta.serial);
         let range = JSON_SAFE_COUNTER_LIMIT
             .saturating_sub(used)
             .checked_div(COUNTER_JUMP_RANGE_DIVISOR);
-        let random = range.and_then(|range| options.random.checked_rem(range));
-        let skip = COUNTER_JUMP_MIN.saturating_add(random.unwrap_or(0));
-        let restore = Restore {
-            backup_cluster_id: meta.cluster_id,
-            backup_revision: meta.revision,
-            backup_generation: meta.generation,
-            backup_at_ms: meta.clock.wall_ms(),
-            revision: meta.revision.saturating_add(skip).saturating_add(1),
-            at_ms: options.wall_ms,
-        };
-        if meta.restores.len() >= RESTORE_RECORDS_MAX {
-            meta.restores.remove(0);
-        }
-        meta.restores.push(restore);
-        meta.revision = restore.revision;
-        meta.generation = meta.generation.saturating_add(skip);
-        meta.serial = meta.serial.saturating_add(skip);
-        if meta.version < version {
-            meta.version = version;
-            meta.activated = Some(Activated {
-                revision: restore.revision,
-                at_ms: options.wall_ms,
-            });
-        }
+        let random = range.and_then(|range| random.checked_rem(range));
+        COUNTER_JUMP_MIN.saturating_add(random.unwrap_or(0))
     }
 
     fn delete_all_tokens(&mut self) -> u64 {
-        let names = self.index.credentials.names.keys();
+        let names = self.index().credentials.names.keys();
         let tokens = names.filter(|(kind, _)| *kind == CredentialKind::Token);
         let tokens: Vec<Name> = tokens.map(|(_, name)| name.clone()).collect();
         let mut dropped = 0_u64;
         for name in tokens {
             let kind = CredentialKind::Token;
             let answer = self.command_apply(&Envelope {
-                actor: Box::from(RESTORE_ACTOR_NAME),
+                actor: Box::from(RESTORE_ACTOR.actor),
                 ..Envelope::of_node(Command::CredentialDelete { kind, name })
             });
             assert!(answer.result.is_ok(), "an existing token can be revoked");
@@ -217,10 +195,12 @@ impl State {
         }
         dropped
     }
+}
 
+impl Txn<'_> {
     /// Drops the hosts' reports about the previous restore, and any roll call.
     fn recovery_reports_drop(&mut self) {
-        let tenants = self.tables.tenants.iter();
+        let tenants = self.store().tables().tenants.iter();
         let reported = tenants
             .filter(|(_, tenant)| !tenant.reports.is_empty() || !tenant.roll_call.is_empty());
         let reported: Vec<_> = reported.map(|(id, tenant)| (id, tenant.clone())).collect();
@@ -241,14 +221,16 @@ impl State {
         if planted(Bug::RestoredPoolOpen) {
             return 0;
         }
-        let actor = RequestActor {
-            actor: RESTORE_ACTOR_NAME,
-            source: "",
-        };
-        let pools: Vec<_> = self.tables.pools.iter().map(|(id, _)| id).collect();
+        let pools: Vec<_> = self
+            .store()
+            .tables()
+            .pools
+            .iter()
+            .map(|(id, _)| id)
+            .collect();
         for id in &pools {
-            self.has_new_revision = false;
-            self.pool_closed_state_set(actor, *id, Closure::Closed { since_ms });
+            self.start_separate_change();
+            self.pool_closed_state_set(*id, Closure::Closed { since_ms });
         }
         crate::types::len_to_u64(pools.len())
     }

@@ -2,30 +2,34 @@
 
 use alloc::format;
 
+use crate::record::EventRetentionLimits;
 use crate::types::{
     EVENTS_AGE_SECONDS, EVENTS_BYTES, EVENTS_COUNT, Outcome, Rejection, Settings, SettingsEdit,
 };
 
-use super::State;
+use super::store::Store;
+use super::store::txn::Txn;
 use super::validation::FieldProblems;
 
 /// Milliseconds of a second.
 const MS_PER_SECOND: u64 = 1_000;
 
-impl State {
-    /// The current settings.
-    pub fn settings(&self) -> Settings {
-        let bounds = &self.meta.bounds;
+impl Store {
+    /// Implements [`State::settings`](crate::State::settings).
+    pub(crate) fn current_settings(&self) -> Settings {
+        let bounds = &self.meta().bounds;
         Settings {
             events_max_age_seconds: bounds.age_ms.checked_div(MS_PER_SECOND).unwrap_or(0),
             events_max_count: bounds.count,
             events_max_bytes: bounds.bytes,
         }
     }
+}
 
+impl Txn<'_> {
     /// Edits the settings. Events beyond a lowered limit are dropped gradually.
     pub(super) fn settings_edit(&mut self, edit: &SettingsEdit) -> Result<Outcome, Rejection> {
-        let (now, first) = (self.settings(), Settings::default());
+        let (now, first) = (self.store().current_settings(), Settings::default());
         let wanted = Settings {
             events_max_age_seconds: edit
                 .events_max_age_seconds
@@ -40,10 +44,11 @@ impl State {
         validate_settings(&wanted)?;
         if wanted != now {
             self.ensure_command_revision();
-            let bounds = &mut self.meta.bounds;
-            bounds.age_ms = wanted.events_max_age_seconds.saturating_mul(MS_PER_SECOND);
-            bounds.count = wanted.events_max_count;
-            bounds.bytes = wanted.events_max_bytes;
+            self.set_retention_limits(EventRetentionLimits {
+                age_ms: wanted.events_max_age_seconds.saturating_mul(MS_PER_SECOND),
+                count: wanted.events_max_count,
+                bytes: wanted.events_max_bytes,
+            });
         }
         Ok(Outcome::SettingsEdited(wanted))
     }

@@ -8,27 +8,35 @@ use core::ops::Range;
 
 use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 
-use super::State;
+use super::store::Store;
+use super::store::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     /// Adds a move, and forgets those that are older than the retained events.
     pub(crate) fn record_space_move(&mut self, latest: SpaceMove) {
-        let oldest = self.meta.dropped.map_or(0, |dropped| dropped.revision);
+        let oldest = self
+            .store()
+            .meta()
+            .dropped
+            .map_or(0, |dropped| dropped.revision);
         let mut moves: Vec<SpaceMove> = self
+            .store()
             .space_moves_in_revisions(oldest..u64::MAX)
             .cloned()
             .collect();
         moves.push(latest);
         moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
-        self.meta.space_moves = Some(moves.into());
+        self.set_space_moves(moves.into());
     }
+}
 
+impl Store {
     /// The moves in a range of revisions, oldest first.
     pub(crate) fn space_moves_in_revisions(
         &self,
         revisions: Range<u64>,
     ) -> impl DoubleEndedIterator<Item = &SpaceMove> {
-        let moves = self.meta.space_moves.as_deref().unwrap_or_default();
+        let moves = self.meta().space_moves.as_deref().unwrap_or_default();
         let first = moves.partition_point(|it| it.revision < revisions.start);
         let end = moves.partition_point(|it| it.revision < revisions.end);
         moves.get(first..end).unwrap_or_default().iter()

@@ -9,22 +9,23 @@ use crate::types::{
     EventKind, Name, ObjectKind, Outcome, Rejection, TenantChange, TenantEdit, TenantSpec,
 };
 
-use super::store::{NewEvent, RequestActor};
+use super::store::journal::NewEvent;
+use super::store::txn::Txn;
+use super::validation;
 use super::validation::{FieldProblems, check_label_counts};
-use super::{State, validation};
 
-impl State {
-    pub(super) fn tenant_create(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &TenantSpec,
-    ) -> Result<Outcome, Rejection> {
-        let Ok(id) = self.tenant_find_or_reject(&spec.name) else {
-            let id = self.tenant_create_commit(actor, spec);
-            return Ok(Outcome::TenantCreated(Box::new(self.tenant_view(id))));
+impl Txn<'_> {
+    pub(super) fn tenant_create(&mut self, spec: &TenantSpec) -> Result<Outcome, Rejection> {
+        let Ok(id) = self.store().tenant_find_or_reject(&spec.name) else {
+            let id = self.tenant_create_commit(spec);
+            return Ok(Outcome::TenantCreated(Box::new(
+                self.store().tenant_view(id),
+            )));
         };
-        match first_differing_tenant_field(&self.tables.tenant(id).spec, spec) {
-            None => Ok(Outcome::TenantRepeated(Box::new(self.tenant_view(id)))),
+        match first_differing_tenant_field(&self.store().tenant(id).spec, spec) {
+            None => Ok(Outcome::TenantRepeated(Box::new(
+                self.store().tenant_view(id),
+            ))),
             Some(field) => Err(Rejection::AlreadyExists {
                 kind: ObjectKind::Tenant,
                 name: spec.name.clone(),
@@ -33,14 +34,14 @@ impl State {
         }
     }
 
-    fn tenant_create_commit(&mut self, actor: RequestActor<'_>, spec: &TenantSpec) -> TenantId {
+    fn tenant_create_commit(&mut self, spec: &TenantSpec) -> TenantId {
         let revision = self.ensure_command_revision();
-        let wall_ms = self.meta.clock.wall_ms();
+        let wall_ms = self.store().clock().wall_ms();
         let text = self.text_intern(spec.name.as_str());
-        self.meta.serial = self.meta.serial.saturating_add(1);
+        let serial = self.issue_serial();
         let id = self.tenant_insert(Tenant {
             spec: Arc::new(spec.clone()),
-            serial: self.meta.serial,
+            serial,
             text,
             revision,
             created_revision: revision,
@@ -49,17 +50,18 @@ impl State {
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
         });
-        self.record_tenant_event(actor, EventKind::TenantCreated, &spec.name);
+        self.record_tenant_event(EventKind::TenantCreated, &spec.name);
         id
     }
 
-    pub(super) fn tenant_delete(
-        &mut self,
-        actor: RequestActor<'_>,
-        tenant: &Name,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.tenant_find_or_reject(tenant)?;
-        let usage = self.index.tenant_usage(id).copied().unwrap_or_default();
+    pub(super) fn tenant_delete(&mut self, tenant: &Name) -> Result<Outcome, Rejection> {
+        let id = self.store().tenant_find_or_reject(tenant)?;
+        let usage = self
+            .store()
+            .index()
+            .tenant_usage(id)
+            .copied()
+            .unwrap_or_default();
         if usage.pools > 0 || usage.claims > 0 {
             return Err(Rejection::TenantInUse {
                 tenant: tenant.clone(),
@@ -68,26 +70,22 @@ impl State {
             });
         }
         self.ensure_command_revision();
-        let view = self.tenant_view(id);
+        let view = self.store().tenant_view(id);
         self.remove_tenant_scopes(id);
-        self.delete_tenant_classes(actor, id);
+        self.delete_tenant_classes(id);
         self.tenant_remove(id);
-        self.record_tenant_event(actor, EventKind::TenantDeleted, tenant);
+        self.record_tenant_event(EventKind::TenantDeleted, tenant);
         Ok(Outcome::TenantDeleted(Box::new(view)))
     }
 
-    fn record_tenant_event(&mut self, actor: RequestActor<'_>, kind: EventKind, tenant: &Name) {
+    fn record_tenant_event(&mut self, kind: EventKind, tenant: &Name) {
         let tenant = self.text_intern(tenant.as_str());
-        self.event_push(actor, NewEvent::for_tenant_or_pool(kind, tenant, None));
+        self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, None));
     }
 
-    pub(crate) fn tenant_edit(
-        &mut self,
-        actor: RequestActor<'_>,
-        edit: &TenantEdit,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.tenant_find_or_reject(&edit.tenant)?;
-        let tenant = self.tables.tenant(id);
+    pub(crate) fn tenant_edit(&mut self, edit: &TenantEdit) -> Result<Outcome, Rejection> {
+        let id = self.store().tenant_find_or_reject(&edit.tenant)?;
+        let tenant = self.store().tenant(id);
         let spec = apply_tenant_changes(&tenant.spec, &edit.changes)?;
         if spec != *tenant.spec {
             let tenant = tenant.clone();
@@ -97,13 +95,15 @@ impl State {
                 Tenant {
                     spec: Arc::new(spec),
                     revision,
-                    updated_at_ms: self.meta.clock.wall_ms(),
+                    updated_at_ms: self.store().clock().wall_ms(),
                     ..tenant
                 },
             );
-            self.record_tenant_event(actor, EventKind::TenantChanged, &edit.tenant);
+            self.record_tenant_event(EventKind::TenantChanged, &edit.tenant);
         }
-        Ok(Outcome::TenantEdited(Box::new(self.tenant_view(id))))
+        Ok(Outcome::TenantEdited(Box::new(
+            self.store().tenant_view(id),
+        )))
     }
 }
 

@@ -13,37 +13,33 @@ use crate::record::Event;
 use crate::rules::VersionedRule;
 use crate::types::{Outcome, Position, Stamp};
 
-use super::State;
+use super::store::Store;
+use super::store::txn::Txn;
 
 /// A smaller step back is left to slewing.
 const AUTO_CORRECTION_MIN_MS: u64 = 60_000;
 /// A step back undoes a forward step if they differ by at most the forward step divided by this.
 const JUMP_TOLERANCE_DIVISOR: u64 = 20;
-/// Maximum number of corrections that the state lists.
-const CORRECTIONS_MAX: usize = 16;
 
-impl State {
-    /// The latest corrections of wall time, oldest first.
-    pub fn time_corrections(&self) -> &[Correction] {
-        &self.meta.corrections
-    }
-
-    /// The correction that has left the dates of the events around a time uncertain.
-    pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
-        let mut corrections = self.meta.corrections.iter();
+impl Store {
+    /// Implements [`State::uncertain_correction`](crate::State::uncertain_correction).
+    pub(crate) fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
+        let mut corrections = self.meta().corrections.iter();
         corrections.find(|correction| correction.is_uncertain_at(at_ms))
     }
+}
 
+impl Txn<'_> {
     /// Advances both clocks by the stamp of an entry.
     pub(super) fn advance_clocks(&mut self, at: Position, stamp: &Stamp) {
-        if !self.is_rule_active(VersionedRule::WallTimeIsCorrected) {
-            self.meta.clock.advance(at, stamp);
-            return;
-        }
-        self.meta.clock.advance_with_slew(at, stamp);
-        if self.meta.clock.ahead_ms() > AUTO_CORRECTION_MIN_MS {
-            let (correction, first) = self.compute_time_correction();
-            if self.undoes_forward_clock_jump(&correction, first) {
+        self.advance_clock(at, stamp);
+        if self
+            .store()
+            .is_rule_active(VersionedRule::WallTimeIsCorrected)
+            && self.store().clock().ahead_ms() > AUTO_CORRECTION_MIN_MS
+        {
+            let (correction, first) = self.store().compute_time_correction();
+            if self.store().undoes_forward_clock_jump(&correction, first) {
                 self.apply_time_correction(correction, first);
             }
         }
@@ -51,20 +47,22 @@ impl State {
 
     /// The operator states that the clocks are right now.
     pub(super) fn force_wall_time_correction(&mut self) -> Outcome {
-        if self.meta.clock.ahead_ms() > 0 {
-            let (correction, first) = self.compute_time_correction();
+        if self.store().clock().ahead_ms() > 0 {
+            let (correction, first) = self.store().compute_time_correction();
             self.ensure_command_revision();
             // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
-            if !self.is_journaling {
+            if !self.has_open_savepoint() {
                 self.apply_time_correction(correction, first);
             }
         }
         Outcome::Done
     }
+}
 
+impl Store {
     /// The correction to the time of the last stamp, and the number of the first event that it redates.
     fn compute_time_correction(&self) -> (Correction, u64) {
-        let (clock, ring) = (&self.meta.clock, &self.tables.events);
+        let (clock, ring) = (self.clock(), &self.tables().events);
         let mut correction = Correction {
             at: Instant {
                 wall_ms: clock.wall_ms().saturating_sub(clock.ahead_ms()),
@@ -74,7 +72,7 @@ impl State {
             anchor: None,
             first_revision: 0,
             exact_revision: 0,
-            last_revision: self.meta.revision,
+            last_revision: self.meta().revision,
         };
         let is_right =
             |moment: Instant| !correction.has_wrong_timestamp(moment, clock.advanced_ms());
@@ -87,7 +85,7 @@ impl State {
         let anchors = anchors.into_iter().chain(before_jump);
         correction.anchor = anchors.max_by_key(|moment| (moment.wall_ms, moment.now_ms));
 
-        let next_revision = self.meta.revision.saturating_add(1);
+        let next_revision = self.meta().revision.saturating_add(1);
         let revision_of = |number| {
             ring.get(number)
                 .map_or(next_revision, |event| event.revision)
@@ -97,28 +95,19 @@ impl State {
         }
         let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
         // The long outage between a backup and its restore lies before every event of the restored cluster.
-        let restored = self.meta.restores.last().map(|restore| restore.revision);
+        let restored = self.meta().restores.last().map(|restore| restore.revision);
         let restored = restored.filter(|revision| *revision > correction.first_revision);
         correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
         (correction, first)
     }
 
     fn undoes_forward_clock_jump(&self, correction: &Correction, first: u64) -> bool {
-        let event = self.tables.events.get(first);
+        let event = self.tables().events.get(first);
         // Before state version 4 wall time stood still while it was ahead, so the first wrong event shows the whole jump.
         let excess_ms = event.map_or(0, |event| correction.timestamp_excess_ms(event.instant()));
         let jump_ms = correction.step_ms.max(excess_ms);
         let mismatch_max = jump_ms.checked_div(JUMP_TOLERANCE_DIVISOR).unwrap_or(0);
         let mismatch = correction.uncertainty_ms();
         mismatch.is_some_and(|mismatch| mismatch <= mismatch_max)
-    }
-
-    fn apply_time_correction(&mut self, correction: Correction, first: u64) {
-        self.meta.clock.reset_wall_time_to_stamp();
-        self.correct_timestamps(&correction, first);
-        if self.meta.corrections.len() >= CORRECTIONS_MAX {
-            self.meta.corrections.remove(0);
-        }
-        self.meta.corrections.push(correction);
     }
 }

@@ -8,10 +8,11 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::record::{Credential, GrantedPool, PoolId};
-use crate::state::State;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
 
-impl State {
+impl Store {
     /// The existing pools of a credential's grant at that index.
     pub(in crate::state) fn granted_pools(
         &self,
@@ -28,7 +29,7 @@ impl State {
         grant: &PoolGrant,
         pools: impl Iterator<Item = PoolId>,
     ) -> Grant {
-        let names = pools.map(|id| self.tables.pool(id).spec.name.clone());
+        let names = pools.map(|id| self.pool(id).spec.name.clone());
         let (tenant, pools): (_, BTreeSet<_>) = (grant.tenant.clone(), names.collect());
         if pools.is_empty() {
             return Grant::Role {
@@ -69,24 +70,31 @@ impl State {
         };
         spec.grants.iter().map(resolve).collect()
     }
+}
 
+impl Txn<'_> {
     /// Gives the parts of a pool that was just split to the roles that listed it.
     pub(in crate::state) fn grant_split_parts(&mut self, whole: GrantedPool, parts: &[PoolId]) {
-        let parts: Vec<GrantedPool> = parts.iter().map(|id| self.granted_pool(*id)).collect();
-        let affected = self.tables.credentials.iter();
+        let parts: Vec<GrantedPool> = parts
+            .iter()
+            .map(|id| self.store().granted_pool(*id))
+            .collect();
+        let affected = self.store().tables().credentials.iter();
         let affected = affected.filter(|(_, it)| it.pools.iter().any(|it| it.contains(&whole)));
         let affected: Vec<_> = affected.map(|(id, it)| (id, it.clone())).collect();
         for (id, mut credential) in affected {
             for pools in credential.pools.iter_mut().filter(|it| it.contains(&whole)) {
-                pools.retain(|it| self.exists(*it));
+                pools.retain(|it| self.store().exists(*it));
                 pools.extend(&parts);
             }
             self.credential_replace(id, credential);
         }
     }
+}
 
+impl Store {
     pub(in crate::state) fn granted_pool(&self, id: PoolId) -> GrantedPool {
-        let created_revision = self.tables.pool(id).created_revision;
+        let created_revision = self.pool(id).created_revision;
         GrantedPool {
             id,
             created_revision,
@@ -94,7 +102,7 @@ impl State {
     }
 
     fn exists(&self, granted: GrantedPool) -> bool {
-        let pool = self.tables.pools.get(granted.id);
+        let pool = self.tables().pools.get(granted.id);
         pool.is_some_and(|it| it.created_revision == granted.created_revision)
     }
 
@@ -103,7 +111,7 @@ impl State {
         let mut pools = BTreeSet::new();
         for name in &grant.pools {
             for id in self.pools_by_name_or_alias(&grant.tenant, name)? {
-                if !self.tables.pool(id).has_name_or_full_alias(name) {
+                if !self.pool(id).has_name_or_full_alias(name) {
                     self.pool_find_or_reject(&grant.tenant, name)?;
                 }
                 pools.insert(id);

@@ -10,15 +10,16 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, Credential, Pool, PoolId};
-use crate::state::State;
-use crate::state::store::UndoEntry;
-use crate::state::store::pool_limit::{PoolLimit, lineage};
+use crate::state::store::Store;
+use crate::state::store::journal::UndoEntry;
+use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, lineage};
+use crate::state::store::txn::Txn;
 use crate::types::{
     ClaimFrom, ClaimSpec, Command, Conditional, Name, Operation, Outcome, Permission, PlanAction,
     PoolLimitCause, PoolPlace, PoolRef, PoolSource, PoolSpec, Rejection, Sharing, SliceWrite,
 };
 
-impl State {
+impl Store {
     /// The pools in which these credentials have a permission; `None` if there are none.
     pub(super) fn pool_limit_of<'s>(
         &'s self,
@@ -35,29 +36,33 @@ impl State {
             }
         }
         let is_outermost = |id: &&PoolId| {
-            let mut above = lineage(**id, |id| self.tables.pools.get(id)).skip(1);
+            let mut above = lineage(**id, |id| self.tables().pools.get(id)).skip(1);
             !above.any(|id| all.contains(&id))
         };
-        let named = |id: &PoolId| (*id, self.tables.pool(*id).spec.name.clone());
+        let named = |id: &PoolId| (*id, self.pool(*id).spec.name.clone());
         (!all.is_empty()).then(|| PoolLimit {
             permission,
             tenant: tenant.clone(),
             listed: all.iter().filter(is_outermost).map(named).collect(),
         })
     }
+}
 
+impl Txn<'_> {
     /// Runs an operation of a batch within the current pool limit, if there is one.
     pub(in crate::state) fn operation_within_pool_limit(
         &mut self,
         operation: &Operation,
         apply: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
-        let Some(limit) = &self.pool_limit else {
+        let Some(limit) = self.pool_limit() else {
             return apply(self);
         };
         match operation {
-            Operation::CreateClaim(spec) => self.check_claim_source(limit, spec)?,
-            Operation::ReleaseClaim(release) => self.check_named_claim(limit, &release.name)?,
+            Operation::CreateClaim(spec) => self.store().check_claim_source(limit, spec)?,
+            Operation::ReleaseClaim(release) => {
+                self.store().check_named_claim(limit, &release.name)?;
+            }
         }
         self.with_writes_checked(apply)
     }
@@ -66,21 +71,24 @@ impl State {
         &mut self,
         change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
-        let first = self.journal.len();
-        self.with_rollback_on_rejection(|state| {
-            let outcome = change(state)?;
-            let limit = state.pool_limit.as_ref().expect("a limit is in force");
-            state.check_writes(limit, state.journal.get(first..).unwrap_or_default())?;
+        let first = self.journal().len();
+        self.with_rollback_on_rejection(|txn| {
+            let outcome = change(txn)?;
+            let limit = txn.pool_limit().expect("a limit is in force");
+            txn.store()
+                .check_writes(limit, txn.journal().get(first..).unwrap_or_default())?;
             Ok(outcome)
         })
     }
+}
 
+impl Store {
     /// Invariants 1 and 2.
     fn check_writes(&self, limit: &PoolLimit, writes: &[UndoEntry]) -> Result<(), Rejection> {
         let Some(WrittenPools { replaced, touched }) = self.written_pools(writes) else {
             return Err(limit.refuse(PoolLimitCause::TenantWide));
         };
-        let after = |id| self.tables.pools.get(id);
+        let after = |id| self.tables().pools.get(id);
         let before = |id| replaced.get(&id).copied().unwrap_or_else(|| after(id));
         let removed = replaced.iter().filter(|(id, _)| after(**id).is_none());
         let removed: Vec<&Pool> = removed.filter_map(|(_, it)| *it).collect();
@@ -118,7 +126,7 @@ impl State {
     /// The pools that these writes concern; `None` if one of them concerns no pool.
     fn written_pools<'s>(&'s self, writes: &'s [UndoEntry]) -> Option<WrittenPools<'s>> {
         let (mut replaced, mut touched) = (BTreeMap::new(), BTreeSet::new());
-        let current = |id| self.tables.allocations.get(id).map(|it| it.pool);
+        let current = |id| self.tables().allocations.get(id).map(|it| it.pool);
         // The earliest write of a pool has the record from before the command.
         for write in writes.iter().rev() {
             match write {
@@ -259,7 +267,7 @@ impl State {
             self.find_claim(limit, &spec.name).filter(may_repeat),
         ) {
             (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
-            (_, Some(id)) => self.check_any_inside(limit, &[self.tables.allocation(id).pool]),
+            (_, Some(id)) => self.check_any_inside(limit, &[self.allocation(id).pool]),
             (ClaimFrom::Pool(pool), None) => self.check_named_pool(limit, pool),
             // A selector skips the other pools.
             (ClaimFrom::Selector(_), None) => Ok(()),
@@ -279,7 +287,7 @@ impl State {
     fn check_named_claim(&self, limit: &PoolLimit, name: &Name) -> Result<(), Rejection> {
         let pool = self
             .find_claim(limit, name)
-            .map(|id| self.tables.allocation(id).pool);
+            .map(|id| self.allocation(id).pool);
         self.check_any_inside(limit, pool.as_slice())
     }
 
@@ -291,8 +299,12 @@ impl State {
 
     fn check_any_inside(&self, limit: &PoolLimit, pools: &[PoolId]) -> Result<(), Rejection> {
         match pools.first() {
-            Some(first) if !pools.iter().any(|id| self.is_within_pool_limit(*id)) => {
-                Err(limit.refuse_outside(Some(self.tables.pool(*first))))
+            Some(first)
+                if !pools
+                    .iter()
+                    .any(|id| is_within_pool_limit(self, Some(limit), *id)) =>
+            {
+                Err(limit.refuse_outside(Some(self.pool(*first))))
             }
             _ => Ok(()),
         }

@@ -11,47 +11,44 @@ use alloc::vec::Vec;
 
 use crate::record::{MemoryFootprint, network_config_footprint};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
     BATCH_OPERATIONS_MAX, ClaimFrom, MemoryBudget, Name, NetworkConfig, Operation, Outcome,
     PoolRef, Rejection, ViewBytes, len_to_u64,
 };
 
-impl State {
+impl Txn<'_> {
     pub(crate) fn batch_apply_atomic(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Outcome, Rejection> {
-        let outcomes = self.operations_apply_atomic(actor, tenant, operations)?;
+        let outcomes = self.operations_apply_atomic(tenant, operations)?;
         Ok(Outcome::Batch(outcomes.into_iter().map(Ok).collect()))
     }
 
     pub(super) fn operations_apply_atomic(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Vec<Outcome>, Rejection> {
-        self.batch_check(tenant, operations)?;
+        self.store().batch_check(tenant, operations)?;
         let savepoint = self.savepoint();
         let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.batch_response_bytes_max();
+        let mut room = self.store().batch_response_bytes_max();
         for operation in operations {
-            match abridge_view_if_over_budget(
-                self.apply_batch_operation(actor, operation),
-                &mut room,
-            ) {
+            match abridge_view_if_over_budget(self.apply_batch_operation(operation), &mut room) {
                 Ok(outcome) => results.push(outcome),
                 Err(reason) => {
                     self.savepoint_rollback(&savepoint);
                     let index = results.len();
-                    let reason = if self.is_rule_active(VersionedRule::RejectionShowsPreBatchState)
+                    let reason = if self
+                        .store()
+                        .is_rule_active(VersionedRule::RejectionShowsPreBatchState)
                     {
-                        self.rejection_after_rollback(actor, operations, index, reason)
+                        self.rejection_after_rollback(operations, index, reason)
                     } else {
                         reason
                     };
@@ -65,27 +62,28 @@ impl State {
 
     pub(crate) fn batch_apply_non_atomic(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Outcome, Rejection> {
-        self.batch_check(tenant, operations)?;
+        self.store().batch_check(tenant, operations)?;
         let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.batch_response_bytes_max();
+        let mut room = self.store().batch_response_bytes_max();
         for operation in operations {
-            self.has_new_revision = false;
+            self.start_separate_change();
             results.push(abridge_view_if_over_budget(
-                self.apply_batch_operation(actor, operation),
+                self.apply_batch_operation(operation),
                 &mut room,
             ));
         }
         Ok(Outcome::Batch(results))
     }
+}
 
-    /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
-    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+impl Store {
+    /// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
+    pub(crate) fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
         let config =
-            |pool| network_config_footprint(&self.effective_network_config(self.tables.pool(pool)));
+            |pool| network_config_footprint(&self.effective_network_config(self.pool(pool)));
         let sizes = operations.iter().filter_map(|operation| {
             let (tenant, name) = match operation {
                 Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
@@ -94,7 +92,7 @@ impl State {
             let tenant = self.tenant_find_or_reject(tenant).ok()?;
             match (self.claim_find(tenant, name), operation) {
                 (Some(id), _) => {
-                    let allocation = self.tables.allocation(id);
+                    let allocation = self.allocation(id);
                     Some(
                         allocation
                             .footprint()
@@ -106,11 +104,11 @@ impl State {
                     .ok()
                     .map(config),
                 (None, Operation::ReleaseClaim(_)) => {
-                    let serial = self.tables.tenant(tenant).serial;
+                    let serial = self.tenant(tenant).serial;
                     Some(
-                        self.index
+                        self.index()
                             .ended
-                            .newest_by_claim_name(&self.tables, serial, name)?
+                            .newest_by_claim_name(self.tables(), serial, name)?
                             .history_size_bytes(),
                     )
                 }

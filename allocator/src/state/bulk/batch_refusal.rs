@@ -5,15 +5,14 @@
 
 use core::mem::discriminant;
 
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
 
-impl State {
+impl Txn<'_> {
     /// The rejection of the operation at index `position`, after the whole batch was rolled back.
     pub(crate) fn rejection_after_rollback(
         &mut self,
-        actor: RequestActor<'_>,
         operations: &[Operation],
         position: usize,
         refusal: Rejection,
@@ -29,13 +28,15 @@ impl State {
                 | Rejection::GenerationStale { .. }
         );
         if is_of_holding
-            && let Some(alone) = self.rejection_if_applied_alone(actor, operation)
+            && let Some(alone) = self.rejection_if_applied_alone(operation)
             && discriminant(&alone) == discriminant(&refusal)
         {
             return alone;
         }
         match refusal {
-            Rejection::AddressTaken { cidr, held } if held.generation > self.meta.generation => {
+            Rejection::AddressTaken { cidr, held }
+                if held.generation > self.store().meta().generation =>
+            {
                 Rejection::NotTogether(clash_with_allocation(cidr, &held))
             }
             Rejection::ClaimMismatch { claim, field } => {
@@ -54,7 +55,10 @@ impl State {
                 used,
                 asked,
             } => {
-                let before = self.tenant_quota_usage(operation, &quota).unwrap_or(used);
+                let before = self
+                    .store()
+                    .tenant_quota_usage(operation, &quota)
+                    .unwrap_or(used);
                 Rejection::QuotaExceeded {
                     quota,
                     limit,
@@ -69,8 +73,8 @@ impl State {
                 free,
                 ..
             } => {
-                let index = self.pool_find_or_reject(tenant, pool).ok();
-                let index = index.map(|id| self.pool_index(id));
+                let index = self.store().pool_find_or_reject(tenant, pool).ok();
+                let index = index.map(|id| self.store().pool_index(id));
                 match index
                     .map(|index| (index.available_address_count(), index.largest_free_length()))
                 {
@@ -93,17 +97,15 @@ impl State {
     }
 
     /// Why the operation would be rejected on its own; `None` if it would succeed.
-    fn rejection_if_applied_alone(
-        &mut self,
-        actor: RequestActor<'_>,
-        operation: &Operation,
-    ) -> Option<Rejection> {
+    fn rejection_if_applied_alone(&mut self, operation: &Operation) -> Option<Rejection> {
         let savepoint = self.savepoint();
-        let refused = self.apply_batch_operation(actor, operation).err();
+        let refused = self.apply_batch_operation(operation).err();
         self.savepoint_rollback(&savepoint);
         refused
     }
+}
 
+impl Store {
     /// A tenant's usage of the quota with that API name.
     fn tenant_quota_usage(&self, operation: &Operation, quota: &str) -> Option<u128> {
         let tenant: &Name = match operation {
@@ -111,7 +113,11 @@ impl State {
             Operation::ReleaseClaim(release) => &release.tenant,
         };
         let tenant = self.tenant_find_or_reject(tenant).ok()?;
-        let used = self.index.tenant_usage(tenant).copied().unwrap_or_default();
+        let used = self
+            .index()
+            .tenant_usage(tenant)
+            .copied()
+            .unwrap_or_default();
         match quota {
             "claims" => Some(used.claims.into()),
             "ipv4Addresses" => Some(used.ipv4_addresses.into()),

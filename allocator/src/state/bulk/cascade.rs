@@ -12,9 +12,10 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
-use crate::state::State;
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{check_expected_revision, count_limit_check};
 use crate::types::{
     AllocationView, CASCADE_POOLS_MAX, EventKind, Outcome, PoolCascade, PoolCascaded, PoolSpec,
@@ -65,44 +66,45 @@ struct CascadeDeleteStep {
     allocation_views: Vec<AllocationView>,
 }
 
-impl State {
+impl Txn<'_> {
     pub(crate) fn pool_cascade_delete(
         &mut self,
-        actor: RequestActor<'_>,
         request: &PoolCascade,
     ) -> Result<Outcome, Rejection> {
-        let (id, decision) = self.cascade_decide(request)?;
+        let (id, decision) = self.store().cascade_decide(request)?;
         let mut outcome = PoolCascaded {
             released: len_to_u64(decision.removals.len()),
             remaining: decision.remaining,
             newer: decision.newer_count,
             deleted: decision.deleted,
             reclaimed: 0,
-            pools: self.cascade_releases_by_pool(&decision.removals),
+            pools: self.store().cascade_releases_by_pool(&decision.removals),
         };
         for pool in decision.surviving_pools {
-            self.mark_pool_draining(actor, pool);
+            self.mark_pool_draining(pool);
         }
         for end in decision.removals {
             match end {
                 CascadeRemoval::Claim(id) => {
-                    self.allocation_free_commit(actor, id, EventKind::Released);
+                    self.allocation_free_commit(id, EventKind::Released);
                 }
                 CascadeRemoval::GraceBlock(id) => {
-                    self.allocation_free_commit(actor, id, EventKind::Reclaimed);
+                    self.allocation_free_commit(id, EventKind::Reclaimed);
                     outcome.reclaimed = outcome.reclaimed.saturating_add(1);
                 }
                 CascadeRemoval::ChildPool(id) => {
-                    self.pool_delete_commit(actor, id);
+                    self.pool_delete_commit(id);
                 }
             }
         }
         if outcome.deleted {
-            self.pool_delete_commit(actor, id);
+            self.pool_delete_commit(id);
         }
         Ok(Outcome::PoolCascaded(Box::new(outcome)))
     }
+}
 
+impl Store {
     fn cascade_decide(
         &self,
         request: &PoolCascade,
@@ -110,7 +112,7 @@ impl State {
         check_release_limit(request.limit)?;
         let id = self.pool_find_or_reject(&request.tenant, &request.pool)?;
         self.check_revision_not_future(request.as_of_revision)?;
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         check_expected_revision(request.if_revision, pool.revision)?;
         let most = request.limit.unwrap_or(RELEASE_BLOCKS_MAX);
         let mut decision = CascadeDeleteStep {
@@ -172,7 +174,7 @@ impl State {
         decision.pools = decision.pools.saturating_add(1);
         let (mut more, mut newer) = (false, false);
         for trie in &self.pool_index(id).tries {
-            let _end = trie.visit_allocations_from(&self.index.nodes, None, &mut |allocation| {
+            let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |allocation| {
                 if decision.pools > CASCADE_POOLS_MAX {
                     return ControlFlow::Break(());
                 }
@@ -184,7 +186,7 @@ impl State {
                 ControlFlow::Continue(())
             });
         }
-        if let Some(range) = self.index.classes.range_claim_of_pool(id)
+        if let Some(range) = self.index().classes.range_claim_of_pool(id)
             && !more
             && !newer
         {
@@ -211,10 +213,10 @@ impl State {
         decision: &mut CascadeDeleteStep,
         id: AllocationId,
     ) -> CascadeRemainder {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         let mut given = allocation.allocated_revision() <= decision.as_of_revision;
         if let Holder::Child { pool } = allocation.holder {
-            let child = self.tables.pool(pool);
+            let child = self.pool(pool);
             if child.further.contains(&id) {
                 // The child pool is handled at its first block.
                 return CascadeRemainder::Nothing;
@@ -228,7 +230,7 @@ impl State {
                 decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
                 self.cascade_record_foreign_holder(decision, id)
             }
-            Holder::Child { pool } if self.tables.pool(*pool).tenant != decision.tenant => {
+            Holder::Child { pool } if self.pool(*pool).tenant != decision.tenant => {
                 decision.other_tenants.1 = decision.other_tenants.1.saturating_add(1);
                 self.cascade_record_foreign_holder(decision, id)
             }
@@ -269,22 +271,27 @@ impl State {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
         for end in ends {
             if let CascadeRemoval::Claim(id) = end {
-                let released = pools.entry(self.tables.allocation(*id).pool).or_default();
+                let released = pools.entry(self.allocation(*id).pool).or_default();
                 *released = released.saturating_add(1);
             }
         }
         self.to_release_tallies(&pools)
     }
+}
 
+impl Txn<'_> {
     /// Marks the pool as draining.
-    fn mark_pool_draining(&mut self, actor: RequestActor<'_>, id: PoolId) {
-        let pool = self.tables.pool(id);
+    fn mark_pool_draining(&mut self, id: PoolId) {
+        let pool = self.store().pool(id);
         if pool.spec.drain {
             return;
         }
         let pool = pool.clone();
-        let (revision, wall_ms) = (self.ensure_command_revision(), self.meta.clock.wall_ms());
-        let tenant = self.tables.tenant(pool.tenant).text;
+        let (revision, wall_ms) = (
+            self.ensure_command_revision(),
+            self.store().clock().wall_ms(),
+        );
+        let tenant = self.store().tenant(pool.tenant).text;
         let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
         let drained = Pool {
             spec: Arc::new(PoolSpec {
@@ -297,7 +304,7 @@ impl State {
             ..pool
         };
         self.pool_replace(id, drained);
-        self.event_push(actor, new_event);
+        self.event_push(new_event);
     }
 }
 

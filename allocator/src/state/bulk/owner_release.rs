@@ -10,8 +10,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
     EventKind, HoldingRef, Name, Outcome, OwnedBefore, OwnerHoldings, OwnerRelease, OwnerReleased,
@@ -26,10 +26,9 @@ struct BulkReleaseDecision {
     remaining: u64,
 }
 
-impl State {
+impl Txn<'_> {
     pub(crate) fn release_owned_or_listed(
         &mut self,
-        actor: RequestActor<'_>,
         release: &OwnerRelease,
     ) -> Result<Outcome, Rejection> {
         match &release.what {
@@ -39,14 +38,17 @@ impl State {
                 count_limit_check("holdings", len_to_u64(holdings.len()), limit)?;
             }
         }
-        let tenant = self.tenant_find_or_reject(&release.tenant)?;
+        let tenant = self.store().tenant_find_or_reject(&release.tenant)?;
         let decision = match &release.what {
             OwnerHoldings::Owned(owned) => {
-                self.owner_release_decide(tenant, &release.tenant, owned)?
+                self.store()
+                    .owner_release_decide(tenant, &release.tenant, owned)?
             }
-            OwnerHoldings::Listed(holdings) => self.listed_release_decide(tenant, holdings)?,
+            OwnerHoldings::Listed(holdings) => {
+                self.store().listed_release_decide(tenant, holdings)?
+            }
         };
-        let pools = self.allocations_release(actor, &decision.allocations);
+        let pools = self.allocations_release(&decision.allocations);
         Ok(Outcome::OwnerReleased(Box::new(OwnerReleased {
             released: len_to_u64(decision.allocations.len()),
             already_ended: decision.already_ended,
@@ -54,7 +56,9 @@ impl State {
             pools,
         })))
     }
+}
 
+impl Store {
     fn owner_release_decide(
         &self,
         tenant: TenantId,
@@ -71,9 +75,9 @@ impl State {
         let matching = self
             .allocations_of_owners(tenant, &owned.owners)
             .filter_map(|id| {
-                let allocation = self.tables.allocation(id);
+                let allocation = self.allocation(id);
                 let given = allocation.allocated_revision() <= owned.as_of_revision;
-                let spec = &self.tables.pool(allocation.pool).spec;
+                let spec = &self.pool(allocation.pool).spec;
                 let mut names = pools.get(&allocation.pool).into_iter().flatten();
                 let from = pools.is_empty()
                     || names.any(|name| spec.matches_name_or_alias(name, allocation.block));
@@ -97,7 +101,7 @@ impl State {
         let mut ended = BTreeSet::new();
         for (index, holding) in holdings.iter().enumerate() {
             match self.find_referenced_allocation(tenant, index, holding)? {
-                Some(id) => held.insert((self.tables.allocation(id).block, id)),
+                Some(id) => held.insert((self.allocation(id).block, id)),
                 None => ended.insert((holding.cidr, holding.generation)),
             };
         }
@@ -115,7 +119,7 @@ impl State {
         index: usize,
         holding: &HoldingRef,
     ) -> Result<Option<AllocationId>, Rejection> {
-        let last = self.meta.generation;
+        let last = self.meta().generation;
         if holding.generation == 0 || holding.generation > last {
             return Err(invalid_field_rejection(
                 &format!("holdings[{index}].generation"),
@@ -132,7 +136,7 @@ impl State {
             },
         };
         let is_match = |id: &AllocationId| {
-            let allocation = self.tables.allocation(*id);
+            let allocation = self.allocation(*id);
             (allocation.block, allocation.generation) == (holding.cidr, holding.generation)
         };
         let existing = self
@@ -143,13 +147,13 @@ impl State {
                 .check_generation_not_live(tenant, index, holding)
                 .map(|()| None);
         };
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         match allocation.claim() {
             Some(claim) if claim.tenant == tenant => {
                 Ok(allocation.grace_period().is_none().then_some(id))
             }
             // Do not reveal the contents of another tenant's pool.
-            Some(_) | None if self.tables.pool(allocation.pool).tenant != tenant => Ok(None),
+            Some(_) | None if self.pool(allocation.pool).tenant != tenant => Ok(None),
             Some(_) | None => Err(invalid_field_rejection(
                 &format!("holdings[{index}].cidr"),
                 "it is not held by a claim of the tenant",
@@ -181,34 +185,34 @@ impl State {
                 format!(
                     "{} in {}",
                     allocation.block,
-                    self.tables.pool(allocation.pool).space
+                    self.pool(allocation.pool).space
                 ),
             )),
         }
     }
+}
 
+impl Txn<'_> {
     /// Releases the allocations as individual releases would, and counts them by pool.
-    pub(crate) fn allocations_release(
-        &mut self,
-        actor: RequestActor<'_>,
-        allocations: &[AllocationId],
-    ) -> Box<[PoolTally]> {
+    pub(crate) fn allocations_release(&mut self, allocations: &[AllocationId]) -> Box<[PoolTally]> {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
         for id in allocations {
-            let released = pools.entry(self.tables.allocation(*id).pool).or_default();
+            let released = pools.entry(self.store().allocation(*id).pool).or_default();
             *released = released.saturating_add(1);
-            self.release_commit(actor, *id, EventKind::Released);
+            self.release_commit(*id, EventKind::Released);
         }
-        self.to_release_tallies(&pools)
+        self.store().to_release_tallies(&pools)
     }
+}
 
+impl Store {
     pub(crate) fn to_release_tallies(&self, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
         let tally = |(id, released): (&PoolId, &u64)| {
             let (tenant, pool) = self.tenant_and_pool_name(*id);
             PoolTally {
                 tenant,
                 pool,
-                family: self.tables.pool(*id).family,
+                family: self.pool(*id).family,
                 released: *released,
             }
         };
@@ -217,7 +221,7 @@ impl State {
 
     /// Checks that the request's revision is not in the future.
     pub(crate) fn check_revision_not_future(&self, as_of_revision: u64) -> Result<(), Rejection> {
-        let revision = self.meta.revision;
+        let revision = self.meta().revision;
         if self.restore_that_lost(as_of_revision).is_some() {
             return Err(invalid_field_rejection(
                 "asOfRevision",

@@ -21,9 +21,9 @@ use crate::record::{
     AllocationId, Claim, ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan,
     TenantId, seconds_to_ms,
 };
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
 use crate::state::store::index::suspects::canonical_scope_string;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
     EPOCH_END, LIVE_MAX, Labels, Live, Outcome, Owner, OwnerMatch, Prefix, RELEASE_BLOCKS_MAX,
@@ -57,48 +57,59 @@ struct ReconcileDecision {
     release: BTreeSet<(Prefix, AllocationId)>,
 }
 
-impl State {
-    pub(crate) fn owners_reconcile(
-        &mut self,
-        actor: RequestActor<'_>,
-        request: &Reconcile,
-    ) -> Result<Outcome, Rejection> {
+impl Txn<'_> {
+    pub(crate) fn owners_reconcile(&mut self, request: &Reconcile) -> Result<Outcome, Rejection> {
         validate_reconcile_request(request)?;
-        let tenant = self.tenant_find_or_reject(&request.tenant)?;
+        let tenant = self.store().tenant_find_or_reject(&request.tenant)?;
         if let Some(revision) = request.as_of_revision {
-            self.check_revision_not_future(revision)?;
+            self.store().check_revision_not_future(revision)?;
         }
-        let scope = self
-            .index
-            .suspects
-            .find_scope(&self.tables, tenant, &request.scope);
+        let scope =
+            self.store()
+                .index()
+                .suspects
+                .find_scope(self.store().tables(), tenant, &request.scope);
         // A scope that was idle for this long counts as new, so its epochs start again.
         let (scope, stale) = match scope {
-            Some(id) if self.is_scope_idle(self.tables.scope(id).seen_ms) => (None, Some(id)),
+            Some(id)
+                if self
+                    .store()
+                    .is_scope_idle(self.store().tables().scope(id).seen_ms) =>
+            {
+                (None, Some(id))
+            }
             scope => (scope, None),
         };
-        let last = scope.map(|id| self.tables.scope(id).epoch);
+        let last = scope.map(|id| self.store().tables().scope(id).epoch);
         if let Some(current) = last.filter(|last| *last > request.epoch) {
             return Err(Rejection::EpochStale {
                 given: request.epoch,
                 current,
             });
         }
-        let missing = self.live_holders_without_allocation(tenant, &request.live);
+        let missing = self
+            .store()
+            .live_holders_without_allocation(tenant, &request.live);
         if let (Some(id), true) = (scope, last == Some(request.epoch)) {
-            return Ok(self.reconcile_retry_outcome(tenant, request, id, missing));
+            return Ok(self
+                .store()
+                .reconcile_retry_outcome(tenant, request, id, missing));
         }
-        let decision = self.reconcile_decide(tenant, request, scope, stale)?;
-        Ok(self.reconcile_commit(actor, tenant, request, decision, missing))
+        let decision = self
+            .store()
+            .reconcile_decide(tenant, request, scope, stale)?;
+        Ok(self.reconcile_commit(tenant, request, decision, missing))
     }
+}
 
+impl Store {
     /// The live holders that have no allocation, inside or outside the scope.
     fn live_holders_without_allocation(&self, tenant: TenantId, live: &Live) -> Vec<Box<str>> {
         match live {
             Live::Owners(owners) => {
                 let is_unused = |owner: &&Owner| {
-                    let index = &self.index.owners;
-                    let mut allocations = index.claims.ids_of_owner(&self.tables, tenant, owner);
+                    let index = &self.index().owners;
+                    let mut allocations = index.claims.ids_of_owner(self.tables(), tenant, owner);
                     allocations.next().is_none()
                 };
                 let missing = owners.iter().filter(is_unused);
@@ -143,7 +154,7 @@ impl State {
                 .iter()
                 .map(|(id, _)| *id)
                 .collect();
-            let existing = self.index.suspects.suspects_of_scope(&self.tables, id);
+            let existing = self.index().suspects.suspects_of_scope(self.tables(), id);
             decision.cleared_suspects = existing.filter(|id| !kept.contains(id)).collect();
         }
         let blocks = decision.release.len();
@@ -171,7 +182,7 @@ impl State {
         let live = self.reported_live_holder_keys(tenant, &request.live);
         let unowned = matches!(request.live, Live::Claims(_));
         for id in self.allocations_in_reconcile_scope(tenant, &request.scope) {
-            let allocation = self.tables.allocation(id);
+            let allocation = self.allocation(id);
             let Some(claim) = allocation.claim() else {
                 continue;
             };
@@ -189,7 +200,7 @@ impl State {
         }
         let named = |group: HolderAllocations| {
             let first = group.allocations.first()?;
-            let claim = self.tables.allocation(*first).claim()?;
+            let claim = self.allocation(*first).claim()?;
             let holder = claim.owner().map_or_else(
                 || SuspectHolder::Claim(claim.name.clone()),
                 |owner| SuspectHolder::Owner(owner.clone()),
@@ -209,7 +220,7 @@ impl State {
             Live::Claims(claims) => claims
                 .iter()
                 .filter_map(|name| self.claim_find(tenant, name))
-                .filter_map(|id| self.tables.allocation(id).claim().map(holder_group_key))
+                .filter_map(|id| self.allocation(id).claim().map(holder_group_key))
                 .collect(),
         }
     }
@@ -227,10 +238,10 @@ impl State {
             Scope::Labels(labels) => {
                 let first = IndexKey::from_text(u64::from(tenant), "");
                 let claims = self
-                    .index
+                    .index()
                     .claim_names
-                    .iter_after(first, self.tables.claim_keys());
-                let claim = |id: &AllocationId| self.tables.allocation(*id).claim();
+                    .iter_after(first, self.tables().claim_keys());
+                let claim = |id: &AllocationId| self.allocation(*id).claim();
                 Box::new(
                     claims
                         .take_while(move |id| claim(id).is_some_and(|one| one.tenant == tenant))
@@ -250,11 +261,11 @@ impl State {
         holder: SuspectHolder,
         group: &HolderAllocations,
     ) {
-        let now_ms = self.meta.clock.now_ms();
+        let now_ms = self.clock().now_ms();
         let existing = decision.scope.and_then(|scope| {
-            let index = &self.index.suspects;
-            let id = index.find_suspect(&self.tables, scope, &holder)?;
-            Some((id, self.tables.suspect(id)))
+            let index = &self.index().suspects;
+            let id = index.find_suspect(self.tables(), scope, &holder)?;
+            Some((id, self.tables().suspect(id)))
         });
         // Activity since it became a suspect shows that it was live then.
         let still_suspect =
@@ -269,7 +280,7 @@ impl State {
                 scope: decision.scope.unwrap_or_default(),
                 holder,
                 first_ms: now_ms,
-                first_revision: self.meta.revision,
+                first_revision: self.meta().revision,
                 sightings: 1,
             },
         };
@@ -280,7 +291,7 @@ impl State {
             let blocks = group.allocations.iter();
             decision
                 .release
-                .extend(blocks.map(|id| (self.tables.allocation(*id).block, *id)));
+                .extend(blocks.map(|id| (self.allocation(*id).block, *id)));
             return;
         }
         decision.suspects = decision.suspects.saturating_add(1);
@@ -299,12 +310,12 @@ impl State {
     }
 
     fn is_scope_idle(&self, seen_ms: u64) -> bool {
-        seen_ms.saturating_add(SCOPE_IDLE_MS) <= self.meta.clock.now_ms()
+        seen_ms.saturating_add(SCOPE_IDLE_MS) <= self.clock().now_ms()
     }
 
     /// The idle scopes to remove: this call's own scope if it is idle, then those unused for longest.
     fn idle_scopes(&self, own: Option<ReconcileScopeId>) -> Vec<ReconcileScopeId> {
-        let seen = self.index.suspects.scopes_by_last_use.iter();
+        let seen = self.index().suspects.scopes_by_last_use.iter();
         let others = seen
             .take_while(|(seen_ms, _)| self.is_scope_idle(*seen_ms))
             .map(|(_, id)| *id)
@@ -321,10 +332,10 @@ impl State {
         tenant: TenantId,
         decision: &ReconcileDecision,
     ) -> Result<(), Rejection> {
-        let index = &self.index.suspects;
-        let forgotten = |id: &ReconcileScopeId| index.suspects_of_scope(&self.tables, *id).count();
+        let index = &self.index().suspects;
+        let forgotten = |id: &ReconcileScopeId| index.suspects_of_scope(self.tables(), *id).count();
         // The removed scopes may be another tenant's, which does not lower this tenant's count.
-        let is_own = |id: &&ReconcileScopeId| self.tables.scope(**id).tenant == tenant;
+        let is_own = |id: &&ReconcileScopeId| self.tables().scope(**id).tenant == tenant;
         let (scopes, suspects) = index.scope_and_suspect_counts(tenant);
         let suspects = suspects
             .saturating_sub(
@@ -360,10 +371,11 @@ impl State {
             .saturating_add(usize::from(decision.scope.is_none()));
         count_limit_check("scopes", len_to_u64(scopes), len_to_u64(SCOPES_MAX))
     }
+}
 
+impl Txn<'_> {
     fn reconcile_commit(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: TenantId,
         request: &Reconcile,
         decision: ReconcileDecision,
@@ -385,7 +397,7 @@ impl State {
                 tenant,
                 key: canonical_scope_string(&request.scope).into_boxed_str(),
                 epoch: request.epoch,
-                seen_ms: self.meta.clock.now_ms(),
+                seen_ms: self.store().clock().now_ms(),
             }),
         };
         for (id, suspect) in decision.updated_suspects {
@@ -398,9 +410,9 @@ impl State {
             decision.release.into_iter().map(|(_, id)| id).collect();
         let released = allocations
             .iter()
-            .map(|id| self.released_allocation_view(*id))
+            .map(|id| self.store().released_allocation_view(*id))
             .collect();
-        let pools = self.allocations_release(actor, &allocations);
+        let pools = self.allocations_release(&allocations);
         Outcome::Reconciled(Box::new(Reconciled {
             repeated: false,
             suspects: decision.suspect_views,
@@ -410,7 +422,9 @@ impl State {
             pools,
         }))
     }
+}
 
+impl Store {
     /// Answers a retry of the last call from the current state, without changing anything.
     fn reconcile_retry_outcome(
         &self,
@@ -419,13 +433,13 @@ impl State {
         scope: ReconcileScopeId,
         missing: Vec<Box<str>>,
     ) -> Outcome {
-        let now_ms = self.meta.clock.now_ms();
+        let now_ms = self.clock().now_ms();
         let absent = self.absent_holder_allocations(tenant, request);
-        let index = &self.index.suspects;
+        let index = &self.index().suspects;
         let mut suspects: Vec<SuspectView> = index
-            .suspects_of_scope(&self.tables, scope)
+            .suspects_of_scope(self.tables(), scope)
             .filter_map(|id| {
-                let suspect = self.tables.suspect(id);
+                let suspect = self.tables().suspect(id);
                 let group = absent.get(&suspect.holder)?;
                 Some(SuspectView {
                     holder: suspect.holder.clone(),
@@ -448,7 +462,7 @@ impl State {
     }
 
     fn released_allocation_view(&self, id: AllocationId) -> ReleasedHolding {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         let claim = allocation
             .claim()
             .expect("a suspect's allocations are claims");
@@ -458,7 +472,7 @@ impl State {
             owner: claim.owner().cloned(),
             pool_tenant,
             pool,
-            space: self.tables.pool(allocation.pool).space.clone(),
+            space: self.pool(allocation.pool).space.clone(),
             cidr: allocation.block,
             generation: allocation.generation,
         }

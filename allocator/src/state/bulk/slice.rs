@@ -10,8 +10,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
-use crate::state::State;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_expected_revision, count_limit_check, plan_blocked_rejection,
 };
@@ -21,32 +22,30 @@ use crate::types::{
     SliceRecord, SliceVersion, SliceWrite, len_to_u64,
 };
 
-impl State {
-    /// The record of a pool's last write as a slice.
-    pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
+impl Store {
+    /// Implements [`State::slice_record`](crate::State::slice_record).
+    pub(crate) fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
         let id = self.pool_find_or_reject(tenant, pool).ok()?;
-        self.tables.pool(id).slice.as_deref()
+        self.pool(id).slice.as_deref()
     }
+}
 
-    pub(crate) fn slice_write(
-        &mut self,
-        actor: RequestActor<'_>,
-        write: &SliceWrite,
-    ) -> Result<Outcome, Rejection> {
-        self.with_rollback_on_rejection(|state| match write {
+impl Txn<'_> {
+    pub(crate) fn slice_write(&mut self, write: &SliceWrite) -> Result<Outcome, Rejection> {
+        self.with_rollback_on_rejection(|txn| match write {
             SliceWrite::Create(spec, clusters) => {
-                let Outcome::PoolCreated(_) = state.pool_create(actor, spec)? else {
+                let Outcome::PoolCreated(_) = txn.pool_create(spec)? else {
                     return Err(Rejection::AlreadyExists {
                         kind: ObjectKind::Pool,
                         name: spec.name.clone(),
                         field: String::from("name"),
                     });
                 };
-                let id = state.open_slice_find(&spec.tenant, &spec.name)?;
-                state.slice_clusters_change(actor, id, clusters)
+                let id = txn.store().open_slice_find(&spec.tenant, &spec.name)?;
+                txn.slice_clusters_change(id, clusters)
             }
             SliceWrite::Update(version, changes, clusters) => {
-                let id = state.unchanged_slice_find(version)?;
+                let id = txn.store().unchanged_slice_find(version)?;
                 let mut edit = PoolEdit {
                     tenant: version.tenant.clone(),
                     pool: version.pool.clone(),
@@ -54,28 +53,30 @@ impl State {
                     changes: changes.clone(),
                 };
                 // A pool that was created by hand may lack one, and would give the subnet away at once.
-                if state.tables.pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty()
+                if txn.store().pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty()
                 {
                     edit.changes
                         .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
                 }
-                state.pool_edit(actor, &edit)?;
-                state.slice_clusters_change(actor, id, clusters)
+                txn.pool_edit(&edit)?;
+                txn.slice_clusters_change(id, clusters)
             }
             SliceWrite::Delete(version) => {
-                state.unchanged_slice_find(version)?;
+                txn.store().unchanged_slice_find(version)?;
                 let cascade = PoolCascade {
                     tenant: version.tenant.clone(),
                     pool: version.pool.clone(),
                     if_revision: None,
-                    as_of_revision: state.meta.revision,
+                    as_of_revision: txn.store().meta().revision,
                     limit: None,
                 };
-                state.pool_cascade_delete(actor, &cascade)
+                txn.pool_cascade_delete(&cascade)
             }
         })
     }
+}
 
+impl Store {
     fn unchanged_slice_find(&self, version: &SliceVersion) -> Result<PoolId, Rejection> {
         let id = self.open_slice_find(&version.tenant, &version.pool)?;
         check_expected_revision(Some(version.revision), self.last_pool_change(id))?;
@@ -85,7 +86,7 @@ impl State {
     /// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
     fn open_slice_find(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
         let id = self.pool_find_or_reject(tenant, pool)?;
-        if self.tables.pool(id).is_closed() {
+        if self.pool(id).is_closed() {
             return Err(Rejection::PoolClosed {
                 tenant: tenant.clone(),
                 pool: pool.clone(),
@@ -93,11 +94,12 @@ impl State {
         }
         Ok(id)
     }
+}
 
+impl Txn<'_> {
     /// The caller rolls back after a rejection.
     fn slice_clusters_change(
         &mut self,
-        actor: RequestActor<'_>,
         id: PoolId,
         changes: &ClusterChanges,
     ) -> Result<Outcome, Rejection> {
@@ -112,13 +114,13 @@ impl State {
         ] {
             count_limit_check(what, len_to_u64(count), len_to_u64(limit))?;
         }
-        let spec = Arc::clone(&self.tables.pool(id).spec);
+        let spec = Arc::clone(&self.store().pool(id).spec);
         let releases = changes.leaving.iter().cloned().map(Operation::ReleaseClaim);
         let claims = changes.joining.iter().cloned().map(Box::new);
         let operations: Vec<Operation> =
             releases.chain(claims.map(Operation::CreateClaim)).collect();
         let outcomes = self
-            .operations_apply_atomic(actor, &spec.tenant, &operations)
+            .operations_apply_atomic(&spec.tenant, &operations)
             .map_err(reason_of_failed_operation)?;
         for (operation, outcome) in operations.iter().zip(&outcomes) {
             if !matches!(outcome, Outcome::ClaimCreated(view) | Outcome::ClaimReleased(view)
@@ -135,17 +137,17 @@ impl State {
             }
         }
         // A release can delete a carved pool.
-        let id = self.pool_find_or_reject(&spec.tenant, &spec.name)?;
-        self.slice_record_store(actor, id, record);
+        let id = self.store().pool_find_or_reject(&spec.tenant, &spec.name)?;
+        self.slice_record_store(id, record);
         Ok(Outcome::SliceWritten(
-            Box::new(self.pool_view(id)),
+            Box::new(self.store().pool_view(id)),
             outcomes,
         ))
     }
 
     /// The record gets a revision and an event of its own only if the write has changed nothing else.
-    fn slice_record_store(&mut self, actor: RequestActor<'_>, id: PoolId, record: &SliceRecord) {
-        let before = self.tables.pool(id);
+    fn slice_record_store(&mut self, id: PoolId, record: &SliceRecord) {
+        let before = self.store().pool(id);
         if before.slice.as_deref() == Some(record) {
             return;
         }
@@ -153,12 +155,14 @@ impl State {
             slice: Some(Arc::new(record.clone())),
             ..before.clone()
         };
-        if !self.has_new_revision {
-            (pool.revision, pool.updated_at_ms) =
-                (self.ensure_command_revision(), self.meta.clock.wall_ms());
-            let tenant = self.tables.tenant(pool.tenant).text;
+        if !self.has_new_revision() {
+            (pool.revision, pool.updated_at_ms) = (
+                self.ensure_command_revision(),
+                self.store().clock().wall_ms(),
+            );
+            let tenant = self.store().tenant(pool.tenant).text;
             let event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
-            self.event_push(actor, event);
+            self.event_push(event);
         }
         self.pool_replace(id, pool);
     }

@@ -17,42 +17,49 @@ use crate::record::{
     RequestedClaimFields, TenantId, seconds_to_ms,
 };
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::claims::checks::validate_claim_fields;
 use crate::state::claims::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::pool_limit::PoolLimit;
+use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, ExportedStatus, Outcome, Phase,
     PoolLifecycle, Prefix, Rejection,
 };
 
-impl State {
+impl Txn<'_> {
     /// Imports an exported claim. The caller rolls back a rejection.
     pub(super) fn claim_import(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         status: ExportedStatus,
     ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
+        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
         if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
-            return self.range_claim_import(actor, spec, choice, status, tenant);
+            return self.range_claim_import(spec, choice, status, tenant);
         }
-        let (pool, cidr) = self.validate_claim_import(spec, status, tenant)?;
-        if let Some(id) = self.import_find_existing_claim(spec, status, tenant, (pool, cidr)) {
-            if !(spec.recovery && self.is_unrecovered_backup_claim(id)) {
-                return match self.first_differing_claim_field(id, spec) {
-                    None => Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_by_id(id)))),
+        let (pool, cidr) =
+            self.store()
+                .validate_claim_import(self.pool_limit(), spec, status, tenant)?;
+        if let Some(id) =
+            self.store()
+                .import_find_existing_claim(spec, status, tenant, (pool, cidr))
+        {
+            if !(spec.recovery && self.store().is_unrecovered_backup_claim(id)) {
+                return match self.store().first_differing_claim_field(id, spec) {
+                    None => Ok(Outcome::ClaimRepeated(Box::new(
+                        self.store().claim_view_by_id(id),
+                    ))),
                     Some(field) => Err(Rejection::ClaimMismatch {
                         claim: spec.name.clone(),
                         field: String::from(field),
                     }),
                 };
             }
-            let there = self.tables.allocation(id);
+            let there = self.store().allocation(id);
             let is_same = |claim: &Claim| {
                 claim.owner() == spec.owner.as_ref() && claim.asked.reservation == spec.reservation
             };
@@ -60,30 +67,34 @@ impl State {
                 && there.grace_period().is_none()
                 && there.claim().is_some_and(is_same)
             {
-                self.import_update_restored_claim(actor, spec, status, id);
-                return Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_by_id(id))));
+                self.import_update_restored_claim(spec, status, id);
+                return Ok(Outcome::ClaimRepeated(Box::new(
+                    self.store().claim_view_by_id(id),
+                )));
             }
-            self.end_replaced_claim(actor, id);
+            self.end_replaced_claim(id);
         }
         if spec.recovery {
-            self.evict_backup_allocations(actor, pool, cidr)?;
+            self.evict_backup_allocations(pool, cidr)?;
         }
         // The holder in a recovery may have been there before the gateway.
-        let is_foreign =
-            !(spec.recovery && self.is_recovering()) && self.has_foreign_gateway(pool, cidr);
-        self.check_exact_block_obtainable(pool, cidr, |id| {
-            self.tables.allocation(id).is_pool_reservation() && !is_foreign
-        })?;
-        self.claim_quota_check(tenant, cidr)?;
-        let id = self.import_commit(actor, spec, status, tenant, (pool, cidr));
-        Ok(Outcome::ClaimCreated(Box::new(self.claim_view_by_id(id))))
+        let is_foreign = !(spec.recovery && self.store().is_recovering())
+            && self.store().has_foreign_gateway(pool, cidr);
+        self.store()
+            .check_exact_block_obtainable(pool, cidr, |id| {
+                self.store().allocation(id).is_pool_reservation() && !is_foreign
+            })?;
+        self.store().claim_quota_check(tenant, cidr)?;
+        let id = self.import_commit(spec, status, tenant, (pool, cidr));
+        Ok(Outcome::ClaimCreated(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
 
     /// A range holds a whole pool and has no deadlines, so it is claimed as usual. Only its confirmation is imported, and in a
     /// recovery its labels, annotations and description.
     fn range_claim_import(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         choice: &ClassChoice,
         status: ExportedStatus,
@@ -97,34 +108,29 @@ impl State {
             exported_marks: ExportedMarks::default(),
             ..spec.clone()
         };
-        let restored = (self.claim_find(tenant, &spec.name))
-            .filter(|id| spec.recovery && self.is_unrecovered_backup_claim(*id));
-        let mut outcome = self.claim_create_from_class(actor, &plain, choice)?;
+        let restored = (self.store().claim_find(tenant, &spec.name))
+            .filter(|id| spec.recovery && self.store().is_unrecovered_backup_claim(*id));
+        let mut outcome = self.claim_create_from_class(&plain, choice)?;
         if let Some(id) = restored
             && let Outcome::ClaimRepeated(view) = &mut outcome
         {
-            self.import_update_range_claim(actor, spec, id);
-            **view = self.claim_view_by_id(id);
+            self.import_update_range_claim(spec, id);
+            **view = self.store().claim_view_by_id(id);
         }
         let is_taken_over = spec.recovery || matches!(outcome, Outcome::ClaimCreated(_));
-        if let Some(id) = self.claim_find(tenant, &spec.name)
+        if let Some(id) = self.store().claim_find(tenant, &spec.name)
             && let Outcome::ClaimCreated(view) | Outcome::ClaimRepeated(view) = &mut outcome
             && is_taken_over
             && status.phase == Phase::InUse
         {
-            self.mark_allocation_in_use(actor, id);
-            **view = self.claim_view_by_id(id);
+            self.mark_allocation_in_use(id);
+            **view = self.store().claim_view_by_id(id);
         }
         Ok(outcome)
     }
 
-    fn import_update_range_claim(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClaimSpec,
-        id: AllocationId,
-    ) {
-        let mut after = self.tables.allocation(id).clone();
+    fn import_update_range_claim(&mut self, spec: &ClaimSpec, id: AllocationId) {
+        let mut after = self.store().allocation(id).clone();
         let Holder::Claim(Claim {
             extras: Some(extras),
             asked,
@@ -133,7 +139,7 @@ impl State {
         else {
             return;
         };
-        asked.marks.manager = self.manager_to_store(spec);
+        asked.marks.manager = self.store().manager_to_store(spec);
         let extras = Arc::make_mut(extras);
         extras.labels = PackedLabels::new(&spec.labels);
         extras.annotations = PackedLabels::new(&spec.annotations);
@@ -141,14 +147,17 @@ impl State {
         after.revision = self.ensure_command_revision();
         self.allocation_replace(id, after);
         self.event_push(
-            actor,
-            self.build_claim_event(EventKind::ClaimChanged, id, false),
+            self.store()
+                .build_claim_event(EventKind::ClaimChanged, id, false),
         );
     }
+}
 
+impl Store {
     /// Validates the request, and returns its pool and block.
     fn validate_claim_import(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         status: ExportedStatus,
         tenant: TenantId,
@@ -194,13 +203,18 @@ impl State {
             ..PoolLifecycle::default()
         };
         claim_lifecycle_check(spec.reservation, &spec.lifecycle, &unlimited)?;
-        let named = self.claim_candidate_pools(spec)?.first().copied();
-        let pool = self.claim_pool_containing(spec, cidr)?.or(named);
+        let named = self
+            .claim_candidate_pools(pool_limit, spec)?
+            .first()
+            .copied();
+        let pool = self
+            .claim_pool_containing(pool_limit, spec, cidr)?
+            .or(named);
         let pool = pool.expect("a reference that resolves has a pool");
         check_family_matches_pool("family", spec.family, cidr.family())?;
         self.check_block_in_pool("cidr", pool, cidr)?;
         if !spec.recovery {
-            check_pool_open(self.tables.pool(pool))?;
+            check_pool_open(self.pool(pool))?;
         }
         Ok((pool, cidr))
     }
@@ -219,24 +233,25 @@ impl State {
         let id = self
             .pool_index(pool)
             .trie_containing(cidr)?
-            .covering_allocation(&self.index.nodes, cidr)?;
-        let there = self.tables.allocation(id);
+            .covering_allocation(&self.index().nodes, cidr)?;
+        let there = self.allocation(id);
         let is_same = |claim: &Claim| claim.tenant == tenant && claim.name == spec.name;
         (there.block == cidr
             && there.grace_period().is_some()
             && there.claim().is_some_and(is_same))
         .then_some(id)
     }
+}
 
+impl Txn<'_> {
     /// Gives a claim from the backup the exported fields. It keeps its generation.
     fn import_update_restored_claim(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         status: ExportedStatus,
         id: AllocationId,
     ) {
-        let before = self.tables.allocation(id).clone();
+        let before = self.store().allocation(id).clone();
         let old = before.claim().expect("a name leads to a claim");
         let mut claim = self.build_imported_claim_record(spec, status, old.tenant, before.pool);
         claim.asked = RequestedClaimFields {
@@ -256,14 +271,13 @@ impl State {
         self.allocation_replace(id, after);
         self.mark_allocations_changed(before.pool);
         self.event_push(
-            actor,
-            self.build_claim_event(EventKind::ClaimChanged, id, false),
+            self.store()
+                .build_claim_event(EventKind::ClaimChanged, id, false),
         );
     }
 
     fn import_commit(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         status: ExportedStatus,
         tenant: TenantId,
@@ -283,25 +297,26 @@ impl State {
             pool,
             generation,
             revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             holder: Holder::Claim(claim),
         });
         self.mark_allocations_changed(pool);
         self.event_push(
-            actor,
-            self.build_claim_event(EventKind::Allocated, id, false),
+            self.store()
+                .build_claim_event(EventKind::Allocated, id, false),
         );
         if status.phase == Phase::Released {
             self.event_push(
-                actor,
-                self.build_claim_event(EventKind::Released, id, false),
+                self.store()
+                    .build_claim_event(EventKind::Released, id, false),
             );
             // Watch clients know claims by name, and would take this one for released.
-            if let Some(namesake) = self.claim_find(tenant, &spec.name) {
-                self.event_push(
-                    actor,
-                    self.build_claim_event(EventKind::ClaimChanged, namesake, false),
-                );
+            if let Some(namesake) = self.store().claim_find(tenant, &spec.name) {
+                self.event_push(self.store().build_claim_event(
+                    EventKind::ClaimChanged,
+                    namesake,
+                    false,
+                ));
             }
         }
         id
@@ -316,7 +331,10 @@ impl State {
         pool: PoolId,
     ) -> Claim {
         let revision = self.ensure_command_revision();
-        let (now_ms, wall_ms) = (self.meta.clock.now_ms(), self.meta.clock.wall_ms());
+        let (now_ms, wall_ms) = (
+            self.store().clock().now_ms(),
+            self.store().clock().wall_ms(),
+        );
         let left_ms = status
             .ends_at_ms
             .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
@@ -336,9 +354,9 @@ impl State {
                 released_at_ms: wall_ms,
                 expired: false,
                 reclaim_ms: end_ms.filter(|_| !planted(Bug::ImportedGraceEndless)),
-                serial: self.tables.events.next_sequence_number(),
+                serial: self.store().tables().events.next_sequence_number(),
                 moved: spec.exported_marks.moved.unwrap_or(is_annotated)
-                    && self.is_rule_active(VersionedRule::MarksAreTyped),
+                    && self.store().is_rule_active(VersionedRule::MarksAreTyped),
             });
         } else {
             // The holder may have renewed its lease since the export, so it gets at least a full one.
@@ -348,7 +366,7 @@ impl State {
                     .max(1)
             });
             let of_pool = self
-                .tables
+                .store()
                 .pool(pool)
                 .spec
                 .lifecycle
@@ -362,10 +380,10 @@ impl State {
                 }
             });
         }
-        let mut claim = self.build_claim_record(tenant, pool, spec, None);
+        let mut claim = self.store().build_claim_record(tenant, pool, spec, None);
         claim.lifecycle = Some(Arc::new(lifecycle));
         claim.asked.marks.taken_in = spec.exported_marks.taken_in != Some(false)
-            && !self.tables.pool(pool).spec.taken_from.is_empty();
+            && !self.store().pool(pool).spec.taken_from.is_empty();
         claim
     }
 }

@@ -4,22 +4,16 @@ mod import;
 
 use crate::types::{ClaimSpec, Outcome, Rejection};
 
-use super::State;
-use super::store::RequestActor;
+use super::store::txn::Txn;
 
-impl State {
-    pub(crate) fn claim_create(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClaimSpec,
-    ) -> Result<Outcome, Rejection> {
+impl Txn<'_> {
+    pub(crate) fn claim_create(&mut self, spec: &ClaimSpec) -> Result<Outcome, Rejection> {
         if let Some(status) = spec.exported.as_deref() {
-            return self
-                .with_rollback_on_rejection(|state| state.claim_import(actor, spec, *status));
+            return self.with_rollback_on_rejection(|txn| txn.claim_import(spec, *status));
         }
         match spec.class() {
-            Some(choice) => self.claim_create_from_class(actor, spec, choice),
-            None => self.claim_create_or_recover(actor, spec),
+            Some(choice) => self.claim_create_from_class(spec, choice),
+            None => self.claim_create_or_recover(spec),
         }
     }
 }

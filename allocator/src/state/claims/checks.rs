@@ -5,13 +5,13 @@ use alloc::string::String;
 
 use crate::legacy;
 use crate::record::PoolId;
-use crate::state::State;
 use crate::state::managers::check_manager_agrees;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
 use crate::state::pools::constraints::{
     check_family_matches_pool, reservation_prefix_length, resolve_pool_prefix_length,
 };
+use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimFrom, ClaimSpec, ExportedMarks, Placement, Prefix, Rejection};
 
@@ -19,14 +19,14 @@ use super::decision::BlockRequest;
 use super::lifecycle::claim_lifecycle_check;
 use super::placement::validate_placement;
 
-impl State {
+impl Store {
     /// Checks the claim against the pool's constraints.
     pub(crate) fn check_claim_against_pool(
         &self,
         spec: &ClaimSpec,
         id: PoolId,
     ) -> Result<BlockRequest, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         if !spec.recovery {
             check_pool_open(pool)?;
         }

@@ -7,10 +7,11 @@ use alloc::vec::Vec;
 
 use crate::legacy;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
-use crate::state::State;
 use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
 use crate::state::pools::constraints::check_pool_not_draining;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::pool_limit::PoolLimit;
+use crate::state::store::txn::Txn;
 use crate::types::{
     ClaimFrom, ClaimSpec, EventKind, Manager, Outcome, Phase, Placement, Prefix, Rejection,
 };
@@ -18,53 +19,57 @@ use crate::types::{
 use super::checks::validate_claim_fields;
 use super::decision::{BlockRequest, ClaimDecision};
 
-impl State {
+impl Txn<'_> {
     pub(super) fn claim_decide_and_execute(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
-        let decision = self.claim_decide(spec)?;
-        Ok(self.execute_claim_decision(actor, spec, &decision))
+        let decision = self.store().claim_decide(self.pool_limit(), spec)?;
+        Ok(self.execute_claim_decision(spec, &decision))
     }
 
     pub(super) fn execute_claim_decision(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         decision: &ClaimDecision,
     ) -> Outcome {
         let id = match *decision {
             ClaimDecision::Existing(id) => {
-                return Outcome::ClaimRepeated(Box::new(self.claim_view_by_id(id)));
+                return Outcome::ClaimRepeated(Box::new(self.store().claim_view_by_id(id)));
             }
             ClaimDecision::ReuseGraceBlock {
                 tenant,
                 grace_block,
-            } => self.grace_block_reuse_commit(actor, spec, tenant, grace_block),
+            } => self.grace_block_reuse_commit(spec, tenant, grace_block),
             ClaimDecision::Allocate {
                 tenant,
                 pool,
                 block,
-            } => self.claim_commit(actor, spec, tenant, pool, block),
+            } => self.claim_commit(spec, tenant, pool, block),
         };
-        Outcome::ClaimCreated(Box::new(self.claim_view_by_id(id)))
+        Outcome::ClaimCreated(Box::new(self.store().claim_view_by_id(id)))
     }
+}
 
-    fn claim_decide(&self, spec: &ClaimSpec) -> Result<ClaimDecision, Rejection> {
+impl Store {
+    fn claim_decide(
+        &self,
+        pool_limit: Option<&PoolLimit>,
+        spec: &ClaimSpec,
+    ) -> Result<ClaimDecision, Rejection> {
         validate_claim_fields(spec)?;
         let tenant = self.tenant_find_or_reject(&spec.tenant)?;
         let existing = self.claim_find(tenant, &spec.name);
         if self.is_recovering() && !spec.recovery {
-            self.check_claim_pools_open(spec, tenant, existing, check_pool_open)?;
+            self.check_claim_pools_open(pool_limit, spec, tenant, existing, check_pool_open)?;
         }
-        if !self.tables.tenant(tenant).roll_call.is_empty()
+        if !self.tenant(tenant).roll_call.is_empty()
             && existing.is_none()
             && !spec.recovery
             && spec.exported.is_none()
             && legacy::claim_manager(spec) == Some(Manager::Cni)
         {
-            self.check_claim_pools_open(spec, tenant, None, check_pool_open_to_pods)?;
+            self.check_claim_pools_open(pool_limit, spec, tenant, None, check_pool_open_to_pods)?;
         }
         if let Some(id) = existing {
             return match self.first_differing_claim_field(id, spec) {
@@ -75,8 +80,10 @@ impl State {
                 }),
             };
         }
-        let own = self.own_grace_block(spec, tenant);
-        if let Some(grace_block) = own.or_else(|| self.grace_block_in_inserted_pool(spec, tenant)) {
+        let own = self.own_grace_block(pool_limit, spec, tenant);
+        if let Some(grace_block) =
+            own.or_else(|| self.grace_block_in_inserted_pool(pool_limit, spec, tenant))
+        {
             return Ok(ClaimDecision::ReuseGraceBlock {
                 tenant,
                 grace_block,
@@ -88,13 +95,13 @@ impl State {
         {
             return self.claim_decide_in_pool(spec, tenant, id);
         }
-        if let Some(grace_block) = self.grace_block_in_merged_pool(spec, tenant) {
+        if let Some(grace_block) = self.grace_block_in_merged_pool(pool_limit, spec, tenant) {
             return Ok(ClaimDecision::ReuseGraceBlock {
                 tenant,
                 grace_block,
             });
         }
-        let mut pools = self.claim_candidate_pools(spec)?;
+        let mut pools = self.claim_candidate_pools(pool_limit, spec)?;
         self.move_preferred_pool_first(spec, &mut pools)?;
         self.claim_decide_among_pools(spec, tenant, pools)
             .unwrap_or_else(|| Err(no_matching_pool_rejection(spec)))
@@ -104,22 +111,23 @@ impl State {
     /// holder may have got a block there after the backup.
     fn check_claim_pools_open(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         tenant: TenantId,
         existing: Option<AllocationId>,
         check: fn(&Pool) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
         let pools = match (existing, &spec.from) {
-            (Some(id), _) => vec![self.tables.allocation(id).pool],
+            (Some(id), _) => vec![self.allocation(id).pool],
             (None, ClaimFrom::Pool(pool)) => {
                 self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?
             }
             (None, ClaimFrom::Selector(_) | ClaimFrom::Class(_)) => {
-                self.claim_candidate_pools(spec)?
+                self.claim_candidate_pools(pool_limit, spec)?
             }
         };
         let mut pools = pools.into_iter();
-        pools.try_for_each(|id| check(self.tables.pool(id)))
+        pools.try_for_each(|id| check(self.pool(id)))
     }
 
     /// Decides a claim in one pool.
@@ -147,7 +155,7 @@ impl State {
         id: PoolId,
         wanted: &BlockRequest,
     ) -> Result<ClaimDecision, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         // An operator may still add reservations to a draining pool.
         if !spec.reservation && !pool.is_closed() {
             check_pool_not_draining(pool)?;
@@ -170,10 +178,11 @@ impl State {
             block,
         })
     }
+}
 
+impl Txn<'_> {
     fn claim_commit(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         tenant: TenantId,
         pool: PoolId,
@@ -191,8 +200,8 @@ impl State {
             pool,
             generation,
             revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
-            holder: Holder::Claim(self.build_claim_record(tenant, pool, spec, None)),
+            allocated_at_ms: self.store().clock().wall_ms(),
+            holder: Holder::Claim(self.store().build_claim_record(tenant, pool, spec, None)),
         });
         if spec.cidr.is_some() || spec.preferred.is_some() {
             self.mark_allocations_changed(pool);
@@ -200,12 +209,14 @@ impl State {
             self.advance_pool_cursor(pool, block);
         }
         self.event_push(
-            actor,
-            self.build_claim_event(EventKind::Allocated, id, false),
+            self.store()
+                .build_claim_event(EventKind::Allocated, id, false),
         );
         id
     }
+}
 
+impl Store {
     /// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
     /// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
     /// first error. `None` if there are no pools.

@@ -4,11 +4,11 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
-use crate::state::State;
 use crate::state::managers::{Metadata, MetadataChange};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, check_label_counts};
 use crate::types::{
     ClaimChange, ClaimEdit, ClaimFrom, ClaimSpec, EventKind, Outcome, Placement, Rejection,
@@ -18,22 +18,20 @@ use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check};
 use super::placement::validate_placement;
 use super::record::optional_fields_from_spec;
 
-impl State {
-    pub(crate) fn claim_edit(
-        &mut self,
-        actor: RequestActor<'_>,
-        edit: &ClaimEdit,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(&edit.tenant)?;
+impl Txn<'_> {
+    pub(crate) fn claim_edit(&mut self, edit: &ClaimEdit) -> Result<Outcome, Rejection> {
+        let tenant = self.store().tenant_find_or_reject(&edit.tenant)?;
         let id = self
+            .store()
             .claim_find(tenant, &edit.name)
-            .ok_or_else(|| self.claim_not_found_rejection(tenant, &edit.name))?;
-        check_pool_open(self.tables.pool(self.tables.allocation(id).pool))?;
-        let mut spec = self.claim_fields_after_edit(id, &edit.changes)?;
-        self.edit_claim_marks(id, &mut spec, &edit.changes)?;
-        self.check_edited_lifecycle(id, &spec)?;
+            .ok_or_else(|| self.store().claim_not_found_rejection(tenant, &edit.name))?;
+        check_pool_open(self.store().pool(self.store().allocation(id).pool))?;
+        let mut spec = self.store().claim_fields_after_edit(id, &edit.changes)?;
+        self.store()
+            .edit_claim_marks(id, &mut spec, &edit.changes)?;
+        self.store().check_edited_lifecycle(id, &spec)?;
         let (extras, asked) = (optional_fields_from_spec(&spec), spec.lifecycle);
-        let allocation = self.tables.allocation(id);
+        let allocation = self.store().allocation(id);
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
@@ -52,7 +50,7 @@ impl State {
                 marks.placement != claim.asked.marks.placement,
             );
             claim.asked.marks = marks;
-            let lifecycle = Some(self.lifecycle_after_edit(&allocation, &asked));
+            let lifecycle = Some(self.store().lifecycle_after_edit(&allocation, &asked));
             let revision = self.ensure_command_revision();
             self.allocation_replace(
                 id,
@@ -70,21 +68,25 @@ impl State {
                 self.mark_allocations_changed(pool);
             }
             self.event_push(
-                actor,
-                self.build_claim_event(EventKind::ClaimChanged, id, false),
+                self.store()
+                    .build_claim_event(EventKind::ClaimChanged, id, false),
             );
         }
-        Ok(Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id))))
+        Ok(Outcome::ClaimEdited(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
+}
 
+impl Store {
     fn claim_fields_after_edit(
         &self,
         id: AllocationId,
         changes: &[ClaimChange],
     ) -> Result<ClaimSpec, Rejection> {
         let mut spec = self.claim_view_by_id(id).spec;
-        let allocation = self.tables.allocation(id);
-        let pool = self.tables.pool(allocation.pool);
+        let allocation = self.allocation(id);
+        let pool = self.pool(allocation.pool);
         let mut problems = FieldProblems::default();
         for change in changes {
             match change {
@@ -199,9 +201,9 @@ impl State {
         }
         self.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
         check_label_counts(&spec.labels, &spec.annotations)?;
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         if spec.manager != allocation.marks().manager {
-            self.check_controller_listed(spec, self.tables.pool(allocation.pool))?;
+            self.check_controller_listed(spec, self.pool(allocation.pool))?;
         }
         if spec.placement != allocation.marks().placement {
             validate_placement(spec, Some(allocation.block))?;
@@ -211,8 +213,8 @@ impl State {
     }
 
     fn check_edited_lifecycle(&self, id: AllocationId, spec: &ClaimSpec) -> Result<(), Rejection> {
-        let allocation = self.tables.allocation(id);
-        let pool = self.tables.pool(allocation.pool);
+        let allocation = self.allocation(id);
+        let pool = self.pool(allocation.pool);
         if allocation
             .claim()
             .is_none_or(|claim| claim.requested_lifecycle() != spec.lifecycle)

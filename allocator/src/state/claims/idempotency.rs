@@ -4,25 +4,26 @@
 
 use core::iter;
 
-use super::placement::placement_field;
 use crate::record::{Allocation, AllocationId, Claim, Closure};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::pools::constraints;
+use crate::state::store::Store;
 use crate::state::validation;
 use crate::types::{ClaimFrom, ClaimSpec, Name, Placement, PoolRef, PoolSelector};
+
+use super::placement::placement_field;
 
 /// Each field's name, and whether it matches.
 type FieldComparisons = [(&'static str, bool); 10];
 
-impl State {
+impl Store {
     /// The first field, in the API's order, in which the existing claim differs from the request.
     pub(crate) fn first_differing_claim_field(
         &self,
         id: AllocationId,
         spec: &ClaimSpec,
     ) -> Option<&'static str> {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
@@ -44,9 +45,7 @@ impl State {
         }
         // The recovery may have known only the claim's name, block and owner.
         let (asked, block) = (claim.requested_lifecycle(), allocation.block);
-        let pools = iter::successors(Some(allocation.pool), |id| {
-            self.tables.pool(*id).parent_id()
-        });
+        let pools = iter::successors(Some(allocation.pool), |id| self.pool(*id).parent_id());
         let may_have_grown = claim
             .lifecycle
             .as_ref()
@@ -77,10 +76,10 @@ impl State {
 
     /// Whether a recovery created the allocation, because the backup lacked it.
     fn is_created_by_recovery(&self, allocation: &Allocation) -> bool {
-        let Some(restore) = self.meta.restores.last() else {
+        let Some(restore) = self.meta().restores.last() else {
             return false;
         };
-        let opened = match self.tables.pool(allocation.pool).closure {
+        let opened = match self.pool(allocation.pool).closure {
             // In a closed pool, one recovery claim must not pass for another.
             Closure::Never | Closure::Closed { .. } => return false,
             Closure::Reopened { revision, .. } => revision,
@@ -113,14 +112,14 @@ impl State {
                 (true, same)
             }
             ClaimFrom::Class(asked) => {
-                let existing = &self.tables.pool(allocation.pool).spec;
+                let existing = &self.pool(allocation.pool).spec;
                 let is_there = |name| existing.matches_name_or_alias(name, allocation.block);
                 (asked.pool.as_ref().is_none_or(is_there), true)
             }
         };
         let (asked, pool) = (
             claim.requested_lifecycle(),
-            &self.tables.pool(allocation.pool).spec.lifecycle,
+            &self.pool(allocation.pool).spec.lifecycle,
         );
         let grace = asked.grace_seconds.unwrap_or_else(|| pool.grace());
         let policy = asked.reclaim_policy.unwrap_or_else(|| pool.policy());
@@ -221,7 +220,7 @@ impl State {
         node: &Name,
         caller: &Name,
     ) -> bool {
-        let pool = self.tables.pool(allocation.pool);
+        let pool = self.pool(allocation.pool);
         let first = pool.blocks.first().map(|block| block.cidr);
         let own = Some(allocation.block)
             .filter(|_| self.is_rule_active(VersionedRule::AliasResolvedByBlock));
@@ -245,7 +244,7 @@ impl State {
     ) -> bool {
         let owner = selector.tenant.as_ref().unwrap_or(caller);
         let pools = iter::once(allocation.pool).chain(self.pools_claim_was_taken_from(allocation));
-        pools.map(|id| self.tables.pool(id)).any(|pool| {
+        pools.map(|id| self.pool(id)).any(|pool| {
             pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
         })
     }

@@ -8,64 +8,56 @@ use alloc::sync::Arc;
 use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, PreviousAllocationTimes,
 };
-use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{first_differing_field, invalid_field_rejection};
 use crate::types::{
     ClaimConfirm, ClaimLifecycle, ClaimRenew, ClaimSpec, EventKind, Name, Outcome, Owner, Phase,
     PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
-impl State {
-    pub(crate) fn claim_confirm(
-        &mut self,
-        actor: RequestActor<'_>,
-        confirm: &ClaimConfirm,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.find_claim_checking_holder(
+impl Txn<'_> {
+    pub(crate) fn claim_confirm(&mut self, confirm: &ClaimConfirm) -> Result<Outcome, Rejection> {
+        let id = self.store().find_claim_checking_holder(
             &confirm.tenant,
             &confirm.name,
             confirm.owner.as_ref(),
             confirm.generation,
         )?;
-        self.mark_allocation_in_use(actor, id);
-        Ok(Outcome::ClaimConfirmed(Box::new(self.claim_view_by_id(id))))
+        self.mark_allocation_in_use(id);
+        Ok(Outcome::ClaimConfirmed(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
 
-    pub(crate) fn mark_allocation_in_use(&mut self, actor: RequestActor<'_>, id: AllocationId) {
-        if self.tables.allocation(id).phase != Phase::InUse {
-            let (wall_ms, revision) = (self.meta.clock.wall_ms(), self.ensure_command_revision());
-            self.update_allocation_lifecycle(
-                actor,
-                id,
-                EventKind::Confirmed,
-                |phase, lifecycle| {
-                    *phase = Phase::InUse;
-                    (lifecycle.in_use_at_ms, lifecycle.in_use_revision) =
-                        (Some(wall_ms), Some(revision));
-                },
+    pub(crate) fn mark_allocation_in_use(&mut self, id: AllocationId) {
+        if self.store().allocation(id).phase != Phase::InUse {
+            let (wall_ms, revision) = (
+                self.store().clock().wall_ms(),
+                self.ensure_command_revision(),
             );
+            self.update_allocation_lifecycle(id, EventKind::Confirmed, |phase, lifecycle| {
+                *phase = Phase::InUse;
+                (lifecycle.in_use_at_ms, lifecycle.in_use_revision) =
+                    (Some(wall_ms), Some(revision));
+            });
         }
     }
 
-    pub(crate) fn claim_renew(
-        &mut self,
-        actor: RequestActor<'_>,
-        renew: &ClaimRenew,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.find_claim_checking_holder(
+    pub(crate) fn claim_renew(&mut self, renew: &ClaimRenew) -> Result<Outcome, Rejection> {
+        let id = self.store().find_claim_checking_holder(
             &renew.tenant,
             &renew.name,
             renew.owner.as_ref(),
             renew.generation,
         )?;
-        let allocation = self.tables.allocation(id);
+        let allocation = self.store().allocation(id);
         if allocation.is_range_claim() {
             return Err(range_claim_field_rejection("ttlSeconds"));
         }
         let longest = self
-            .tables
+            .store()
             .pool(allocation.pool)
             .spec
             .lifecycle
@@ -83,16 +75,20 @@ impl State {
                 format!("1 to {}", u32::MAX),
             ));
         };
-        let lease = Lease::new(ttl_seconds, self.meta.clock.now_ms());
-        self.update_allocation_lifecycle(actor, id, EventKind::Renewed, |_, lifecycle| {
+        let lease = Lease::new(ttl_seconds, self.store().clock().now_ms());
+        self.update_allocation_lifecycle(id, EventKind::Renewed, |_, lifecycle| {
             lifecycle.lease = Some(lease);
             if renew.ttl_seconds.is_some() {
                 lifecycle.asked.ttl_seconds = renew.ttl_seconds;
             }
         });
-        Ok(Outcome::ClaimRenewed(Box::new(self.claim_view_by_id(id))))
+        Ok(Outcome::ClaimRenewed(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
+}
 
+impl Store {
     /// Finds the claim, and checks the owner and generation that the caller gave.
     fn find_claim_checking_holder(
         &self,
@@ -105,8 +101,8 @@ impl State {
         let id = self
             .claim_find(tenant, name)
             .ok_or_else(|| self.claim_not_found_rejection(tenant, name))?;
-        let allocation = self.tables.allocation(id);
-        check_pool_open(self.tables.pool(allocation.pool))?;
+        let allocation = self.allocation(id);
+        check_pool_open(self.pool(allocation.pool))?;
         if allocation.claim().and_then(Claim::owner) != owner {
             return Err(Rejection::NotTheHolder {
                 claim: name.clone(),
@@ -120,17 +116,18 @@ impl State {
             Some(_) | None => Ok(id),
         }
     }
+}
 
+impl Txn<'_> {
     /// Updates an allocation's lifecycle fields and records an event.
     pub(crate) fn update_allocation_lifecycle(
         &mut self,
-        actor: RequestActor<'_>,
         id: AllocationId,
         kind: EventKind,
         change: impl FnOnce(&mut Phase, &mut Lifecycle),
     ) {
         let revision = self.ensure_command_revision();
-        let mut allocation = self.tables.allocation(id).clone();
+        let mut allocation = self.store().allocation(id).clone();
         let mut lifecycle = allocation.lifecycle_copy_for_update();
         let pool = allocation.pool;
         let Holder::Claim(claim) = &mut allocation.holder else {
@@ -141,9 +138,11 @@ impl State {
         allocation.revision = revision;
         self.allocation_replace(id, allocation);
         self.mark_allocations_changed(pool);
-        self.event_push(actor, self.build_claim_event(kind, id, false));
+        self.event_push(self.store().build_claim_event(kind, id, false));
     }
+}
 
+impl Store {
     /// The lifecycle fields of a new allocation; `None` if it needs none.
     pub(crate) fn initial_lifecycle(
         &self,
@@ -155,7 +154,7 @@ impl State {
         let ttl_seconds = spec.lifecycle.ttl_seconds.or(required);
         let lifecycle = Lifecycle {
             asked: spec.lifecycle,
-            lease: ttl_seconds.map(|ttl| Lease::new(ttl, self.meta.clock.now_ms())),
+            lease: ttl_seconds.map(|ttl| Lease::new(ttl, self.clock().now_ms())),
             returned: past,
             grown_from: spec.grown_from,
             ..Lifecycle::default()
@@ -171,15 +170,10 @@ impl State {
     ) -> Arc<Lifecycle> {
         let mut lifecycle = allocation.lifecycle_copy_for_update();
         if lifecycle.asked.ttl_seconds != asked.ttl_seconds {
-            let longest = self
-                .tables
-                .pool(allocation.pool)
-                .spec
-                .lifecycle
-                .max_ttl_seconds;
+            let longest = self.pool(allocation.pool).spec.lifecycle.max_ttl_seconds;
             let required = longest.filter(|_| allocation.is_subject_to_policy());
             let ttl_seconds = asked.ttl_seconds.or(required);
-            lifecycle.lease = ttl_seconds.map(|ttl| Lease::new(ttl, self.meta.clock.now_ms()));
+            lifecycle.lease = ttl_seconds.map(|ttl| Lease::new(ttl, self.clock().now_ms()));
         }
         lifecycle.asked = *asked;
         Arc::new(lifecycle)

@@ -4,8 +4,8 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::PoolBlock;
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, invalid_field_rejection};
 use crate::types::{
     ChildBlock, ClaimFrom, ClaimSpec, Name, NodeBlock, Outcome, PoolSource, PoolSpec, Rejection,
@@ -14,35 +14,38 @@ use crate::types::{
 
 use super::pool_selection::node_block_owner;
 
-impl State {
+impl Txn<'_> {
     /// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
     /// write.
     pub(super) fn claim_from_node_blocks(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         node: &NodeBlock,
     ) -> Result<Outcome, Rejection> {
         validate_node_block_fields(spec, node)?;
-        let full = match self
-            .claim_with_expiry_sweep(spec, |state| state.claim_decide_and_execute(actor, spec))
+        let full =
+            match self.claim_with_expiry_sweep(spec, |txn| txn.claim_decide_and_execute(spec)) {
+                Err(
+                    full @ (Rejection::PoolExhausted { .. }
+                    | Rejection::PoolDraining { .. }
+                    | Rejection::NoPoolMatches { .. }),
+                ) => full,
+                other => return other,
+            };
+        if self
+            .store()
+            .claim_candidate_pools(self.pool_limit(), spec)?
+            .len()
+            >= usize::from(node.blocks_max)
         {
-            Err(
-                full @ (Rejection::PoolExhausted { .. }
-                | Rejection::PoolDraining { .. }
-                | Rejection::NoPoolMatches { .. }),
-            ) => full,
-            other => return other,
-        };
-        if self.claim_candidate_pools(spec)?.len() >= usize::from(node.blocks_max) {
             return Err(full);
         }
-        let block = self.next_node_block_spec(spec, node)?;
+        let block = self.store().next_node_block_spec(spec, node)?;
         let savepoint = self.savepoint();
         let claimed = self
-            .with_expiry_sweep(|state| state.pool_create(actor, &block))
+            .with_expiry_sweep(|txn| txn.pool_create(&block))
             .map_err(reword_node_block_rejection)
-            .and_then(|_| self.claim_decide_and_execute(actor, spec));
+            .and_then(|_| self.claim_decide_and_execute(spec));
         match claimed {
             Ok(outcome) => {
                 self.savepoint_commit(&savepoint);
@@ -64,7 +67,9 @@ impl State {
             }
         }
     }
+}
 
+impl Store {
     /// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
     /// holders share a link, the network and broadcast addresses are excluded.
     pub(super) fn next_node_block_spec(
@@ -80,9 +85,9 @@ impl State {
         let first = parents
             .first()
             .expect("a reference that resolves has a pool");
-        let record = self.tables.pool(*first);
+        let record = self.pool(*first);
         // The generation of its allocation, which is unique.
-        let number = self.meta.generation.saturating_add(1);
+        let number = self.meta().generation.saturating_add(1);
         let name = [
             format!("{}.{}.{number}", parent.name, node.node),
             format!("{}.{number}", node.node),

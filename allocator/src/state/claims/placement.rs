@@ -6,12 +6,12 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::{AllocationId, PoolId};
-use crate::state::State;
 use crate::state::layout::RESERVATIONS_MAX;
+use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{ClaimSpec, Placement, Prefix, Rejection, len_to_u64};
 
-impl State {
+impl Store {
     /// Checks that a block of the pool is what a claim's placement says.
     pub(super) fn check_placement(
         &self,
@@ -19,7 +19,7 @@ impl State {
         id: PoolId,
         block: Prefix,
     ) -> Result<(), Rejection> {
-        let (pool, address) = (self.tables.pool(id), block.first());
+        let (pool, address) = (self.pool(id), block.first());
         let (problem, allowed) = match spec.placement {
             Placement::Ordinary => return Ok(()),
             _ if spec.tenant != pool.spec.tenant => (
@@ -59,7 +59,7 @@ impl State {
         }
         let index = self.pool_index(pool);
         let gives_way = |id: AllocationId| {
-            self.tables.allocation(id).is_pool_reservation()
+            self.allocation(id).is_pool_reservation()
                 && !index.policy.excludes(cidr, spec.placement)
                 && !self.has_foreign_gateway(pool, cidr)
         };

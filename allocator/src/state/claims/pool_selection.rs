@@ -4,7 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
+use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimFrom, ClaimSpec, Name, Owner, PoolRef, PoolSelector, Rejection};
 
@@ -17,12 +18,16 @@ const SELECTOR_POOLS_EXAMINED_MAX: usize = 2_000;
 /// Maximum number of a host's child pools that are examined.
 const NODE_BLOCKS_EXAMINED_MAX: usize = 1_000;
 
-impl State {
+impl Store {
     /// The pools that a claim may be served from, in the order in which they are tried.
-    pub(crate) fn claim_candidate_pools(&self, spec: &ClaimSpec) -> Result<Vec<PoolId>, Rejection> {
+    pub(crate) fn claim_candidate_pools(
+        &self,
+        pool_limit: Option<&PoolLimit>,
+        spec: &ClaimSpec,
+    ) -> Result<Vec<PoolId>, Rejection> {
         match (&spec.from, &spec.node_block) {
             (ClaimFrom::Selector(selector), _) => {
-                Ok(self.pools_matching_selector(&spec.tenant, selector))
+                Ok(self.pools_matching_selector(pool_limit, &spec.tenant, selector))
             }
             (ClaimFrom::Class(choice), _) => self.class_candidate_pools(spec, choice),
             (ClaimFrom::Pool(pool), None) => {
@@ -30,14 +35,16 @@ impl State {
                 let mut pools =
                     self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?;
                 // An exact block decides among the pools of an alias.
-                pools.retain(|id| spec.cidr.is_some() || self.is_within_pool_limit(*id));
+                pools.retain(|id| {
+                    spec.cidr.is_some() || is_within_pool_limit(self, pool_limit, *id)
+                });
                 Ok(pools)
             }
             (ClaimFrom::Pool(parent), Some(node)) => {
                 let tenant = self.tenant_find_or_reject(&spec.tenant)?;
                 self.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
                 let mut pools = self.node_block_pools(tenant, parent, &node.node);
-                pools.retain(|id| self.is_within_pool_limit(*id));
+                pools.retain(|id| is_within_pool_limit(self, pool_limit, *id));
                 Ok(pools)
             }
         }
@@ -54,7 +61,7 @@ impl State {
             return Ok(());
         };
         let has_it = |id: &PoolId| {
-            let pool = self.tables.pool(*id);
+            let pool = self.pool(*id);
             pool.block_containing(block).is_some()
                 && named.is_none_or(|named| pool.spec.matches_name_or_alias(&named.name, block))
         };
@@ -70,15 +77,22 @@ impl State {
         Ok(())
     }
 
-    /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
-    pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
-        let pools = self.pools_matching_selector(caller, selector).into_iter();
+    /// Implements [`State::pools_selected`](crate::State::pools_selected).
+    pub(crate) fn pools_selected(
+        &self,
+        caller: &Name,
+        selector: &PoolSelector,
+    ) -> Vec<(Name, Name)> {
+        let pools = self
+            .pools_matching_selector(None, caller, selector)
+            .into_iter();
         pools.map(|id| self.tenant_and_pool_name(id)).collect()
     }
 
     /// The pools that match the selector and are visible to the caller, in the order in which they are tried.
     pub(crate) fn pools_matching_selector(
         &self,
+        pool_limit: Option<&PoolLimit>,
         caller: &Name,
         selector: &PoolSelector,
     ) -> Vec<PoolId> {
@@ -87,7 +101,7 @@ impl State {
             return Vec::new();
         };
         let visible = |pool: &Pool| owner == caller || pool.spec.shared_with.allows(caller);
-        self.index
+        self.index()
             .selectors
             .candidate_pools(tenant, selector)
             .into_iter()
@@ -95,10 +109,10 @@ impl State {
             .take(SELECTOR_POOLS_EXAMINED_MAX)
             .map(|(.., id)| *id)
             .filter(|id| {
-                let pool = self.tables.pool(*id);
+                let pool = self.pool(*id);
                 visible(pool)
                     && selector.matches(pool.family, &pool.spec.labels)
-                    && self.is_within_pool_limit(*id)
+                    && is_within_pool_limit(self, pool_limit, *id)
             })
             .take(CANDIDATE_POOLS_MAX)
             .collect()
@@ -112,15 +126,15 @@ impl State {
         node: &Name,
     ) -> Vec<PoolId> {
         let owned =
-            self.index
+            self.index()
                 .owners
                 .pools
-                .ids_of_owner(&self.tables, tenant, &node_block_owner(node));
+                .ids_of_owner(self.tables(), tenant, &node_block_owner(node));
         let mut blocks: Vec<PoolId> = owned
             .take(NODE_BLOCKS_EXAMINED_MAX)
-            .filter(|id| self.is_child_of_referenced_pool(self.tables.pool(*id), parent))
+            .filter(|id| self.is_child_of_referenced_pool(self.pool(*id), parent))
             .collect();
-        blocks.sort_by_key(|id| self.tables.pool(*id).created_revision);
+        blocks.sort_by_key(|id| self.pool(*id).created_revision);
         blocks
     }
 }

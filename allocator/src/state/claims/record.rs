@@ -7,10 +7,10 @@ use crate::record::{
     Claim, ClaimMarks, Extras, PackedLabels, PoolId, PreviousAllocationTimes, RequestedClaimFields,
     TenantId,
 };
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{ClaimFrom, ClaimSpec, ClassChoice};
 
-impl State {
+impl Store {
     /// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
     pub(crate) fn build_claim_record(
         &self,
@@ -34,7 +34,7 @@ impl State {
             },
             name: spec.name.clone(),
             extras: optional_fields_from_spec(spec),
-            lifecycle: self.initial_lifecycle(spec, &self.tables.pool(pool).spec.lifecycle, past),
+            lifecycle: self.initial_lifecycle(spec, &self.pool(pool).spec.lifecycle, past),
         }
     }
 }

@@ -11,11 +11,11 @@ use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, GracePeriod, Holder, Lifecycle,
     Pool, PoolId, seconds_to_ms,
 };
-use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::dhcp::check_no_leased_range;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
 use crate::types::{
     CASCADE_POOLS_MAX, ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, NetworkConfig,
@@ -30,31 +30,29 @@ enum ReleaseDecision {
     AlreadyEnded(Box<ClaimView>),
 }
 
-impl State {
-    pub(crate) fn claim_release(
-        &mut self,
-        actor: RequestActor<'_>,
-        release: &ClaimRelease,
-    ) -> Result<Outcome, Rejection> {
-        match self.release_decide(release)? {
+impl Txn<'_> {
+    pub(crate) fn claim_release(&mut self, release: &ClaimRelease) -> Result<Outcome, Rejection> {
+        match self.store().release_decide(release)? {
             ReleaseDecision::AlreadyEnded(view) => Ok(Outcome::ClaimAlreadyReleased(view)),
             ReleaseDecision::Release(id) => {
-                let mut view = Box::new(self.claim_view_by_id(id));
-                if self.tables.allocation(id).is_range_claim() {
-                    self.range_claim_release(actor, id)?;
+                let mut view = Box::new(self.store().claim_view_by_id(id));
+                if self.store().allocation(id).is_range_claim() {
+                    self.range_claim_release(id)?;
                 } else {
-                    self.release_commit(actor, id, EventKind::Released);
+                    self.release_commit(id, EventKind::Released);
                 }
-                self.refresh_released_claim_view(id, &mut view);
+                self.store().refresh_released_claim_view(id, &mut view);
                 Ok(Outcome::ClaimReleased(view))
             }
         }
     }
+}
 
+impl Store {
     fn release_decide(&self, release: &ClaimRelease) -> Result<ReleaseDecision, Rejection> {
         let tenant = self.tenant_find_or_reject(&release.tenant)?;
         let held = self.claim_find(tenant, &release.name);
-        let current = held.map(|id| self.tables.allocation(id).generation);
+        let current = held.map(|id| self.allocation(id).generation);
         if let Some(id) = held
             && release
                 .generation
@@ -75,7 +73,7 @@ impl State {
 
     /// Updates the view of a claim that was just released to its current or final state.
     fn refresh_released_claim_view(&self, id: AllocationId, view: &mut ClaimView) {
-        let allocation = self.tables.allocations.get(id);
+        let allocation = self.tables().allocations.get(id);
         let kept = allocation.filter(|allocation| allocation.generation == view.generation);
         if let Some((allocation, claim)) =
             kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
@@ -86,52 +84,51 @@ impl State {
         view.phase = Phase::Released;
         view.expires_at_ms = None;
         view.expiring_since_ms = None;
-        view.released_at_ms = Some(self.meta.clock.wall_ms());
-        view.reclaim_at_ms = Some(self.meta.clock.wall_ms());
-        view.revision = self.meta.revision;
+        view.released_at_ms = Some(self.clock().wall_ms());
+        view.reclaim_at_ms = Some(self.clock().wall_ms());
+        view.revision = self.meta().revision;
         view.network_config = NetworkConfig::default();
         view.vlan = None;
     }
+}
 
+impl Txn<'_> {
     /// Ends a claim's allocation, which starts a grace period or frees the block. `kind` is the reason.
-    pub(crate) fn release_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: AllocationId,
-        kind: EventKind,
-    ) {
-        let allocation = self.tables.allocation(id);
+    pub(crate) fn release_commit(&mut self, id: AllocationId, kind: EventKind) {
+        let allocation = self.store().allocation(id);
         let claim = allocation
             .claim()
             .expect("the allocation belongs to a claim");
-        match self.grace_period_seconds(claim, self.tables.pool(allocation.pool)) {
-            Some(0) => self.allocation_free_commit(actor, id, kind),
-            kept_for => self.grace_period_begin(actor, id, kind, kept_for),
+        match self
+            .store()
+            .grace_period_seconds(claim, self.store().pool(allocation.pool))
+        {
+            Some(0) => self.allocation_free_commit(id, kind),
+            kept_for => self.grace_period_begin(id, kind, kept_for),
         }
     }
 
     /// Ends a claim's allocation, and keeps its block for so many seconds, or else until it is reclaimed.
     pub(super) fn grace_period_begin(
         &mut self,
-        actor: RequestActor<'_>,
         id: AllocationId,
         kind: EventKind,
         kept_for: Option<u32>,
     ) {
         let revision = self.ensure_command_revision();
-        let allocation = self.tables.allocation(id);
+        let allocation = self.store().allocation(id);
         let claim = allocation
             .claim()
             .expect("the allocation belongs to a claim");
-        let now_ms = self.meta.clock.now_ms();
+        let now_ms = self.store().clock().now_ms();
         let reclaim_ms = kept_for.map(|grace| now_ms.saturating_add(seconds_to_ms(grace)));
         let pool = allocation.pool;
         let kept = GracePeriod {
-            released_at_ms: self.meta.clock.wall_ms(),
+            released_at_ms: self.store().clock().wall_ms(),
             expired: kind == EventKind::Expired,
             reclaim_ms,
             // Each release has an event, and event numbers are unique.
-            serial: self.tables.events.next_sequence_number(),
+            serial: self.store().tables().events.next_sequence_number(),
             moved: false,
         };
         let lifecycle = Lifecycle {
@@ -151,39 +148,38 @@ impl State {
         };
         self.allocation_replace(id, allocation);
         self.mark_allocations_changed(pool);
-        self.event_push(actor, self.build_claim_event(kind, id, false));
+        self.event_push(self.store().build_claim_event(kind, id, false));
     }
+}
 
+impl Store {
     /// Whether the allocation's next deadline frees its block: the end of a grace period, or of a lease without one.
     pub(crate) fn is_freed_at_next_deadline(&self, id: AllocationId) -> bool {
-        let allocation = self.tables.allocation(id);
-        let pool = self.tables.pool(allocation.pool);
+        let allocation = self.allocation(id);
+        let pool = self.pool(allocation.pool);
         allocation.grace_period().is_some()
             || allocation
                 .claim()
                 .is_some_and(|claim| self.grace_period_seconds(claim, pool) == Some(0))
     }
+}
 
+impl Txn<'_> {
     /// Removes an allocation and frees its block, without a grace period or at the end of one. `kind` is the reason.
-    pub(crate) fn allocation_free_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: AllocationId,
-        kind: EventKind,
-    ) {
+    pub(crate) fn allocation_free_commit(&mut self, id: AllocationId, kind: EventKind) {
         self.ensure_command_revision();
-        let new_event = self.build_claim_event(kind, id, true);
-        let pool = self.tables.allocation(id).pool;
+        let new_event = self.store().build_claim_event(kind, id, true);
+        let pool = self.store().allocation(id).pool;
         let ended = self.build_ended_allocation(id, kind);
         self.push_ended_allocation(ended);
-        if self.tables.allocation(id).is_range_claim() {
+        if self.store().allocation(id).is_range_claim() {
             self.allocation_remove(id);
         } else {
             self.remove_allocation_reserving_excluded(id);
         }
         self.mark_allocations_changed(pool);
-        self.event_push(actor, new_event);
-        self.former_gateways_expire(actor, pool);
+        self.event_push(new_event);
+        self.former_gateways_expire(pool);
     }
 
     /// Builds the history record of an allocation that is being removed. `kind` is the reason.
@@ -192,12 +188,12 @@ impl State {
         id: AllocationId,
         kind: EventKind,
     ) -> EndedAllocation {
-        let space = self.intern_pool_space(self.tables.allocation(id).pool);
-        let allocation = self.tables.allocation(id);
+        let space = self.intern_pool_space(self.store().allocation(id).pool);
+        let allocation = self.store().allocation(id);
         let claim = allocation.claim().expect("it is a claim's holding");
         let kept = allocation.grace_period();
-        let tenant = self.tables.tenant(claim.tenant);
-        let pool = self.tables.pool(allocation.pool);
+        let tenant = self.store().tenant(claim.tenant);
+        let pool = self.store().pool(allocation.pool);
         let (subnet, gateway) = holder_subnet_and_gateway(pool, allocation.block);
         EndedAllocation {
             block: allocation.block,
@@ -205,8 +201,8 @@ impl State {
             gateway,
             returned: allocation.returned,
             generation: allocation.generation,
-            revision: kept.map_or(self.meta.revision, |_| allocation.revision),
-            gone: self.meta.revision,
+            revision: kept.map_or(self.store().meta().revision, |_| allocation.revision),
+            gone: self.store().meta().revision,
             reason: if kept.map_or(kind == EventKind::Expired, |kept| kept.expired) {
                 EndReason::Expired
             } else {
@@ -218,10 +214,10 @@ impl State {
                 _ => None,
             },
             allocated_at_ms: allocation.allocated_at_ms,
-            until_ms: kept.map_or(self.meta.clock.wall_ms(), |kept| kept.released_at_ms),
+            until_ms: kept.map_or(self.store().clock().wall_ms(), |kept| kept.released_at_ms),
             tenant_serial: tenant.serial,
             tenant: tenant.text,
-            pool_tenant: self.tables.tenant(pool.tenant).text,
+            pool_tenant: self.store().tenant(pool.tenant).text,
             pool: pool.text,
             space,
             holder: EndedHolder::Claim {
@@ -232,7 +228,9 @@ impl State {
             },
         }
     }
+}
 
+impl Store {
     /// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
     pub(super) fn grace_period_seconds(&self, claim: &Claim, pool: &Pool) -> Option<u32> {
         let asked = claim.requested_lifecycle();
@@ -254,40 +252,40 @@ impl State {
             ),
         }
     }
+}
 
+impl Txn<'_> {
     /// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
-    pub(crate) fn range_claim_release(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: AllocationId,
-    ) -> Result<(), Rejection> {
+    pub(crate) fn range_claim_release(&mut self, id: AllocationId) -> Result<(), Rejection> {
         // Each pool comes after its parent.
-        let mut pools = Vec::from([self.tables.allocation(id).pool]);
+        let mut pools = Vec::from([self.store().allocation(id).pool]);
         let mut next = 0_usize;
         while let Some(pool) = pools.get(next).copied() {
             if next > 0 {
-                self.check_no_range_claim(pool)?;
+                self.store().check_no_range_claim(pool)?;
             }
-            pools.extend(self.carved_children_or_reject(pool)?);
+            pools.extend(self.store().carved_children_or_reject(pool)?);
             count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;
             next = next.saturating_add(1);
         }
-        self.allocation_free_commit(actor, id, EventKind::Released);
+        self.allocation_free_commit(id, EventKind::Released);
         for pool in pools.into_iter().rev() {
-            self.pool_delete_commit(actor, pool);
+            self.pool_delete_commit(pool);
         }
         Ok(())
     }
+}
 
+impl Store {
     /// The child pools of a pool that has nothing but carved pools in it.
     pub(crate) fn carved_children_or_reject(&self, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
-        let (pool, held) = (self.tables.pool(id), &self.pool_index(id).usage);
+        let (pool, held) = (self.pool(id), &self.pool_index(id).usage);
         // The backup may lack blocks that are in use.
         check_pool_open(pool)?;
         check_no_leased_range(pool)?;
         let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
         let is_carved = |child: &PoolId| {
-            let child = self.tables.pool(*child);
+            let child = self.pool(*child);
             child.tenant == pool.tenant && child.spec.carved_for.is_some()
         };
         let claims = held.claims.allocated.saturating_add(held.claims.released);

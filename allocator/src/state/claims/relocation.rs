@@ -16,10 +16,10 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lifecycle, PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_label_counts, invalid_field_rejection, plan_blocked_rejection,
 };
@@ -37,34 +37,33 @@ const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     start_event: EventKind::Allocated,
 };
 
-impl State {
+impl Txn<'_> {
     /// The claim keeps its block, phase, lease and the time of its first allocation.
-    pub(crate) fn claim_rename(
-        &mut self,
-        actor: RequestActor<'_>,
-        rename: &ClaimRename,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(&rename.tenant)?;
-        let namesake = self.claim_find(tenant, &rename.new_name);
-        if let Some(id) = namesake.filter(|id| self.is_result_of_rename(*id, rename)) {
-            return Ok(self.claim_edited_outcome(id));
+    pub(crate) fn claim_rename(&mut self, rename: &ClaimRename) -> Result<Outcome, Rejection> {
+        let tenant = self.store().tenant_find_or_reject(&rename.tenant)?;
+        let namesake = self.store().claim_find(tenant, &rename.new_name);
+        if let Some(id) = namesake.filter(|id| self.store().is_result_of_rename(*id, rename)) {
+            return Ok(self.store().claim_edited_outcome(id));
         }
         let id = self
+            .store()
             .claim_find(tenant, &rename.name)
-            .ok_or_else(|| self.claim_not_found_rejection(tenant, &rename.name))?;
-        let before = self.tables.allocation(id);
+            .ok_or_else(|| self.store().claim_not_found_rejection(tenant, &rename.name))?;
+        let before = self.store().allocation(id);
         check_generation(before, rename.generation)?;
         if namesake == Some(id) {
-            return Ok(self.claim_edited_outcome(id));
+            return Ok(self.store().claim_edited_outcome(id));
         }
-        let claim = self.check_claim_may_move_or_rename(id, rename.marker.as_deref())?;
+        let claim = self
+            .store()
+            .check_claim_may_move_or_rename(id, rename.marker.as_deref())?;
         if namesake.is_some() {
             return Err(plan_blocked_rejection(format!(
                 "Another claim has the name {}.",
                 rename.new_name
             )));
         }
-        if self.is_name_of_cni_plugin(&rename.new_name) {
+        if self.store().is_name_of_cni_plugin(&rename.new_name) {
             let allowed = format!(
                 "a name that does not start with {}",
                 legacy::CNI_CLAIM_PREFIX
@@ -76,7 +75,7 @@ impl State {
             ));
         }
         let lifecycle = before.lifecycle_copy_for_update();
-        let past = self.previous_allocation_times(before);
+        let past = self.store().previous_allocation_times(before);
         let after = Allocation {
             holder: Holder::Claim(Claim {
                 name: rename.new_name.clone(),
@@ -89,41 +88,44 @@ impl State {
             }),
             ..before.clone()
         };
-        let id = self.replace_with_next_generation(actor, id, after, RENAME_EVENT_KINDS);
-        if self.tables.allocation(id).phase == Phase::InUse {
+        let id = self.replace_with_next_generation(id, after, RENAME_EVENT_KINDS);
+        if self.store().allocation(id).phase == Phase::InUse {
             self.event_push(
-                actor,
-                self.build_claim_event(EventKind::Confirmed, id, false),
+                self.store()
+                    .build_claim_event(EventKind::Confirmed, id, false),
             );
         }
-        Ok(self.claim_edited_outcome(id))
+        Ok(self.store().claim_edited_outcome(id))
     }
 
     /// The new block is an ordinary allocation: it has a full lease, and its use has yet to be confirmed.
-    pub(crate) fn claim_move(
-        &mut self,
-        actor: RequestActor<'_>,
-        request: &ClaimMove,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(&request.tenant)?;
+    pub(crate) fn claim_move(&mut self, request: &ClaimMove) -> Result<Outcome, Rejection> {
+        let tenant = self.store().tenant_find_or_reject(&request.tenant)?;
         let id = self
+            .store()
             .claim_find(tenant, &request.name)
-            .ok_or_else(|| self.claim_not_found_rejection(tenant, &request.name))?;
-        let before = self.tables.allocation(id);
+            .ok_or_else(|| {
+                self.store()
+                    .claim_not_found_rejection(tenant, &request.name)
+            })?;
+        let before = self.store().allocation(id);
         let is_there = request.cidr.is_none_or(|cidr| cidr == before.block)
-            && request
-                .pool
-                .as_ref()
-                .is_none_or(|pool| self.is_claim_at_move_target(before, pool, &request.tenant));
+            && request.pool.as_ref().is_none_or(|pool| {
+                self.store()
+                    .is_claim_at_move_target(before, pool, &request.tenant)
+            });
         // A retry names the generation that its first attempt replaced.
-        let replaced = self.ended_claim_view(tenant, &request.name, request.generation);
+        let replaced = self
+            .store()
+            .ended_claim_view(tenant, &request.name, request.generation);
         if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
             check_generation(before, request.generation)?;
         }
         if is_there {
-            return Ok(self.claim_edited_outcome(id));
+            return Ok(self.store().claim_edited_outcome(id));
         }
         if self
+            .store()
             .check_claim_may_move_or_rename(id, None)?
             .asked
             .reservation
@@ -133,14 +135,14 @@ impl State {
                 request.name
             )));
         }
-        let spec = self.claim_spec_after_move(tenant, id, request)?;
-        let past = self.previous_allocation_times(before);
-        self.with_rollback_on_rejection(|state| {
-            state.release_block_after_move(actor, id)?;
-            state.claim_create_or_recover(actor, &spec)?;
-            let id = state.claim_find(tenant, &spec.name);
+        let spec = self.store().claim_spec_after_move(tenant, id, request)?;
+        let past = self.store().previous_allocation_times(before);
+        self.with_rollback_on_rejection(|txn| {
+            txn.release_block_after_move(id)?;
+            txn.claim_create_or_recover(&spec)?;
+            let id = txn.store().claim_find(tenant, &spec.name);
             let id = id.expect("the claim was just created");
-            let mut after = state.tables.allocation(id).clone();
+            let mut after = txn.store().allocation(id).clone();
             let lifecycle = Lifecycle {
                 returned: Some(past),
                 ..after.lifecycle_copy_for_update()
@@ -148,18 +150,20 @@ impl State {
             if let Holder::Claim(claim) = &mut after.holder {
                 claim.lifecycle = Some(Arc::new(lifecycle));
             }
-            state.allocation_replace(id, after);
-            Ok(state.claim_edited_outcome(id))
+            txn.allocation_replace(id, after);
+            Ok(txn.store().claim_edited_outcome(id))
         })
     }
+}
 
+impl Store {
     /// A claim keeps its age, by which the older of two duplicate hosts is published.
     fn previous_allocation_times(&self, before: &Allocation) -> PreviousAllocationTimes {
         let past = before.lifecycle().and_then(|it| it.returned);
         PreviousAllocationTimes {
             first_allocated_at_ms: past
                 .map_or(before.allocated_at_ms, |it| it.first_allocated_at_ms),
-            released_at_ms: self.meta.clock.wall_ms(),
+            released_at_ms: self.clock().wall_ms(),
         }
     }
 
@@ -169,12 +173,12 @@ impl State {
 
     /// Whether an earlier attempt of this request has created the allocation.
     fn is_result_of_rename(&self, id: AllocationId, rename: &ClaimRename) -> bool {
-        let ended = &self.index.ended;
-        let ended = ended.find_by_generation(&self.tables, rename.generation);
+        let ended = &self.index().ended;
+        let ended = ended.find_by_generation(self.tables(), rename.generation);
         ended.is_some_and(|ended| {
             ended.freed == Some(FreedBy::Rename)
                 && *ended.holder_name() == rename.name
-                && ended.gone == self.tables.allocation(id).allocated_revision()
+                && ended.gone == self.allocation(id).allocated_revision()
         })
     }
 
@@ -184,11 +188,11 @@ impl State {
         id: AllocationId,
         marker: Option<&str>,
     ) -> Result<&Claim, Rejection> {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
-        check_pool_open(self.tables.pool(allocation.pool))?;
+        check_pool_open(self.pool(allocation.pool))?;
         let manager = if self.is_rule_active(VersionedRule::MarksAreTyped) {
             claim.asked.marks.manager
         } else if self.is_name_of_cni_plugin(&claim.name) {
@@ -247,7 +251,7 @@ impl State {
         let (family, length) = (before.block.family(), before.block.length());
         let mut is_default_length = true;
         for id in self.resolve_pools_for_block((tenant, &request.tenant), &pool, request.cidr)? {
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             check_family_matches_pool("pool", Some(family), pool.family)?;
             is_default_length &= pool.default_prefix_length == Some(length);
         }
@@ -267,44 +271,44 @@ impl State {
 
     /// The tenant's innermost pool around a block in the claim's space, or else the claim's own pool.
     fn move_target_pool(&self, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
-        let own = self.tables.pool(self.tables.allocation(id).pool);
+        let own = self.pool(self.allocation(id).pool);
         let (around, _) = self.containment_chain(tenant, &own.space, cidr);
-        let innermost = around.last().map(|id| self.tables.pool(*id));
+        let innermost = around.last().map(|id| self.pool(*id));
         let pool = innermost.filter(|it| it.tenant == tenant).unwrap_or(own);
         PoolRef {
             tenant: (pool.tenant != tenant).then(|| pool.spec.tenant.clone()),
             name: pool.spec.name.clone(),
         }
     }
+}
 
+impl Txn<'_> {
     /// Releases the block that a claim moves from. If it would have no grace period, it is retained.
-    fn release_block_after_move(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: AllocationId,
-    ) -> Result<(), Rejection> {
-        let mut spec = self.claim_view_by_id(id).spec;
-        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
+    fn release_block_after_move(&mut self, id: AllocationId) -> Result<(), Rejection> {
+        let mut spec = self.store().claim_view_by_id(id).spec;
+        let is_typed = self.store().is_rule_active(VersionedRule::MarksAreTyped);
         if !is_typed || spec.annotations.len() < LABELS_MAX {
             let (key, value) = legacy::MOVED_ANNOTATION;
             spec.annotations.insert(key.into(), value.into());
         }
         check_label_counts(&spec.labels, &spec.annotations)?;
-        let mut allocation = self.tables.allocation(id).clone();
-        let pool = self.tables.pool(allocation.pool);
+        let mut allocation = self.store().allocation(id).clone();
+        let pool = self.store().pool(allocation.pool);
         let Holder::Claim(claim) = &mut allocation.holder else {
             unreachable!("the name index refers to a claim")
         };
-        let kept_for = match self.grace_period_seconds(claim, pool) {
+        let kept_for = match self.store().grace_period_seconds(claim, pool) {
             Some(0) if pool.spec.lifecycle.grace() > 0 => Some(pool.spec.lifecycle.grace()),
-            Some(0) => self.retain_policy_seconds(claim.class_choice(), pool),
+            Some(0) => self
+                .store()
+                .retain_policy_seconds(claim.class_choice(), pool),
             kept_for => kept_for,
         };
         claim.extras = optional_fields_from_spec(&spec);
         self.allocation_replace(id, allocation);
-        self.grace_period_begin(actor, id, EventKind::Released, kept_for);
+        self.grace_period_begin(id, EventKind::Released, kept_for);
         if is_typed {
-            let mut kept = self.tables.allocation(id).clone();
+            let mut kept = self.store().allocation(id).clone();
             kept.mark_as_moved();
             self.allocation_replace(id, kept);
         }

@@ -10,10 +10,11 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, PoolId, PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
 use crate::state::store::index::lifecycle::LifecycleIndex;
 use crate::state::store::keys::GracePeriodHolder;
+use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
+use crate::state::store::txn::Txn;
 use crate::types::{
     Alias, ClaimFrom, ClaimSpec, EventKind, Owner, Phase, Placement, PoolRef, Prefix, Rejection,
     address_number,
@@ -22,33 +23,35 @@ use crate::types::{
 use super::decision::BlockRequest;
 use super::pool_selection::CANDIDATE_POOLS_MAX;
 
-impl State {
+impl Store {
     /// The block that a claim of this name and owner has released, in whichever pool the request may use.
     pub(super) fn own_grace_block(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Option<AllocationId> {
         self.grace_blocks_of_claim(spec, tenant).find(|id| {
-            let kept = self.tables.allocation(*id);
+            let kept = self.allocation(*id);
             let is_requested = self
-                .claim_candidate_pools(spec)
+                .claim_candidate_pools(pool_limit, spec)
                 .is_ok_and(|pools| pools.contains(&kept.pool))
-                || self.is_taken_in_block_requested(kept, spec, tenant)
-                || self.is_merged_block_requested(kept, spec, tenant);
-            is_requested && self.is_returned_by_its_pool(*id, spec, tenant)
+                || self.is_taken_in_block_requested(pool_limit, kept, spec, tenant)
+                || self.is_merged_block_requested(pool_limit, kept, spec, tenant);
+            is_requested && self.is_returned_by_its_pool(pool_limit, *id, spec, tenant)
         })
     }
 
     /// Whether the claim would get this block in its grace period, if it were served from the block's pool.
     pub(super) fn is_returned_by_its_pool(
         &self,
+        pool_limit: Option<&PoolLimit>,
         id: AllocationId,
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> bool {
-        let kept = self.tables.allocation(id);
-        self.check_claim_for_return(spec, kept, tenant)
+        let kept = self.allocation(id);
+        self.check_claim_for_return(pool_limit, spec, kept, tenant)
             .is_ok_and(|wanted| {
                 self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted) == Some(id)
             })
@@ -60,15 +63,16 @@ impl State {
         spec: &'s ClaimSpec,
         tenant: TenantId,
     ) -> impl Iterator<Item = AllocationId> {
-        let index = &self.index.lifecycle;
+        let index = &self.index().lifecycle;
         let has_any = spec.owner.is_some()
             && !index.grace_blocks.is_empty()
             && self.is_rule_active(VersionedRule::OwnBlockReturnsFirst);
         let named =
-            has_any.then(|| index.grace_blocks_by_claim_name(&self.tables, tenant, &spec.name));
-        named.into_iter().flatten().filter(|id| {
-            self.tables.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref()
-        })
+            has_any.then(|| index.grace_blocks_by_claim_name(self.tables(), tenant, &spec.name));
+        named
+            .into_iter()
+            .flatten()
+            .filter(|id| self.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref())
     }
 
     /// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
@@ -88,10 +92,9 @@ impl State {
         let index = self.pool_index(pool);
         let is_returnable = |block: Prefix| {
             let trie = index.trie_containing(block);
-            let kept = trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, block));
+            let kept = trie.and_then(|trie| trie.covering_allocation(&self.index().nodes, block));
             !index.policy.excludes(block, spec.placement)
-                && !kept
-                    .is_some_and(|id| self.is_old_block_of_moved_claim(self.tables.allocation(id)))
+                && !kept.is_some_and(|id| self.is_old_block_of_moved_claim(self.allocation(id)))
         };
         let is_acceptable = |block: Prefix| {
             let (first, last) = (address_number(block.first()), address_number(block.last()));
@@ -110,10 +113,9 @@ impl State {
                 .as_ref()
                 .map_or_else(|| spec.name.as_str(), Owner::as_str),
         };
-        let is_by_name =
-            spec.owner.is_some() && self.tables.pool(pool).spec.lifecycle.return_by_name;
+        let is_by_name = spec.owner.is_some() && self.pool(pool).spec.lifecycle.return_by_name;
         let Some(cidr) = spec.cidr else {
-            let (kept, tables) = (&self.index.lifecycle, &self.tables);
+            let (kept, tables) = (&self.index().lifecycle, self.tables());
             // A block may have grown beyond the addresses of the alias that its holder names.
             let may_have_grown = |block: Prefix| {
                 let (first, last) = (address_number(block.first()), address_number(block.last()));
@@ -145,8 +147,8 @@ impl State {
                 });
         };
         let trie = index.trie_containing(cidr)?;
-        let id = trie.overlapping_allocation(&self.index.nodes, cidr)?;
-        let allocation = self.tables.allocation(id);
+        let id = trie.overlapping_allocation(&self.index().nodes, cidr)?;
+        let allocation = self.allocation(id);
         (allocation.has_had_block(cidr)
             && is_acceptable(cidr)
             && !index.policy.excludes(allocation.block, spec.placement)
@@ -159,18 +161,19 @@ impl State {
             && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
         .then_some(id)
     }
+}
 
+impl Txn<'_> {
     /// Returns a block in its grace period to its previous holder, as a new allocation.
     pub(crate) fn grace_block_reuse_commit(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         tenant: TenantId,
         id: AllocationId,
     ) -> AllocationId {
         let revision = self.ensure_command_revision();
         let generation = self.issue_generation();
-        let kept = self.tables.allocation(id);
+        let kept = self.store().allocation(id);
         let pool = kept.pool;
         let claim = kept
             .claim()
@@ -186,12 +189,15 @@ impl State {
                 .grace_period()
                 .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
         };
-        let mut claim = self.build_claim_record(tenant, pool, spec, Some(past));
+        let mut claim = self
+            .store()
+            .build_claim_record(tenant, pool, spec, Some(past));
         let names_own_pool = spec.pool().is_some_and(|it| {
-            self.is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant)
+            self.store()
+                .is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant)
         });
         claim.asked.marks.taken_in =
-            !names_own_pool && !self.tables.pool(pool).spec.taken_from.is_empty();
+            !names_own_pool && !self.store().pool(pool).spec.taken_from.is_empty();
         if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle)
         {
             Arc::make_mut(lifecycle).grown_from = Some(length);
@@ -202,7 +208,7 @@ impl State {
             returned: true,
             generation,
             revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             holder: Holder::Claim(claim),
             ..kept.clone()
         };
@@ -210,26 +216,34 @@ impl State {
         self.push_ended_allocation(ended);
         self.allocation_replace(id, allocation);
         self.mark_allocations_changed(pool);
-        self.event_push(actor, self.build_claim_event(EventKind::Returned, id, true));
+        self.event_push(
+            self.store()
+                .build_claim_event(EventKind::Returned, id, true),
+        );
         id
     }
+}
 
+impl Store {
     /// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
     pub(crate) fn grace_block_in_inserted_pool(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Option<AllocationId> {
-        if self.index.lifecycle.grace_blocks.is_empty() {
+        if self.index().lifecycle.grace_blocks.is_empty() {
             return None;
         }
         let kept = self
             .grace_blocks_of_holder(spec, tenant)
             .into_iter()
-            .map(|id| self.tables.allocation(id));
-        kept.filter(|kept| self.is_taken_in_block_requested(kept, spec, tenant))
+            .map(|id| self.allocation(id));
+        kept.filter(|kept| self.is_taken_in_block_requested(pool_limit, kept, spec, tenant))
             .find_map(|kept| {
-                let wanted = self.check_claim_for_return(spec, kept, tenant).ok()?;
+                let wanted = self
+                    .check_claim_for_return(pool_limit, spec, kept, tenant)
+                    .ok()?;
                 self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
             })
     }
@@ -238,22 +252,24 @@ impl State {
     /// whose labels do not match.
     pub(crate) fn grace_block_in_merged_pool(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Option<AllocationId> {
-        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index.aliases.is_empty() {
+        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index().aliases.is_empty() {
             return None;
         }
         let mut kept = self.grace_blocks_of_holder(spec, tenant).into_iter();
         kept.find(|id| {
-            self.is_merged_block_requested(self.tables.allocation(*id), spec, tenant)
-                && self.is_returned_by_its_pool(*id, spec, tenant)
+            self.is_merged_block_requested(pool_limit, self.allocation(*id), spec, tenant)
+                && self.is_returned_by_its_pool(pool_limit, *id, spec, tenant)
         })
     }
 
     /// Whether a block was claimed by the same selector, from a pool that is now an alias.
     pub(crate) fn is_merged_block_requested(
         &self,
+        pool_limit: Option<&PoolLimit>,
         kept: &Allocation,
         spec: &ClaimSpec,
         tenant: TenantId,
@@ -261,13 +277,13 @@ impl State {
         let ClaimFrom::Selector(selector) = &spec.from else {
             return false;
         };
-        let pool = self.tables.pool(kept.pool);
+        let pool = self.pool(kept.pool);
         let allows = |alias: &Alias| {
             alias.covers(kept.block)
                 && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
         };
         kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
-            && self.is_within_pool_limit(kept.pool)
+            && is_within_pool_limit(self, pool_limit, kept.pool)
             && pool.spec.aliases.iter().any(allows)
     }
 
@@ -277,7 +293,7 @@ impl State {
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> Vec<AllocationId> {
-        let (index, tables) = (&self.index, &self.tables);
+        let (index, tables) = (self.index(), self.tables());
         match &spec.owner {
             Some(owner) => {
                 let kept = index
@@ -298,15 +314,16 @@ impl State {
     /// also be an alias of that pool, whose addresses then do not limit the claim.
     pub(crate) fn check_claim_for_return(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &ClaimSpec,
         kept: &Allocation,
         tenant: TenantId,
     ) -> Result<BlockRequest, Rejection> {
-        let pool = &self.tables.pool(kept.pool).spec;
+        let pool = &self.pool(kept.pool).spec;
         if let Some(named) = spec.pool()
             && self.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
             && !pool.matches_name_or_alias(&named.name, kept.block)
-            && self.is_taken_in_block_requested(kept, spec, tenant)
+            && self.is_taken_in_block_requested(pool_limit, kept, spec, tenant)
         {
             let mut direct = spec.clone();
             direct.from = ClaimFrom::Pool(PoolRef {

@@ -11,13 +11,13 @@ use core::iter;
 
 use crate::record::{Allocation, AllocationId, Claim, EndedAllocation, Holder, Lease, Lifecycle};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{
     check_pool_not_draining, ranges_cover_block, reservation_prefix_length,
     resolve_pool_prefix_length,
 };
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     Alias, ClaimGrow, ClaimHandover, ClaimOrigin, EventKind, FreedBy, Name, Outcome, Phase,
@@ -46,22 +46,19 @@ const HANDOVER_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     start_event: EventKind::ClaimHandedOver,
 };
 
-impl State {
-    pub(crate) fn claim_grow(
-        &mut self,
-        actor: RequestActor<'_>,
-        grow: &ClaimGrow,
-    ) -> Result<Outcome, Rejection> {
+impl Txn<'_> {
+    pub(crate) fn claim_grow(&mut self, grow: &ClaimGrow) -> Result<Outcome, Rejection> {
         let mut id =
-            self.find_block_claim_in_open_pool(&grow.tenant, &grow.name, "prefixLength")?;
-        let before = self.tables.allocation(id);
+            self.store()
+                .find_block_claim_in_open_pool(&grow.tenant, &grow.name, "prefixLength")?;
+        let before = self.store().allocation(id);
         let is_done = before.block.length() == grow.prefix_length;
-        if self.is_change_needed_at_generation(
+        if self.store().is_change_needed_at_generation(
             id,
             grow.generation,
             is_done.then_some(FreedBy::Growth),
         )? {
-            let block = self.decide_grown_block(id, grow.prefix_length)?;
+            let block = self.store().decide_grown_block(id, grow.prefix_length)?;
             let mut claim = before
                 .claim()
                 .expect("the name index refers to a claim")
@@ -80,31 +77,36 @@ impl State {
                 holder: Holder::Claim(claim),
                 ..before.clone()
             };
-            id = self.replace_with_next_generation(actor, id, after, GROWTH_EVENT_KINDS);
+            id = self.replace_with_next_generation(id, after, GROWTH_EVENT_KINDS);
         }
-        Ok(Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id))))
+        Ok(Outcome::ClaimEdited(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
 
     /// The new owner starts a full lease, and has yet to confirm its use.
     pub(crate) fn claim_handover(
         &mut self,
-        actor: RequestActor<'_>,
         handover: &ClaimHandover,
     ) -> Result<Outcome, Rejection> {
-        let mut id =
-            self.find_block_claim_in_open_pool(&handover.tenant, &handover.name, "owner")?;
-        let before = self.tables.allocation(id);
+        let mut id = self.store().find_block_claim_in_open_pool(
+            &handover.tenant,
+            &handover.name,
+            "owner",
+        )?;
+        let before = self.store().allocation(id);
         let claim = before.claim().expect("the name index refers to a claim");
         let is_done = claim.owner() == Some(&handover.owner);
-        if self.is_change_needed_at_generation(
+        if self.store().is_change_needed_at_generation(
             id,
             handover.generation,
             is_done.then_some(FreedBy::Handover),
         )? {
-            let mut spec = self.claim_view_by_id(id).spec;
+            let mut spec = self.store().claim_view_by_id(id).spec;
             spec.owner = Some(handover.owner.clone());
-            self.check_controller_listed(&spec, self.tables.pool(before.pool))?;
-            let now_ms = self.meta.clock.now_ms();
+            self.store()
+                .check_controller_listed(&spec, self.store().pool(before.pool))?;
+            let now_ms = self.store().clock().now_ms();
             let lifecycle = Lifecycle {
                 asked: claim.requested_lifecycle(),
                 lease: before.lease().map(|it| Lease::new(it.ttl_seconds, now_ms)),
@@ -120,11 +122,15 @@ impl State {
                 }),
                 ..before.clone()
             };
-            id = self.replace_with_next_generation(actor, id, after, HANDOVER_EVENT_KINDS);
+            id = self.replace_with_next_generation(id, after, HANDOVER_EVENT_KINDS);
         }
-        Ok(Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id))))
+        Ok(Outcome::ClaimEdited(Box::new(
+            self.store().claim_view_by_id(id),
+        )))
     }
+}
 
+impl Store {
     /// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
     fn find_block_claim_in_open_pool(
         &self,
@@ -136,11 +142,11 @@ impl State {
         let id = self
             .claim_find(tenant, name)
             .ok_or_else(|| self.claim_not_found_rejection(tenant, name))?;
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         if allocation.claim().is_some_and(Claim::holds_carved_pool) {
             return Err(range_claim_field_rejection(field));
         }
-        check_pool_open(self.tables.pool(allocation.pool))?;
+        check_pool_open(self.pool(allocation.pool))?;
         Ok(id)
     }
 
@@ -152,11 +158,11 @@ impl State {
         given: u64,
         done: Option<FreedBy>,
     ) -> Result<bool, Rejection> {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         if given == allocation.generation {
             return Ok(done.is_none());
         }
-        let ended = self.index.ended.find_by_generation(&self.tables, given);
+        let ended = self.index().ended.find_by_generation(self.tables(), given);
         let is_retry = ended.is_some_and(|ended| {
             done.is_some() && ended.freed == done && ended.gone == allocation.allocated_revision()
         });
@@ -171,11 +177,11 @@ impl State {
 
     /// The block of this length around a claim, if the claim may have it.
     fn decide_grown_block(&self, id: AllocationId, length: u8) -> Result<Prefix, Rejection> {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         let claim = allocation
             .claim()
             .expect("the name index refers to a claim");
-        let pool = self.tables.pool(allocation.pool);
+        let pool = self.pool(allocation.pool);
         let now = allocation.block;
         let wider = Prefix::around(now.first(), length).filter(|_| length < now.length());
         let Some(block) = wider else {
@@ -225,7 +231,7 @@ impl State {
             .take_while(|part| *part != block)
             .filter_map(sibling_block);
         let mut taken =
-            gained.filter_map(|half| trie.overlapping_allocation(&self.index.nodes, half));
+            gained.filter_map(|half| trie.overlapping_allocation(&self.index().nodes, half));
         if let Some(other) = taken.next() {
             let held = Box::new(self.allocation_view(other));
             return Err(Rejection::AddressTaken { cidr: block, held });
@@ -233,20 +239,23 @@ impl State {
         self.growth_quota_check(claim.tenant, now, block)?;
         Ok(block)
     }
+}
 
+impl Txn<'_> {
     /// Replaces an allocation with its next generation.
     pub(super) fn replace_with_next_generation(
         &mut self,
-        actor: RequestActor<'_>,
         id: AllocationId,
         mut after: Allocation,
         succession: GenerationEventKinds,
     ) -> AllocationId {
         let revision = self.ensure_command_revision();
         if let Holder::Claim(claim) = &mut after.holder
-            && self.is_rule_active(VersionedRule::OriginsKeepUidsStable)
+            && self
+                .store()
+                .is_rule_active(VersionedRule::OriginsKeepUidsStable)
         {
-            let before = self.tables.allocation(id);
+            let before = self.store().allocation(id);
             let first = ClaimOrigin {
                 generation: before.generation,
                 allocated_at_ms: before.allocated_at_ms,
@@ -263,22 +272,22 @@ impl State {
         };
         self.push_ended_allocation(ended);
         self.event_push(
-            actor,
-            self.build_claim_event(succession.end_event, id, true),
+            self.store()
+                .build_claim_event(succession.end_event, id, true),
         );
         self.allocation_remove(id);
         let (pool, generation) = (after.pool, self.issue_generation());
         let id = self.allocation_insert(Allocation {
             revision,
             generation,
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             returned: false,
             ..after
         });
         self.mark_allocations_changed(pool);
         self.event_push(
-            actor,
-            self.build_claim_event(succession.start_event, id, false),
+            self.store()
+                .build_claim_event(succession.start_event, id, false),
         );
         id
     }

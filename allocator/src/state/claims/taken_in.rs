@@ -11,10 +11,11 @@ use core::iter;
 use crate::legacy;
 use crate::record::{Allocation, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::state::State;
+use crate::state::store::Store;
+use crate::state::store::pool_limit::PoolLimit;
 use crate::types::{ClaimSpec, Name, PoolRef};
 
-impl State {
+impl Store {
     /// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
     pub(super) fn is_claim_in_referenced_pool(
         &self,
@@ -47,11 +48,12 @@ impl State {
     /// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.
     pub(super) fn is_taken_in_block_requested(
         &self,
+        pool_limit: Option<&PoolLimit>,
         kept: &Allocation,
         spec: &ClaimSpec,
         tenant: TenantId,
     ) -> bool {
-        let pool = self.tables.pool(kept.pool);
+        let pool = self.pool(kept.pool);
         let mut former: Vec<PoolId> = self.ancestors_of_inserted_pool(kept.pool).collect();
         if kept.claim().is_some_and(|claim| claim.name == spec.name) {
             former.extend(self.pools_claim_was_taken_from(kept));
@@ -59,7 +61,7 @@ impl State {
         !former.is_empty()
             && spec.node_block.is_none()
             && self
-                .claim_candidate_pools(spec)
+                .claim_candidate_pools(pool_limit, spec)
                 .is_ok_and(|candidates| former.iter().any(|id| candidates.contains(id)))
             && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
             && spec
@@ -72,7 +74,7 @@ impl State {
         &self,
         allocation: &Allocation,
     ) -> impl Iterator<Item = PoolId> {
-        let pool = &self.tables.pool(allocation.pool).spec;
+        let pool = &self.pool(allocation.pool).spec;
         let names = pool
             .taken_from
             .iter()
@@ -89,8 +91,8 @@ impl State {
         asked: &PoolRef,
         caller: &Name,
     ) -> bool {
-        let pool = &self.tables.pool(allocation.pool).spec;
-        let has_name_now = |id| self.tables.pool(id).spec.name == asked.name;
+        let pool = &self.pool(allocation.pool).spec;
+        let has_name_now = |id| self.pool(id).spec.name == asked.name;
         allocation.marks().taken_in
             && *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
             && (pool.taken_from.contains(&asked.name)
@@ -101,7 +103,7 @@ impl State {
 
     /// The ancestors of a pool that has taken in claims; none for another pool.
     fn ancestors_of_inserted_pool(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let has_taken_in = if self.is_rule_active(VersionedRule::MarksAreTyped) {
             !pool.spec.taken_from.is_empty()
         } else {
@@ -112,6 +114,6 @@ impl State {
                     .contains_key(legacy::TAKEN_FROM_ANNOTATION)
         };
         let parent = pool.parent_id().filter(|_| has_taken_in);
-        iter::successors(parent, |id| self.tables.pool(*id).parent_id())
+        iter::successors(parent, |id| self.pool(*id).parent_id())
     }
 }

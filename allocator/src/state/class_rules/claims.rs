@@ -4,13 +4,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Claim, Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     ClaimSpec, ClassChoice, ClassRefusal, ClassSpec, PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
-impl State {
+impl Store {
     /// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
     pub(crate) fn class_candidate_pools(
         &self,
@@ -41,7 +41,7 @@ impl State {
         let id = match (&choice.name, spec.family) {
             (Some(name), _) => self.class_find_or_reject(tenant, name)?,
             (None, Some(family)) => {
-                let id = self.index.classes.default_class(tenant, family);
+                let id = self.index().classes.default_class(tenant, family);
                 id.ok_or_else(|| ClassRefusal::NoDefault {
                     tenant: spec.tenant.clone(),
                     family,
@@ -52,7 +52,7 @@ impl State {
                 return Err(invalid_field_rejection("class", "is missing", allowed));
             }
         };
-        Ok(&self.tables.class(id).spec)
+        Ok(&self.tables().class(id).spec)
     }
 
     /// Checks that the class of a claim, if it has one, allows a block of this length.
@@ -102,11 +102,11 @@ impl State {
 
     /// Checks that no range claim holds the pool.
     pub(crate) fn check_no_range_claim(&self, pool: PoolId) -> Result<(), Rejection> {
-        let range = self.index.classes.range_claim_of_pool(pool);
-        match range.and_then(|id| self.tables.allocation(id).claim()) {
+        let range = self.index().classes.range_claim_of_pool(pool);
+        match range.and_then(|id| self.allocation(id).claim()) {
             None => Ok(()),
             Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
-                pool: self.tables.pool(pool).spec.name.clone(),
+                pool: self.pool(pool).spec.name.clone(),
                 claim: claim.name.clone(),
             })),
         }

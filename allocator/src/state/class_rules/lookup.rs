@@ -4,17 +4,17 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::record::{ClassId, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{ClassChoice, ClassRefusal, ClassSpec, Labels, Name, ROLE_TENANT, Rejection};
 
-impl State {
+impl Store {
     /// The class of that name, or a not-found rejection.
     pub(crate) fn class_find_or_reject(
         &self,
         tenant: TenantId,
         name: &Name,
     ) -> Result<ClassId, Rejection> {
-        self.index.classes.find(tenant, name).ok_or_else(|| {
+        self.index().classes.find(tenant, name).ok_or_else(|| {
             Rejection::from(ClassRefusal::NotFound {
                 tenant: self.tenant_name(tenant).clone(),
                 class: name.clone(),
@@ -23,8 +23,8 @@ impl State {
     }
 
     pub(crate) fn class_named(&self, tenant: TenantId, name: &Name) -> Option<&ClassSpec> {
-        let id = self.index.classes.find(tenant, name)?;
-        Some(&self.tables.class(id).spec)
+        let id = self.index().classes.find(tenant, name)?;
+        Some(&self.tables().class(id).spec)
     }
 
     /// The class of a stored claim.
@@ -52,8 +52,8 @@ impl State {
         tenant: TenantId,
         parent: &'s Name,
     ) -> impl Iterator<Item = &'s ClassSpec> {
-        let ids = self.index.classes.classes_after(tenant, None);
-        ids.map(|id| &*self.tables.class(id).spec)
+        let ids = self.index().classes.classes_after(tenant, None);
+        ids.map(|id| &*self.tables().class(id).spec)
             .filter(move |class| class.parent.as_ref() == Some(parent))
     }
 
@@ -94,7 +94,9 @@ impl State {
         scope: &Labels,
     ) -> Option<PoolId> {
         let scope = self.carved_pool_scope(tenant, class, scope);
-        self.index.classes.carved_pool(tenant, &class.name, &scope)
+        self.index()
+            .classes
+            .carved_pool(tenant, &class.name, &scope)
     }
 
     /// The part of a claim's scope that identifies a carved pool of the class.

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::validation::{FieldProblems, count_limit_check};
 use crate::types::{
     ClassRefusal, ClassSpec, Family, Labels, Name, OFFERING_POOLS_MAX, POOL_CLASSES_MAX,
@@ -14,7 +14,7 @@ use crate::types::{
 
 use super::names::{check_name_list, check_scope_roles};
 
-impl State {
+impl Store {
     /// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
     /// `cidr`, only those.
     pub(crate) fn pools_offering_class(
@@ -25,17 +25,16 @@ impl State {
         cidr: Option<Prefix>,
     ) -> Result<Vec<PoolId>, Rejection> {
         let offering = self
-            .index
+            .index()
             .classes
             .offering_pools(tenant, class)
             .filter(|id| {
-                let mut roles = self.tables.pool(*id).spec.scope.iter();
+                let mut roles = self.pool(*id).spec.scope.iter();
                 roles.all(|(role, value)| scope.get(role) == Some(value))
             });
         let mut pools: Vec<PoolId> = offering.collect();
-        let contains = |id: &PoolId| {
-            cidr.is_some_and(|cidr| self.tables.pool(*id).block_containing(cidr).is_some())
-        };
+        let contains =
+            |id: &PoolId| cidr.is_some_and(|cidr| self.pool(*id).block_containing(cidr).is_some());
         if pools.iter().any(contains) {
             pools.retain(contains);
         }
@@ -68,7 +67,7 @@ impl State {
                 let allowed = format_args!("{family} classes without a parent");
                 problems.add(&"classes", &format!("has {name}, which {reason}"), &allowed);
             }
-            let pools = len_to_u64(self.index.classes.offering_pools(tenant, name).count());
+            let pools = len_to_u64(self.index().classes.offering_pools(tenant, name).count());
             let what = "pools that offer the class";
             count_limit_check(what, pools.saturating_add(1), OFFERING_POOLS_MAX)?;
         }
@@ -81,7 +80,7 @@ impl State {
                 problems.require_unchanged("scope", spec.scope == before.scope);
             } else {
                 let class = &self
-                    .tables
+                    .tables()
                     .class(self.class_find_or_reject(tenant, name)?)
                     .spec;
                 self.check_new_carved_pool(tenant, spec, family, class, &mut problems);
@@ -114,11 +113,11 @@ impl State {
             };
             problems.add(&"scope", "does not identify a pool of the class", &allowed);
         } else if let Some(id) = self
-            .index
+            .index()
             .classes
             .carved_pool(tenant, &class.name, &spec.scope)
         {
-            let problem = format!("already has the pool {}", self.tables.pool(id).spec.name);
+            let problem = format!("already has the pool {}", self.pool(id).spec.name);
             problems.add(&"scope", &problem, &"one pool per class and scope");
         }
     }

@@ -7,9 +7,9 @@ use alloc::{format, vec};
 
 use crate::digest::RecordHasher;
 use crate::record::{PoolBlock, PoolId, TenantId, table};
-use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     ChildBlock, ClassSpec, Labels, NAME_BYTES_MAX, Name, PoolRef, PoolSource, PoolSpec, Prefix,
@@ -29,52 +29,60 @@ pub(super) struct CarvedPoolRequest<'a> {
     pub(super) recovery: bool,
 }
 
-impl State {
+impl Txn<'_> {
     /// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
     /// failure. The recursion is as deep as the chain.
     pub(super) fn find_or_carve_pool_chain(
         &mut self,
-        actor: RequestActor<'_>,
         class: &Name,
         place: CarvedPoolRequest<'_>,
     ) -> Result<PoolId, Rejection> {
         let class = Arc::clone(
             &self
-                .tables
-                .class(self.class_find_or_reject(place.tenant, class)?)
+                .store()
+                .tables()
+                .class(self.store().class_find_or_reject(place.tenant, class)?)
                 .spec,
         );
-        if let Some(id) = self.find_carved_pool(place.tenant, &class, place.scope) {
+        if let Some(id) = self
+            .store()
+            .find_carved_pool(place.tenant, &class, place.scope)
+        {
             return Ok(id);
         }
         let parents = match &class.parent {
-            Some(parent) => vec![self.find_or_carve_pool_chain(actor, parent, place)?],
-            None => {
-                self.pools_offering_class(place.tenant, &class.name, place.scope, place.cidr)?
-            }
+            Some(parent) => vec![self.find_or_carve_pool_chain(parent, place)?],
+            None => self.store().pools_offering_class(
+                place.tenant,
+                &class.name,
+                place.scope,
+                place.cidr,
+            )?,
         };
         if !place.recovery {
             // A closed pool is not skipped: the scope may have got its pool there after the backup.
             let mut parents = parents.iter();
-            parents.try_for_each(|id| check_pool_open(self.tables.pool(*id)))?;
+            parents.try_for_each(|id| check_pool_open(self.store().pool(*id)))?;
         }
         let (mut full, mut refused) = (None, None);
         for parent in parents {
-            let spec = self.new_carved_pool_spec(&class, parent, place)?;
+            let spec = self.store().new_carved_pool_spec(&class, parent, place)?;
             let created = if place.recovery {
-                self.pool_recover(actor, &spec)
+                self.pool_recover(&spec)
             } else {
-                self.with_expiry_sweep(|state| state.pool_create(actor, &spec))
+                self.with_expiry_sweep(|txn| txn.pool_create(&spec))
             };
             match created {
-                Ok(_) => return self.pool_find_or_reject(&spec.tenant, &spec.name),
+                Ok(_) => return self.store().pool_find_or_reject(&spec.tenant, &spec.name),
                 Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
                 Err(refusal) => refused = refused.or(Some(refusal)),
             }
         }
         Err(full.or(refused).expect("a parent was tried"))
     }
+}
 
+impl Store {
     /// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and
     /// excludes the network and broadcast addresses if its holders share a link.
     fn new_carved_pool_spec(
@@ -83,7 +91,7 @@ impl State {
         parent: PoolId,
         place: CarvedPoolRequest<'_>,
     ) -> Result<PoolSpec, Rejection> {
-        let (parent, bits) = (self.tables.pool(parent), class.family.bits());
+        let (parent, bits) = (self.pool(parent), class.family.bits());
         let length = class.length().expect("a class with poolPer has a length");
         let block = match place.cidr {
             None => ChildBlock::Length(length),

@@ -4,7 +4,6 @@ use alloc::boxed::Box;
 use alloc::string::String;
 
 use crate::record::{Allocation, TenantId};
-use crate::state::State;
 use crate::state::claims::checks::validate_claim_fields;
 use crate::state::claims::lifecycle::{
     check_range_claim_lifecycle, claim_lifecycle_check, range_claim_field_rejection,
@@ -12,7 +11,8 @@ use crate::state::claims::lifecycle::{
 use crate::state::claims::recover::missing_cidr_rejection;
 use crate::state::class_rules::claims::resolve_class_prefix_length;
 use crate::state::class_rules::names::check_scope_roles;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, first_differing_field, invalid_field_rejection};
 use crate::types::{
     ClaimFrom, ClaimSpec, ClassChoice, ClassRefusal, ClassSpec, EventKind, Outcome, Prefix,
@@ -21,36 +21,37 @@ use crate::types::{
 
 use super::chain::CarvedPoolRequest;
 
-impl State {
+impl Txn<'_> {
     pub(crate) fn claim_create_from_class(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         choice: &ClassChoice,
     ) -> Result<Outcome, Rejection> {
         validate_class_choice(spec, choice)?;
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        let existing = self.claim_find(tenant, &spec.name);
+        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
+        let existing = self.store().claim_find(tenant, &spec.name);
         let is_replaced = |id| {
             spec.recovery
-                && self.is_unrecovered_backup_claim(id)
-                && self.first_differing_claim_field(id, spec).is_some()
+                && self.store().is_unrecovered_backup_claim(id)
+                && self.store().first_differing_claim_field(id, spec).is_some()
         };
         if existing.is_some_and(|id| !is_replaced(id)) {
-            return self.claim_create_or_recover(actor, spec);
+            return self.claim_create_or_recover(spec);
         }
-        self.with_rollback_on_rejection(|state| {
+        self.with_rollback_on_rejection(|txn| {
             if let Some(id) = existing {
-                state.allocation_free_commit(actor, id, EventKind::Released);
+                txn.allocation_free_commit(id, EventKind::Released);
             }
-            let class = state.resolve_claim_class(tenant, spec, choice)?;
-            let resolved = state.claim_with_class_defaults(tenant, spec, choice, class)?;
+            let class = txn.store().resolve_claim_class(tenant, spec, choice)?;
+            let resolved = txn
+                .store()
+                .claim_with_class_defaults(tenant, spec, choice, class)?;
             let (name, parent) = (class.name.clone(), class.parent.clone());
             if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
                 // Only a pool that serves the class allows what the class allows.
-                let pool = &state
-                    .tables
-                    .pool(state.pool_find_or_reject(&spec.tenant, pool)?)
+                let pool = &txn
+                    .store()
+                    .pool(txn.store().pool_find_or_reject(&spec.tenant, pool)?)
                     .spec;
                 if !pool.classes.contains(&name) && (parent.is_none() || pool.carved_for != parent)
                 {
@@ -64,16 +65,18 @@ impl State {
                 recovery: spec.recovery,
             };
             if choice.range {
-                let pool = state.find_or_carve_pool_chain(actor, &name, request)?;
-                return state.range_claim_create(actor, &resolved, pool);
+                let pool = txn.find_or_carve_pool_chain(&name, request)?;
+                return txn.range_claim_create(&resolved, pool);
             }
             if let (Some(parent), None) = (parent, &choice.pool) {
-                state.find_or_carve_pool_chain(actor, &parent, request)?;
+                txn.find_or_carve_pool_chain(&parent, request)?;
             }
-            state.claim_create_or_recover(actor, &resolved)
+            txn.claim_create_or_recover(&resolved)
         })
     }
+}
 
+impl Store {
     /// Checks the class of an imported claim, if it has one. The class may have changed since the claim was made.
     pub(crate) fn imported_class_check(
         &self,
@@ -134,7 +137,7 @@ impl State {
         let retained = self.find_class_retained_allocation(tenant, &resolved)?;
         if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
             // The pool may have ceased to serve the scope.
-            chosen.pool = Some(self.tables.pool(kept.pool).spec.name.clone());
+            chosen.pool = Some(self.pool(kept.pool).spec.name.clone());
         }
         if !choice.range {
             let preferred = spec.preferred.filter(|it| !it.is_single());
@@ -157,11 +160,11 @@ impl State {
         tenant: TenantId,
         spec: &ClaimSpec,
     ) -> Result<Option<&Allocation>, Rejection> {
-        let kept = self
-            .index
-            .lifecycle
-            .grace_block_by_claim_name(&self.tables, tenant, &spec.name);
-        let kept = kept.map(|id| self.tables.allocation(id));
+        let kept =
+            self.index()
+                .lifecycle
+                .grace_block_by_claim_name(self.tables(), tenant, &spec.name);
+        let kept = kept.map(|id| self.allocation(id));
         let kept = kept.filter(|kept| !self.is_old_block_of_moved_claim(kept));
         // A recovery claim reports what a holder uses, whatever the backup retains.
         let Some(kept) = kept.filter(|kept| !spec.recovery && self.is_retained_by_class(kept))
@@ -206,7 +209,7 @@ impl State {
         let asked = kept
             .claim()
             .and_then(|it| it.requested_lifecycle().reclaim_policy);
-        let of_pool = self.tables.pool(kept.pool).spec.lifecycle.policy();
+        let of_pool = self.pool(kept.pool).spec.lifecycle.policy();
         asked.unwrap_or(of_pool) == ReclaimPolicy::Retain
     }
 }

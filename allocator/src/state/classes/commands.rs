@@ -6,9 +6,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Class, ClassId, TenantId};
-use crate::state::State;
 use crate::state::class_rules::offers::class_offer_problem;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, check_expected_revision, count_limit_check};
 use crate::types::{
     CLASS_ANCESTORS_MAX, CLASSES_MAX, ClassEdit, ClassRefusal, ClassSpec, EventKind, Name, Outcome,
@@ -17,28 +18,35 @@ use crate::types::{
 
 use super::fields::{class_spec_after_edit, first_differing_class_field, validate_class_fields};
 
-impl State {
-    pub(crate) fn class_create(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &ClassSpec,
-    ) -> Result<Outcome, Rejection> {
+impl Txn<'_> {
+    pub(crate) fn class_create(&mut self, spec: &ClassSpec) -> Result<Outcome, Rejection> {
         validate_class_fields(spec)?;
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        if let Some(id) = self.index.classes.find(tenant, &spec.name) {
-            return match first_differing_class_field(&self.tables.class(id).spec, spec) {
-                None => Ok(Outcome::ClassRepeated(Box::new(self.class_view(id)))),
+        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
+        if let Some(id) = self.store().index().classes.find(tenant, &spec.name) {
+            return match first_differing_class_field(&self.store().tables().class(id).spec, spec) {
+                None => Ok(Outcome::ClassRepeated(Box::new(
+                    self.store().class_view(id),
+                ))),
                 Some(field) => Err(Rejection::from(ClassRefusal::Exists {
                     class: spec.name.clone(),
                     field: Box::from(field),
                 })),
             };
         }
-        self.check_class_relations(tenant, spec)?;
-        let classes = len_to_u64(self.index.classes.classes_after(tenant, None).count());
+        self.store().check_class_relations(tenant, spec)?;
+        let classes = len_to_u64(
+            self.store()
+                .index()
+                .classes
+                .classes_after(tenant, None)
+                .count(),
+        );
         count_limit_check("classes", classes.saturating_add(1), CLASSES_MAX)?;
-        let (revision, wall_ms) = (self.ensure_command_revision(), self.meta.clock.wall_ms());
-        let id = self.tables.classes.next_id();
+        let (revision, wall_ms) = (
+            self.ensure_command_revision(),
+            self.store().clock().wall_ms(),
+        );
+        let id = self.store().tables().classes.next_id();
         let class = Class {
             spec: Arc::new(spec.clone()),
             tenant,
@@ -48,48 +56,45 @@ impl State {
             updated_at_ms: wall_ms,
         };
         self.class_insert_at(id, class);
-        self.record_class_event(actor, EventKind::ClassCreated, id);
-        Ok(Outcome::ClassCreated(Box::new(self.class_view(id))))
+        self.record_class_event(EventKind::ClassCreated, id);
+        Ok(Outcome::ClassCreated(Box::new(self.store().class_view(id))))
     }
 
-    pub(crate) fn class_edit(
-        &mut self,
-        actor: RequestActor<'_>,
-        edit: &ClassEdit,
-    ) -> Result<Outcome, Rejection> {
-        let id =
-            self.class_find_or_reject(self.tenant_find_or_reject(&edit.tenant)?, &edit.class)?;
-        let before = self.tables.class(id).clone();
+    pub(crate) fn class_edit(&mut self, edit: &ClassEdit) -> Result<Outcome, Rejection> {
+        let id = self.store().class_find_or_reject(
+            self.store().tenant_find_or_reject(&edit.tenant)?,
+            &edit.class,
+        )?;
+        let before = self.store().tables().class(id).clone();
         check_expected_revision(edit.if_revision, before.revision)?;
         let spec = class_spec_after_edit(&before.spec, &edit.changes)?;
         if spec != *before.spec {
             validate_class_fields(&spec)?;
-            self.check_class_relations(before.tenant, &spec)?;
+            self.store().check_class_relations(before.tenant, &spec)?;
             let class = Class {
                 spec: Arc::new(spec),
                 revision: self.ensure_command_revision(),
-                updated_at_ms: self.meta.clock.wall_ms(),
+                updated_at_ms: self.store().clock().wall_ms(),
                 ..before
             };
             self.class_remove(id);
             self.class_insert_at(id, class);
-            self.record_class_event(actor, EventKind::ClassChanged, id);
+            self.record_class_event(EventKind::ClassChanged, id);
         }
-        Ok(Outcome::ClassEdited(Box::new(self.class_view(id))))
+        Ok(Outcome::ClassEdited(Box::new(self.store().class_view(id))))
     }
 
     pub(crate) fn class_delete(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: &Name,
         class: &Name,
         if_revision: Option<u64>,
     ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let id = self.class_find_or_reject(tenant, class)?;
-        let view = self.class_view(id);
+        let tenant = self.store().tenant_find_or_reject(tenant)?;
+        let id = self.store().class_find_or_reject(tenant, class)?;
+        let view = self.store().class_view(id);
         check_expected_revision(if_revision, view.revision)?;
-        let classes = len_to_u64(self.child_classes(tenant, class).count());
+        let classes = len_to_u64(self.store().child_classes(tenant, class).count());
         if (classes, view.carved_pools, view.claims) != (0, 0, 0) {
             return Err(Rejection::from(ClassRefusal::InUse {
                 class: class.clone(),
@@ -98,35 +103,42 @@ impl State {
                 claims: view.claims,
             }));
         }
-        self.record_class_event(actor, EventKind::ClassDeleted, id);
+        self.record_class_event(EventKind::ClassDeleted, id);
         self.class_remove(id);
         Ok(Outcome::ClassDeleted(Box::new(view)))
     }
 
     /// Deletes the classes of a tenant that has no pools and no claims.
-    pub(crate) fn delete_tenant_classes(&mut self, actor: RequestActor<'_>, tenant: TenantId) {
-        let ids: Vec<ClassId> = self.index.classes.classes_after(tenant, None).collect();
+    pub(crate) fn delete_tenant_classes(&mut self, tenant: TenantId) {
+        let ids: Vec<ClassId> = self
+            .store()
+            .index()
+            .classes
+            .classes_after(tenant, None)
+            .collect();
         for id in ids {
-            self.record_class_event(actor, EventKind::ClassDeleted, id);
+            self.record_class_event(EventKind::ClassDeleted, id);
             self.class_remove(id);
         }
     }
 
     /// Records an event of a class. The class's name goes into the event's pool field.
-    fn record_class_event(&mut self, actor: RequestActor<'_>, kind: EventKind, id: ClassId) {
-        let class = self.tables.class(id);
-        let tenant = self.tables.tenant(class.tenant).text;
+    fn record_class_event(&mut self, kind: EventKind, id: ClassId) {
+        let class = self.store().tables().class(id);
+        let tenant = self.store().tenant(class.tenant).text;
         let name = class.spec.name.clone();
         let name = self.text_intern(name.as_str());
-        self.event_push(actor, NewEvent::for_tenant_or_pool(kind, tenant, name));
+        self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, name));
     }
+}
 
+impl Store {
     /// Checks a class against its parent, its children and the pools that offer it.
     fn check_class_relations(&self, tenant: TenantId, spec: &ClassSpec) -> Result<(), Rejection> {
         let mut problems = FieldProblems::default();
         if let Some(name) = &spec.parent {
             let parent = &self
-                .tables
+                .tables()
                 .class(self.class_find_or_reject(tenant, name)?)
                 .spec;
             if parent.pool_per.is_empty() {
@@ -166,9 +178,9 @@ impl State {
                 &"roles in poolPer of this class or a class above it",
             );
         }
-        let mut offering = self.index.classes.offering_pools(tenant, &spec.name);
+        let mut offering = self.index().classes.offering_pools(tenant, &spec.name);
         let unfit = offering.find_map(|id| {
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             Some((&pool.spec.name, class_offer_problem(spec, pool.family)?))
         });
         if let Some((pool, reason)) = unfit {

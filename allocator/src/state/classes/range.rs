@@ -7,21 +7,19 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use crate::record::{Allocation, Claim, Holder, PoolId};
-use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
-use crate::state::store::RequestActor;
+use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimSpec, EventKind, Outcome, Phase, Rejection};
 
-impl State {
+impl Txn<'_> {
     /// Makes a new claim the holder of a carved pool.
     pub(super) fn range_claim_create(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &ClaimSpec,
         id: PoolId,
     ) -> Result<Outcome, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.store().pool(id);
         if !spec.recovery {
             check_pool_open(pool)?;
         }
@@ -57,17 +55,17 @@ impl State {
             ));
         }
         let tenant = pool.tenant;
-        let replaced = self.index.classes.range_claim_of_pool(id);
+        let replaced = self.store().index().classes.range_claim_of_pool(id);
         if let Some(replaced) =
-            replaced.filter(|it| spec.recovery && self.is_unrecovered_backup_claim(*it))
+            replaced.filter(|it| spec.recovery && self.store().is_unrecovered_backup_claim(*it))
         {
-            self.allocation_free_commit(actor, replaced, EventKind::Released);
+            self.allocation_free_commit(replaced, EventKind::Released);
         }
-        self.check_no_range_claim(id)?;
+        self.store().check_no_range_claim(id)?;
         let claim = Claim {
             // The pool's lease applies to the blocks in it.
             lifecycle: None,
-            ..self.build_claim_record(tenant, id, spec, None)
+            ..self.store().build_claim_record(tenant, id, spec, None)
         };
         let (revision, generation) = (self.ensure_command_revision(), self.issue_generation());
         let range = self.allocation_insert(Allocation {
@@ -77,15 +75,15 @@ impl State {
             pool: id,
             generation,
             revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             holder: Holder::Claim(claim),
         });
         self.event_push(
-            actor,
-            self.build_claim_event(EventKind::Allocated, range, false),
+            self.store()
+                .build_claim_event(EventKind::Allocated, range, false),
         );
         Ok(Outcome::ClaimCreated(Box::new(
-            self.claim_view_by_id(range),
+            self.store().claim_view_by_id(range),
         )))
     }
 }

@@ -6,9 +6,9 @@ use core::ops::ControlFlow;
 use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, PoolId, TenantId,
 };
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
+use crate::state::store::Store;
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
     HoldingEnd, HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
@@ -19,10 +19,9 @@ use super::past_allocations::{AllocationRecord, PastAllocation};
 
 type HistoryPageBuilder = ListPageBuilder<HoldingView, HistoryKey>;
 
-impl State {
-    /// Lists the allocations of claims and child pools: ended ones in the order in which their blocks were freed, then
-    /// those that are active or in a grace period. Examines at most 2,000 rows.
-    pub fn history(
+impl Store {
+    /// Implements [`State::history`](crate::State::history).
+    pub(crate) fn history_list(
         &self,
         filter: &HistoryFilter,
         after: Option<&HistoryKey>,
@@ -32,7 +31,7 @@ impl State {
         let flow = match after {
             None => self.list_ended_history(
                 filter,
-                self.tables.ended.first_sequence_number(),
+                self.tables().ended.first_sequence_number(),
                 &mut builder,
             ),
             Some(HistoryKey::Ended(number)) => {
@@ -51,10 +50,10 @@ impl State {
         builder.into_page(flow.is_break())
     }
 
-    /// The history key after all allocations that were removed before a revision.
-    pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
+    /// Implements [`State::history_before`](crate::State::history_before).
+    pub(crate) fn history_before(&self, revision: u64) -> Option<HistoryKey> {
         let first = self
-            .tables
+            .tables()
             .ended
             .partition_point(|ended| ended.gone < revision);
         first.checked_sub(1).map(HistoryKey::Ended)
@@ -66,7 +65,7 @@ impl State {
         first: u64,
         builder: &mut HistoryPageBuilder,
     ) -> ControlFlow<()> {
-        let ring = &self.tables.ended;
+        let ring = &self.tables().ended;
         let after = self.revision_before(filter.since);
         for number in
             first.max(ring.partition_point(|it| it.gone <= after))..ring.next_sequence_number()
@@ -87,7 +86,7 @@ impl State {
     }
 
     fn ended_allocation_matches(&self, ended: &EndedAllocation, filter: &HistoryFilter) -> bool {
-        let is = |id, name: &Name| self.tables.text(id) == name.as_str();
+        let is = |id, name: &Name| self.tables().text(id) == name.as_str();
         // Filters do not match another tenant's names and owners.
         let seen = passes_optional_filter(filter.tenant.as_ref(), |name| is(ended.tenant, name));
         let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
@@ -112,7 +111,7 @@ impl State {
 
     /// Whether an alias joins the name of an ended allocation's pool and the given one, at its block.
     fn alias_matches_ended_pool(&self, ended: &EndedAllocation, name: &Name) -> bool {
-        if self.index.aliases.is_empty() {
+        if self.index().aliases.is_empty() {
             return false;
         }
         let (tenant, then) = (
@@ -123,7 +122,7 @@ impl State {
             .pools_by_name_or_alias(&tenant, &then)
             .unwrap_or_default();
         pools.into_iter().any(|id| {
-            let spec = &self.tables.pool(id).spec;
+            let spec = &self.pool(id).spec;
             spec.matches_name_or_alias(name, ended.block)
                 && spec.matches_name_or_alias(&then, ended.block)
         })
@@ -192,13 +191,13 @@ impl State {
     ) -> ControlFlow<()> {
         let after = after.map(|cidr| (cidr, AllocationId::MAX));
         let mut last = None;
-        for (cidr, id) in self.index.cross_tenant.allocations_after(tenant, after) {
+        for (cidr, id) in self.index().cross_tenant.allocations_after(tenant, after) {
             if builder.is_full() && last != Some(cidr) {
                 return ControlFlow::Break(());
             }
             last = Some(cidr);
-            let allocation = self.tables.allocation(id);
-            let pool = self.tables.pool(allocation.pool);
+            let allocation = self.allocation(id);
+            let pool = self.pool(allocation.pool);
             let passes =
                 passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
                     && self.live_allocation_matches(allocation, filter);
@@ -223,7 +222,7 @@ impl State {
         filter: &HistoryFilter,
         builder: &mut HistoryPageBuilder,
     ) -> ControlFlow<()> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
         let key = |cidr| HistoryKey::Held {
             tenant: tenant.clone(),
@@ -240,9 +239,9 @@ impl State {
             if !may_hold || !passes_optional_filter(filter.cidr, |cidr| cidr.overlaps(block)) {
                 continue;
             }
-            let nodes = &self.index.nodes;
+            let nodes = &self.index().nodes;
             let mut visit = |id: AllocationId| {
-                let allocation = self.tables.allocation(id);
+                let allocation = self.allocation(id);
                 if after.is_some_and(|after| allocation.block <= after) {
                     return ControlFlow::Continue(());
                 }
@@ -266,7 +265,7 @@ impl State {
             let first = first.max(after.map(Prefix::first));
             let mut beyond = false;
             let flow = trie.visit_allocations_from(nodes, first, &mut |id| {
-                let begins = self.tables.allocation(id).block.first();
+                let begins = self.allocation(id).block.first();
                 beyond = filter.cidr.is_some_and(|cidr| begins > cidr.last());
                 if beyond {
                     return ControlFlow::Break(());
@@ -296,12 +295,12 @@ impl State {
         let owner = match &allocation.holder {
             Holder::Claim(_) => claim.and_then(Claim::owner),
             Holder::Child { pool } => {
-                let spec = &self.tables.pool(*pool).spec;
+                let spec = &self.pool(*pool).spec;
                 spec.owner.as_ref().filter(|_| seen(&spec.tenant))
             }
             Holder::Reservation { .. } => None,
         };
-        let pool = &self.tables.pool(allocation.pool).spec;
+        let pool = &self.pool(allocation.pool).spec;
         passes_optional_filter(filter.cidr, |cidr| cidr.overlaps(allocation.block))
             && passes_optional_filter(filter.pool.as_ref(), |name| {
                 pool.matches_name_or_alias(name, allocation.block)
@@ -332,7 +331,7 @@ impl State {
         if is_older || !passes_optional_filter(filter.phase, |it| it == phase) {
             return None;
         }
-        let view = self.holding_view(&self.allocation_at(record, self.meta.revision)?)?;
+        let view = self.holding_view(&self.allocation_at(record, self.meta().revision)?)?;
         let is_seen = passes_optional_filter(filter.tenant.as_ref(), |it| *it == view.holder.0);
         let matches = filter.labels.requirements.is_empty()
             || (is_seen && filter.labels.matches_labels(&view.labels));
@@ -341,7 +340,7 @@ impl State {
 
     /// The last revision before a point.
     fn revision_before(&self, moment: Option<Moment>) -> u64 {
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         match moment {
             None => 0,
             Some(Moment::Revision(revision)) => revision.saturating_sub(1),
@@ -421,11 +420,11 @@ impl State {
         if let Some(restore) = lost_by {
             return Err(PastError::Compacted(self.lost_history_error(restore)));
         }
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         let last_before = |number: u64| ring.get(number.checked_sub(1)?);
         match moment {
-            Moment::Revision(revision) if revision > self.meta.revision => {
-                Err(PastError::NotReached(self.meta.revision))
+            Moment::Revision(revision) if revision > self.meta().revision => {
+                Err(PastError::NotReached(self.meta().revision))
             }
             Moment::Revision(revision) => {
                 let end = EventId::end_of(revision);
@@ -434,13 +433,13 @@ impl State {
             }
             Moment::Time(at_ms) => {
                 let next = self
-                    .tables
+                    .tables()
                     .events
                     .partition_point(|event| event.at_ms <= at_ms);
-                let revision = match (last_before(next), self.meta.dropped) {
-                    (Some(_), _) if next == ring.next_sequence_number() => self.meta.revision,
+                let revision = match (last_before(next), self.meta().dropped) {
+                    (Some(_), _) if next == ring.next_sequence_number() => self.meta().revision,
                     (Some(event), _) => event.revision,
-                    (None, Some(dropped)) if at_ms < self.meta.dropped_at_ms => {
+                    (None, Some(dropped)) if at_ms < self.meta().dropped_at_ms => {
                         return Err(gone(dropped));
                     }
                     (None, Some(dropped)) => dropped.revision,
@@ -460,21 +459,21 @@ impl State {
         block: Prefix,
         revision: u64,
     ) -> Vec<&EndedAllocation> {
-        let text = |name: &Name| self.interner.find(&self.tables, name.as_str());
+        let text = |name: &Name| self.interner().find(self.tables(), name.as_str());
         let (Some(tenant), Some(space)) = (text(tenant), text(space)) else {
             return Vec::new();
         };
         let (tenant, space) = (Some(tenant), Some(space));
         let first = self
-            .tables
+            .tables()
             .ended
             .partition_point(|ended| ended.gone <= revision);
-        let index = &self.index.ended;
+        let index = &self.index().ended;
         let own = index.sequence_numbers_of_block((tenant, space), block, first);
         let elsewhere = index.cross_tenant_numbers_of_block(tenant, block, first);
         own.take(LIST_ROWS_EXAMINED_MAX)
             .chain(elsewhere.take(LIST_ROWS_EXAMINED_MAX))
-            .filter_map(|number| self.tables.ended.get(number))
+            .filter_map(|number| self.tables().ended.get(number))
             .filter(|ended| ended.space == space)
             .collect()
     }

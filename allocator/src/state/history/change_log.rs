@@ -10,9 +10,9 @@ use core::iter;
 use core::ops::Range;
 
 use crate::record::{Event, TenantId};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
     Asker, ChangeLogKey, ChangeView, ClaimView, EventKind, Name, ObjectChange, Page, Rejection,
@@ -22,14 +22,11 @@ use crate::types::{
 use super::past_allocations::AllocationRecord;
 use super::past_pools::PoolAt;
 
-type ChangeLog = Result<Page<ObjectChange, ChangeLogKey>, Rejection>;
+pub(crate) type ChangeLog = Result<Page<ObjectChange, ChangeLogKey>, Rejection>;
 
-impl State {
-    /// The changes of the claims that have had a name, from a key on.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::ClaimNotFound`].
-    pub fn claim_changes(
+impl Store {
+    /// Implements [`State::claim_changes`](crate::State::claim_changes).
+    pub(crate) fn claim_changes(
         &self,
         tenant: &Name,
         name: &Name,
@@ -96,11 +93,8 @@ impl State {
         }
     }
 
-    /// The changes of the pools that have had a name, from a key on.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn pool_changes(
+    /// Implements [`State::pool_changes`](crate::State::pool_changes).
+    pub(crate) fn pool_changes(
         &self,
         tenant: &Name,
         name: &Name,
@@ -185,7 +179,7 @@ impl State {
         tenant: TenantId,
         name: &'s Name,
     ) -> impl Iterator<Item = AllocationRecord<'s>> {
-        let (tables, index) = (&self.tables, &self.index);
+        let (tables, index) = (self.tables(), self.index());
         let released = index
             .lifecycle
             .grace_blocks_by_claim_name(tables, tenant, name);
@@ -209,13 +203,13 @@ impl State {
         after: Option<&ChangeLogKey>,
     ) -> (Name, Range<u64>) {
         let oldest = self
-            .meta
+            .meta()
             .dropped
             .map_or(0, |it| it.revision.saturating_add(1));
         let (name, end) = after.map_or((name, u64::MAX), |it| (&it.name, it.revision));
         (
             name.clone(),
-            oldest.max(self.tables.tenant(tenant).created_revision)..end,
+            oldest.max(self.tenant(tenant).created_revision)..end,
         )
     }
 
@@ -227,10 +221,10 @@ impl State {
         limit: usize,
         revisions: &mut BTreeSet<u64>,
     ) {
-        let (generation, ring) = (record.generation(), &self.tables.replaced);
+        let (generation, ring) = (record.generation(), &self.tables().replaced);
         let key = |number| (ReplacedKey::Generation(generation), number);
         let replaced = self
-            .index
+            .index()
             .edits
             .replaced
             .range(key(0)..key(ring.partition_point(|it| it.revision < range.end)));
@@ -264,7 +258,7 @@ impl State {
     ) -> impl Iterator<Item = u64> + use<'s> {
         let oldest = range.start.max(self.values_known_from().saturating_add(1));
         let last_before = move |end: &u64| {
-            let latest = end.checked_sub(1)?.min(self.meta.revision);
+            let latest = end.checked_sub(1)?.min(self.meta().revision);
             let revision = self
                 .allocation_at(record, latest)?
                 .pool?

@@ -3,22 +3,22 @@
 use alloc::vec::Vec;
 
 use crate::record::Event;
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
+use crate::state::store::Store;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
 use super::events::EventAllocation;
 
-impl State {
-    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
-    pub fn changes(
+impl Store {
+    /// Implements [`State::changes`](crate::State::changes).
+    pub(crate) fn changes_list(
         &self,
         filter: &ChangeFilter,
         after: Option<&EventId>,
         limit: usize,
     ) -> Page<ChangeView, EventId> {
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         let first = ring.partition_point(|event| {
             after.is_some_and(|after| event.id() <= *after)
                 || filter.since_ms.is_some_and(|since| event.at_ms < since)
@@ -33,7 +33,7 @@ impl State {
                 more = true;
                 break;
             }
-            let text = |id| self.tables.text(id);
+            let text = |id| self.tables().text(id);
             let is_wanted = passes_optional_filter(filter.tenant.as_ref(), |name| {
                 text(event.tenant) == name.as_str()
             }) && passes_optional_filter(filter.actor.as_ref(), |actor| {
@@ -44,9 +44,9 @@ impl State {
         builder.into_page(more)
     }
 
-    /// The newest changes, oldest first.
-    pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
-        let ring = &self.tables.events;
+    /// Implements [`State::last_changes`](crate::State::last_changes).
+    pub(crate) fn last_changes(&self, count: u64) -> Vec<ChangeView> {
+        let ring = &self.tables().events;
         let end = ring.next_sequence_number();
         let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
         let events = numbers.filter_map(|number| ring.get(number));
@@ -54,7 +54,7 @@ impl State {
     }
 
     pub(super) fn audit_change_view(&self, event: &Event) -> ChangeView {
-        let name = |id| Name::new(self.tables.text(id)).ok();
+        let name = |id| Name::new(self.tables().text(id)).ok();
         let claim = self
             .event_allocation_record(event)
             .map(|holding| match holding {

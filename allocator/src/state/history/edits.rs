@@ -5,7 +5,7 @@ use core::ops::Range;
 
 use crate::clock::Instant;
 use crate::record::{Event, Extras, Pool, Replaced};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
     EARLIER_VALUES_MAX, EarlierValues, EventKind, HoldingView, Labels, Name, PAGE_VIEW_BYTES,
@@ -15,11 +15,11 @@ use crate::types::{
 /// The most edits that are examined for the earlier values of one item.
 const EDITS_EXAMINED_MAX: usize = 128;
 
-impl State {
+impl Store {
     /// The sequence numbers of the events in a range of revisions.
     pub(super) fn event_numbers(&self, revisions: Range<u64>) -> Range<u64> {
         let first = |revision| {
-            self.tables
+            self.tables()
                 .events
                 .partition_point(|it| it.revision < revision)
         };
@@ -31,16 +31,16 @@ impl State {
         revision: u64,
     ) -> impl DoubleEndedIterator<Item = &Event> {
         let numbers = self.event_numbers(revision..revision.saturating_add(1));
-        numbers.filter_map(|number| self.tables.events.get(number))
+        numbers.filter_map(|number| self.tables().events.get(number))
     }
 
     /// The time of the last event up to a revision.
     pub(super) fn instant_of_revision(&self, revision: u64) -> Instant {
-        let (ring, clock) = (&self.tables.events, &self.meta.clock);
+        let (ring, clock) = (&self.tables().events, self.clock());
         let last = ring
             .partition_point(|it| it.revision <= revision)
             .checked_sub(1);
-        let wall_ms = self.meta.dropped_at_ms;
+        let wall_ms = self.meta().dropped_at_ms;
         let now_ms = clock
             .now_ms()
             .saturating_sub(clock.wall_ms().saturating_sub(wall_ms));
@@ -55,11 +55,11 @@ impl State {
     ) -> impl DoubleEndedIterator<Item = &Event> {
         let Range { start, end } = self.event_numbers(revisions);
         let found = self
-            .index
+            .index()
             .edits
             .claim_edits
             .range((generation, start)..(generation, end));
-        found.filter_map(|(_, number)| self.tables.events.get(*number))
+        found.filter_map(|(_, number)| self.tables().events.get(*number))
     }
 
     pub(super) fn pool_events<'s>(
@@ -69,13 +69,14 @@ impl State {
         revisions: Range<u64>,
     ) -> impl DoubleEndedIterator<Item = &'s Event> + use<'s> {
         let Range { start, end } = self.event_numbers(revisions);
-        let [tenant, pool] = [tenant, pool].map(|it| self.interner.find(&self.tables, it.as_str()));
+        let [tenant, pool] =
+            [tenant, pool].map(|it| self.interner().find(self.tables(), it.as_str()));
         let found = self
-            .index
+            .index()
             .edits
             .pool_events
             .range((tenant, pool, start)..(tenant, pool, end));
-        found.filter_map(|(.., number)| self.tables.events.get(*number))
+        found.filter_map(|(.., number)| self.tables().events.get(*number))
     }
 
     /// The time of the last edit after a revision, of this claim or these pools, that did not keep the values it replaced.

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::record::{EndedAllocation, Event, Pool};
-use crate::state::State;
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::store::Store;
 use crate::types::{
     ClaimBlock, Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection,
     WatchedObject,
@@ -18,7 +18,7 @@ const NAMESAKES_MAX: usize = 256;
 /// A retained event. It builds views only on demand.
 #[derive(Debug, Clone, Copy)]
 pub struct EventRef<'s> {
-    state: &'s State,
+    store: &'s Store,
     event: &'s Event,
 }
 
@@ -41,34 +41,28 @@ struct AllocationSpan<'s> {
     end: u64,
 }
 
-impl State {
-    /// The events after a position.
-    ///
-    /// # Errors
-    /// [`Compacted`] if one of them was dropped.
-    pub fn events_after(
+impl Store {
+    /// Implements [`State::events_after`](crate::State::events_after).
+    pub(crate) fn events_after(
         &self,
         after: EventId,
     ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
         self.events_reach(after)?;
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         let numbers =
             ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
         let events = numbers.filter_map(|number| ring.get(number));
-        Ok(events.map(|event| EventRef { state: self, event }))
+        Ok(events.map(|event| EventRef { store: self, event }))
     }
 
-    /// Whether a pool or its allocations last changed at that revision.
-    pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
+    /// Implements [`State::pool_last_changed_at`](crate::State::pool_last_changed_at).
+    pub(crate) fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
         let id = self.pool_find_or_reject(tenant, pool);
         id.is_ok_and(|id| self.last_pool_change(id) == revision)
     }
 
-    /// A tenant's pools by name. `is_wanted` gets the revision of a pool's last change, and whether it has aliases.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn pools_by_last_change(
+    /// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
+    pub(crate) fn pools_by_last_change(
         &self,
         tenant: &Name,
         is_wanted: &dyn Fn(u64, bool) -> bool,
@@ -80,16 +74,11 @@ impl State {
             if builder.is_full() {
                 return Ok(builder.into_page(true));
             }
-            let spec = &self.tables.pool(id).spec;
+            let spec = &self.pool(id).spec;
             let is_wanted = is_wanted(self.last_pool_change(id), !spec.aliases.is_empty());
             builder.add_examined_row(spec.name.clone(), is_wanted.then(|| self.pool_view(id)));
         }
         Ok(builder.into_page(false))
-    }
-
-    /// Whether a tenant has a pool or an alias of that name.
-    pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
-        self.pools_by_name_or_alias(tenant, name).is_ok()
     }
 }
 
@@ -106,17 +95,17 @@ impl<'s> EventRef<'s> {
 
     /// Whether its object belongs to that tenant.
     pub fn is_of(self, tenant: &Name) -> bool {
-        self.state.tables.text(self.event.tenant) == tenant.as_str()
+        self.store.tables().text(self.event.tenant) == tenant.as_str()
     }
 
     /// The name of its pool or class, or of its claim's pool.
     pub fn name(self) -> Option<Name> {
-        Name::new(self.state.tables.text(self.event.pool)).ok()
+        Name::new(self.store.tables().text(self.event.pool)).ok()
     }
 
     /// Its object, as a watch shows it.
     pub fn object(self) -> WatchedObject {
-        self.state.to_watched_event(self.event).object
+        self.store.to_watched_event(self.event).object
     }
 
     /// Whether it is part of a change of the plan after which a tenant's claims may be in a pool of another name.
@@ -130,15 +119,15 @@ impl<'s> EventRef<'s> {
             _ => false,
         };
         let is_guest = |id| {
-            self.state
-                .index
+            self.store
+                .index()
                 .cross_tenant
                 .allocations_after(id, None)
                 .next()
                 .is_some()
         };
         is_transfer
-            && (self.is_of(tenant) || self.state.tenant_find_or_reject(tenant).is_ok_and(is_guest))
+            && (self.is_of(tenant) || self.store.tenant_find_or_reject(tenant).is_ok_and(is_guest))
     }
 
     /// Whether it deletes a child pool. The history then no longer shows whether that pool had taken in claims.
@@ -164,7 +153,7 @@ impl<'s> EventRef<'s> {
         if self.kind() != EventKind::Returned {
             return Vec::from([name]);
         }
-        let (ring, revision) = (&self.state.tables.ended, self.event.revision);
+        let (ring, revision) = (&self.store.tables().ended, self.event.revision);
         let numbers = ring.partition_point(|it| it.gone < revision)
             ..ring.partition_point(|it| it.gone <= revision);
         let ended = numbers.filter_map(|number| ring.get(number));
@@ -206,20 +195,20 @@ impl<'s> EventRef<'s> {
 
     /// The allocations of a claim name that had not ended before this revision.
     fn namesakes(self, name: &'s Name) -> Option<Vec<AllocationSpan<'s>>> {
-        let (state, tables) = (self.state, &self.state.tables);
+        let (store, tables) = (self.store, self.store.tables());
         let serial = match self.record()? {
             EventAllocation::Live(_, claim) => tables.tenant(claim.tenant).serial,
             EventAllocation::Ended(ended) => ended.tenant_serial,
         };
-        let tenant = state.tenant_find_or_reject(&state.interned_name(self.event.tenant));
+        let tenant = store.tenant_find_or_reject(&store.interned_name(self.event.tenant));
         let live = tenant.into_iter().flat_map(|tenant| {
-            let released = state.released_blocks_after(tenant, name.as_str(), 0);
+            let released = store.released_blocks_after(tenant, name.as_str(), 0);
             let released = released.map_while(|(other, _, id)| (other == name).then_some(id));
-            released.chain(state.claim_find(tenant, name))
+            released.chain(store.claim_find(tenant, name))
         });
         let live = live.map(|id| tables.allocation(id));
         let live = live.filter_map(|it| Some(EventAllocation::Live(it, it.claim()?)));
-        let ended = state.index.ended.all_by_claim_name(tables, serial, name);
+        let ended = store.index().ended.all_by_claim_name(tables, serial, name);
         let ended = ended.take_while(|it| it.gone >= self.event.revision);
         let mut spans = live
             .chain(ended.map(EventAllocation::Ended))
@@ -238,7 +227,7 @@ impl<'s> EventRef<'s> {
             record,
             generation,
             start: self
-                .state
+                .store
                 .allocation_start_revision(generation)
                 .unwrap_or(0),
             release: kept.map_or(u64::MAX, |_| revision),
@@ -253,8 +242,8 @@ impl<'s> EventRef<'s> {
         (is_released, is_superseded): (bool, bool),
     ) -> Option<ClaimBlock> {
         let view = match span.record {
-            EventAllocation::Live(allocation, claim) => self.state.claim_view(allocation, claim),
-            EventAllocation::Ended(ended) => self.state.ended_allocation_claim_view(ended)?,
+            EventAllocation::Live(allocation, claim) => self.store.claim_view(allocation, claim),
+            EventAllocation::Ended(ended) => self.store.ended_allocation_claim_view(ended)?,
         };
         let kind = if is_released {
             EventKind::Released
@@ -269,15 +258,15 @@ impl<'s> EventRef<'s> {
     }
 
     fn record(self) -> Option<EventAllocation<'s>> {
-        self.state.event_allocation_record(self.event)
+        self.store.event_allocation_record(self.event)
     }
 
     fn pool(self) -> Option<&'s Pool> {
-        let tenant = self.state.interned_name(self.event.tenant);
+        let tenant = self.store.interned_name(self.event.tenant);
         let id = self
-            .state
+            .store
             .pool_find_or_reject(&tenant, &self.name()?)
             .ok()?;
-        Some(self.state.tables.pool(id))
+        Some(self.store.tables().pool(id))
     }
 }

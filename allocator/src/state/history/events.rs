@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use crate::record::{Allocation, Claim, EndedAllocation, Event, Extras};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 
 use super::past_allocations::AllocationRecord;
@@ -33,22 +33,19 @@ impl EventAllocation<'_> {
     }
 }
 
-impl State {
-    /// Lists the events after one, or from the oldest.
-    ///
-    /// # Errors
-    /// [`Compacted`] where events after that one have been dropped.
-    pub fn events(
+impl Store {
+    /// Implements [`State::events`](crate::State::events).
+    pub(crate) fn events_list(
         &self,
         after: Option<EventId>,
         limit: usize,
     ) -> Result<Page<EventView, EventId>, Compacted> {
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         let first = match after {
             None => ring.first_sequence_number(),
             Some(after) => {
                 self.events_reach(after)?;
-                self.tables
+                self.tables()
                     .events
                     .partition_point(|event| event.id() <= after)
             }
@@ -69,7 +66,7 @@ impl State {
     }
 
     pub(crate) fn event_view(&self, event: &Event) -> EventView {
-        let name = |id| Name::new(self.tables.text(id)).ok();
+        let name = |id| Name::new(self.tables().text(id)).ok();
         EventView {
             id: event.id(),
             kind: event.kind,
@@ -78,8 +75,8 @@ impl State {
             pool: name(event.pool),
             generation: (event.generation != 0).then_some(event.generation),
             claim: self.event_claim_view(event).map(Box::new),
-            actor: Box::from(self.tables.text(event.actor)),
-            source: Box::from(self.tables.text(event.source)),
+            actor: Box::from(self.tables().text(event.actor)),
+            source: Box::from(self.tables().text(event.source)),
         }
     }
 
@@ -107,6 +104,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
+    use crate::State;
     use crate::record::EVENT_SIZE_BYTES;
     use crate::types::{
         ClaimRelease, ClaimSpec, Command, Entry, Envelope, Labels, PoolCidr, PoolRef, PoolSource,
@@ -151,9 +149,18 @@ mod tests {
     /// A state with a tenant and a pool, which are two events, and bounds on age, number and bytes.
     fn state_with_event_limits(age_ms: u64, count: u64, bytes: u64) -> State {
         let mut state = State::new();
-        state.meta.version = crate::rules::NEWEST;
-        let bounds = &mut state.meta.bounds;
-        (bounds.age_ms, bounds.count, bounds.bytes) = (age_ms, count, bytes);
+        let mut txn = state.begin_txn();
+        let activated = crate::types::Activated {
+            revision: 0,
+            at_ms: 0,
+        };
+        txn.set_version(crate::rules::NEWEST, activated);
+        txn.set_retention_limits(crate::record::EventRetentionLimits {
+            age_ms,
+            count,
+            bytes,
+        });
+        txn.finish();
         let tenant = TenantSpec {
             name: name("t"),
             labels: Labels::new(),
@@ -222,9 +229,9 @@ mod tests {
                 0,
                 claim_and_release_commands(&format!("c{number}")),
             );
-            assert!(state.tables.events.len() <= 5);
+            assert!(state.store().tables().events.len() <= 5);
             assert!(
-                state.tables.ended.len() <= 3,
+                state.store().tables().ended.len() <= 3,
                 "history records are dropped with their events"
             );
         }
@@ -241,10 +248,11 @@ mod tests {
                 0,
                 claim_and_release_commands(&format!("c{number}")),
             );
-            let weight = state.tables.events.len() * EVENT_SIZE_BYTES + state.index.ended.bytes;
+            let weight = state.store().tables().events.len() * EVENT_SIZE_BYTES
+                + state.store().index().ended.bytes;
             assert!(weight <= bytes, "{weight}");
         }
-        assert!(state.tables.ended.len() >= 2);
+        assert!(state.store().tables().ended.len() >= 2);
     }
 
     #[test]
@@ -282,14 +290,14 @@ mod tests {
         for _ in 0..200 {
             apply_and_verify(&mut state, 100, claim_and_release_commands("c"));
         }
-        assert_eq!(state.tables.events.len(), 402);
+        assert_eq!(state.store().tables().events.len(), 402);
         apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
         assert_eq!(
-            state.tables.events.len(),
+            state.store().tables().events.len(),
             402 - crate::state::commands::EVENTS_DROPPED_PER_ENTRY_MAX
         );
         apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
-        assert_eq!(state.tables.events.len(), 0);
+        assert_eq!(state.store().tables().events.len(), 0);
     }
 
     #[test]
@@ -352,7 +360,7 @@ mod tests {
     fn dry_run_deletion_keeps_interned_string_ids() {
         let mut state = state_with_event_limits(1_000, NO_EVENT_LIMIT, NO_EVENT_LIMIT);
         for text in ["u", "v"] {
-            let mut spec = TenantSpec::clone(&state.tables.tenant(0).spec);
+            let mut spec = TenantSpec::clone(&state.store().tables().tenant(0).spec);
             spec.name = name(text);
             apply_and_verify(&mut state, 0, vec![Command::TenantCreate(Box::new(spec))]);
         }
@@ -363,10 +371,12 @@ mod tests {
         );
         // No event is left: only the tenant refers to its name, and the earlier ids are vacant.
         apply_and_verify(&mut state, 2_000, vec![Command::Tick]);
-        let string_id = state.interner.find(&state.tables, "v");
+        let string_id = state.store().interner().find(state.store().tables(), "v");
         assert!(
             string_id
-                > crate::state::store::interner::slot_to_string_id(state.tables.strings.next_id())
+                > crate::state::store::interner::slot_to_string_id(
+                    state.store().tables().strings.next_id()
+                )
         );
         let digest = state.digest();
         let command = Command::TenantDelete { tenant: name("v") };
@@ -378,7 +388,10 @@ mod tests {
         });
         assert!(answer.result.is_ok());
         assert_eq!(
-            (state.interner.find(&state.tables, "v"), state.digest()),
+            (
+                state.store().interner().find(state.store().tables(), "v"),
+                state.digest()
+            ),
             (string_id, digest)
         );
         state.verify().unwrap();

@@ -3,16 +3,16 @@
 use alloc::boxed::Box;
 
 use crate::record::{Closure, Event, Extras};
-use crate::state::State;
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::store::Store;
 use crate::types::{
     EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
 };
 
-impl State {
-    /// Up to `limit` retained events after the given one.
-    pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
-        let ring = &self.tables.events;
+impl Store {
+    /// Implements [`State::feed`](crate::State::feed).
+    pub(crate) fn feed_page(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
+        let ring = &self.tables().events;
         let mut numbers =
             ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
         let mut builder = ListPageBuilder::new(limit);
@@ -26,7 +26,7 @@ impl State {
 
     /// The revision before an event's, if its values are known.
     pub(super) fn known_revision_before(&self, event: &Event) -> Option<u64> {
-        let oldest = self.meta.dropped.map_or(0, |it| it.revision);
+        let oldest = self.meta().dropped.map_or(0, |it| it.revision);
         event
             .revision
             .checked_sub(1)
@@ -70,11 +70,11 @@ impl State {
         };
         let in_recovery = pool.is_some_and(|(tenant, pool)| {
             let pool = self.pool_find_or_reject(&tenant, &pool).ok();
-            let closure = pool.map(|id| self.tables.pool(id).closure);
-            let restore = self.meta.restores.last();
+            let closure = pool.map(|id| self.pool(id).closure);
+            let restore = self.meta().restores.last();
             restore.is_some_and(|restore| event.revision >= restore.revision)
                 && match closure {
-                    None => self.meta.recovering,
+                    None => self.meta().recovering,
                     Some(Closure::Never) => false,
                     Some(Closure::Closed { .. }) => true,
                     Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,

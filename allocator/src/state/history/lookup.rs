@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, Closure, EndedHolder, Holder, PoolId, Replaced};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
     LookupView, Moment, Name, PastError, PastView, Prefix, Rejection, Restore, len_to_u64,
@@ -34,14 +34,9 @@ struct PastChain<'s> {
     ends_in_child: bool,
 }
 
-impl State {
-    /// Like [`State::lookup`], at a point in the history. The deadline of a lease is omitted if it was replaced since.
-    ///
-    /// # Errors
-    /// [`PastError::Compacted`] if that point is older than the retained history; [`PastError::NotReached`];
-    /// [`Rejection::TenantNotFound`]; [`Rejection::TooMany`] if no allocation contains the block and there are too many
-    /// records to decide whether it was partly allocated.
-    pub fn lookup_at(
+impl Store {
+    /// Implements [`State::lookup_at`](crate::State::lookup_at).
+    pub(crate) fn lookup_at(
         &self,
         tenant: &Name,
         space: &Name,
@@ -97,15 +92,14 @@ impl State {
         })
     }
 
-    /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
-    /// of them, among the first 2,000.
-    pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+    /// Implements [`State::former_spaces`](crate::State::former_spaces).
+    pub(crate) fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
         let moves = self.space_moves_in_revisions(0..u64::MAX).rev();
         let left = moves.filter(|it| it.covers(tenant, query));
         let left = left.map(|it| it.from.clone());
         let (index, tenant) = (
-            &self.index.ended,
-            self.interner.find(&self.tables, tenant.as_str()),
+            &self.index().ended,
+            self.interner().find(self.tables(), tenant.as_str()),
         );
         let has_ended = |space: &_| {
             blocks_around(query).any(|block| {
@@ -130,13 +124,13 @@ impl State {
         asked: PastQuery<'_>,
         holder: Option<&PastAllocation<'_>>,
     ) -> Option<&Restore> {
-        let restore = self.meta.restores.last()?;
+        let restore = self.meta().restores.last()?;
         let tenant = self.tenant_find_or_reject(asked.tenant).ok()?;
         let pool = self
             .later_spaces(asked)
             .find_map(|space| self.containment_chain(tenant, space, asked.block).0.pop())?;
         let was_closed = asked.revision >= restore.revision
-            && match self.tables.pool(pool).closure {
+            && match self.pool(pool).closure {
                 Closure::Never => false,
                 Closure::Closed { .. } => true,
                 Closure::Reopened { revision, .. } => asked.revision < revision,
@@ -187,7 +181,7 @@ impl State {
                 let ids = self
                     .containment_chains(tenant, space, asked.block)
                     .flat_map(|(_, ids)| ids);
-                records.extend(ids.map(|id| AllocationRecord::Live(self.tables.allocation(id))));
+                records.extend(ids.map(|id| AllocationRecord::Live(self.allocation(id))));
             }
             for block in blocks_around(asked.block) {
                 let ended = self.allocations_ended_after(tenant, space, block, revision);
@@ -340,17 +334,17 @@ impl State {
             }
             let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
             let found = self
-                .index
+                .index()
                 .edits
                 .replaced
                 .range((key(block), 0)..=(key(Prefix::single(block.last())), u64::MAX));
             removed.extend(
                 found
                     .take(LIST_ROWS_EXAMINED_MAX)
-                    .filter_map(|(_, it)| self.tables.replaced.get(*it)),
+                    .filter_map(|(_, it)| self.tables().replaced.get(*it)),
             );
         }
-        let ring = &self.tables.ended;
+        let ring = &self.tables().ended;
         let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
         let count = numbers.end.saturating_sub(numbers.start).max(len_to_u64(
             live.len().max(of_guests.len()).max(removed.len()),
@@ -406,7 +400,7 @@ impl State {
         if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
             found.extend(
                 self.cross_tenant_allocations_in(tenant, space, block)
-                    .map(|id| self.tables.allocation(id)),
+                    .map(|id| self.allocation(id)),
             );
             pending.extend(found.iter().filter_map(|it| child_block(it)));
         }
@@ -416,7 +410,7 @@ impl State {
                     .filter_map(|mut it| Some((block, it.0.pop()?))),
             );
             pending.extend(
-                self.index
+                self.index()
                     .roots_inside(owner, space, block)
                     .take(LIST_ROWS_EXAMINED_MAX),
             );
@@ -426,8 +420,8 @@ impl State {
                 continue;
             };
             let _end =
-                trie.visit_allocations_from(&self.index.nodes, Some(cidr.first()), &mut |id| {
-                    let allocation = self.tables.allocation(id);
+                trie.visit_allocations_from(&self.index().nodes, Some(cidr.first()), &mut |id| {
+                    let allocation = self.allocation(id);
                     if !cidr.contains(allocation.block) || found.len() >= LIST_ROWS_EXAMINED_MAX {
                         return ControlFlow::Break(());
                     }

@@ -9,8 +9,8 @@ use crate::legacy;
 use crate::record::{
     Allocation, EndedAllocation, Event, Extras, Holder, Lifecycle, Pool, Replaced, seconds_to_ms,
 };
-use crate::state::State;
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
+use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::state::views::claims::ClaimAndPoolNames;
 use crate::state::views::inherited_network_config;
@@ -94,15 +94,15 @@ impl PastAllocation<'_> {
     }
 }
 
-impl State {
+impl Store {
     /// The allocation that an event affects.
     pub(super) fn event_record(&self, event: &Event) -> Option<AllocationRecord<'_>> {
-        let live = self.tables.allocations.get(event.allocation);
+        let live = self.tables().allocations.get(event.allocation);
         let live = live.filter(|it| it.generation == event.generation);
         let ended = || {
-            self.index
+            self.index()
                 .ended
-                .find_by_generation(&self.tables, event.generation)
+                .find_by_generation(self.tables(), event.generation)
         };
         live.map(AllocationRecord::Live)
             .or_else(|| ended().map(AllocationRecord::Ended))
@@ -208,7 +208,7 @@ impl State {
             (_, Holder::Reservation { .. }) => Some((self.pool_at(then.pool, revision)?, None)),
             (AllocationRecord::Live(_), Holder::Child { pool }) => of_child(*pool),
             (AllocationRecord::Live(it), Holder::Claim(_)) => {
-                of_claim((it.pool, self.tables.pool(it.pool)))
+                of_claim((it.pool, self.pool(it.pool)))
             }
             (AllocationRecord::Ended(it), Holder::Child { .. }) => {
                 of_child(last_named(it, it.tenant, it.holder_name())?.0)
@@ -288,7 +288,7 @@ impl State {
             let is_same = |it: &Pool| it.replanned_revision == pool.replanned_revision;
             let is_known = has_stayed
                 && !pool.spec.taken_from.is_empty()
-                && self.tables.pools.get(id).is_some_and(is_same);
+                && self.tables().pools.get(id).is_some_and(is_same);
             view.taken_in = is_known.then_some(claim.asked.marks.taken_in);
         }
         Some(view)

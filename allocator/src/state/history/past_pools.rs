@@ -5,17 +5,19 @@
 use core::iter;
 
 use crate::record::{Pool, PoolId, Replaced};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{Name, Prefix};
 
 /// A pool's id and record at some revision.
 pub(super) type PoolAt<'s> = (PoolId, &'s Pool);
 
-impl State {
+impl Store {
     /// The first revision whose values no change has discarded.
     pub(super) fn values_known_from(&self) -> u64 {
-        self.meta.keeps_replaced_after.unwrap_or(self.meta.revision)
+        self.meta()
+            .keeps_replaced_after
+            .unwrap_or(self.meta().revision)
     }
 
     pub(super) fn replaced_after(
@@ -23,14 +25,16 @@ impl State {
         key: ReplacedKey,
         revision: u64,
     ) -> impl DoubleEndedIterator<Item = &Replaced> {
-        self.index.edits.replaced_after(&self.tables, key, revision)
+        self.index()
+            .edits
+            .replaced_after(self.tables(), key, revision)
     }
 
     pub(super) fn pool_at(&self, id: PoolId, revision: u64) -> Option<PoolAt<'_>> {
         let replaced = self
             .replaced_after(ReplacedKey::Pool(id), revision)
             .find_map(Replaced::pool);
-        let found = replaced.or_else(|| Some((id, self.tables.pools.get(id)?)));
+        let found = replaced.or_else(|| Some((id, self.tables().pools.get(id)?)));
         // Ids are reused.
         found.filter(|(_, pool)| pool.created_revision <= revision)
     }
@@ -59,7 +63,7 @@ impl State {
         revision: u64,
     ) -> Option<PoolAt<'_>> {
         let own = self.tenant_find_or_reject(tenant).ok();
-        let current = own.and_then(|own| self.index.root_overlapping(own, space, block));
+        let current = own.and_then(|own| self.index().root_overlapping(own, space, block));
         let replaced = blocks_around(block).filter_map(|cidr| {
             let key = ReplacedKey::Root(tenant.clone(), space.clone(), cidr);
             self.replaced_after(key, revision).find_map(Replaced::pool)
@@ -83,7 +87,7 @@ impl State {
         block: Prefix,
         revision: u64,
     ) -> Option<PoolAt<'s>> {
-        let ring = &self.tables.replaced;
+        let ring = &self.tables().replaced;
         while pool.replanned_revision > revision {
             let (change, earlier) = (
                 pool.replanned_revision,

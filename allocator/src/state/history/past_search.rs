@@ -6,8 +6,8 @@ use core::ops::Range;
 use crate::cow_pages::CowPages;
 use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits};
 use crate::snapshot::size;
-use crate::state::State;
 use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
+use crate::state::store::Store;
 use crate::types::{ChangeView, Name};
 
 use super::past_allocations::AllocationRecord;
@@ -93,10 +93,10 @@ impl SearchedHistory {
     }
 }
 
-impl State {
-    /// Takes a snapshot of the history for a search.
-    pub fn searched_history(&self) -> SearchedHistory {
-        let (ended, replaced) = (&self.tables.ended, &self.tables.replaced);
+impl Store {
+    /// Implements [`State::searched_history`](crate::State::searched_history).
+    pub(crate) fn searched_history(&self) -> SearchedHistory {
+        let (ended, replaced) = (&self.tables().ended, &self.tables().replaced);
         SearchedHistory {
             ended: (
                 ended.snapshot_pages(),
@@ -109,15 +109,14 @@ impl State {
         }
     }
 
-    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. It also returns the change that ended those values, if
-    /// the history still has it.
-    pub fn found_in_history(
+    /// Implements [`State::found_in_history`](crate::State::found_in_history).
+    pub(crate) fn found_in_history(
         &self,
         tenant: Option<&Name>,
         place: SearchCursor,
         matches: impl FnOnce(&Seen<'_>) -> bool,
     ) -> Option<(Found, Option<ChangeView>)> {
-        let tables = &self.tables;
+        let tables = self.tables();
         let number_before =
             |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
         let event_of = |generation, revision| {
@@ -126,7 +125,7 @@ impl State {
         };
         let released = |record: AllocationRecord<'_>| {
             let (revision, _) = record.end()?;
-            let view = self.past_claim_view(&self.allocation_at(record, self.meta.revision)?)?;
+            let view = self.past_claim_view(&self.allocation_at(record, self.meta().revision)?)?;
             Some((
                 Found::Claim(Box::new(view)),
                 event_of(record.generation(), revision),

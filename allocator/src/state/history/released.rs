@@ -6,7 +6,7 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use crate::record::{EndedAllocation, Holder, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{
     ClaimFrom, ClaimSpec, ClaimView, Name, Placement, PoolRef, Rejection, Succession,
@@ -14,14 +14,9 @@ use crate::types::{
 
 use super::past_allocations::AllocationRecord;
 
-impl State {
-    /// The last state of a released claim, with the request that restores it as its `spec`. Without a generation, it is the
-    /// name's latest release. `is_not_leased` confirms that no DHCP client has got the address.
-    ///
-    /// # Errors
-    /// [`Rejection::ClaimNotFound`] if the history lacks it; [`Rejection::AddressTaken`] if the block is kept for another claim;
-    /// [`Rejection::PlanBlocked`] if the claim was not released, or its name is in use; those for a missing tenant or pool.
-    pub fn claim_to_restore(
+impl Store {
+    /// Implements [`State::claim_to_restore`](crate::State::claim_to_restore).
+    pub(crate) fn claim_to_restore(
         &self,
         (tenant, name): (&Name, &Name),
         generation: Option<u64>,
@@ -88,7 +83,7 @@ impl State {
             AllocationRecord::Live(it) => it.pool,
             AllocationRecord::Ended(it) => self.pool_for_restore(own, it, &view)?,
         };
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let reference = PoolRef {
             tenant: (pool.tenant != own).then(|| pool.spec.tenant.clone()),
             name: pool.spec.name.clone(),
@@ -154,7 +149,7 @@ impl State {
         let last = ended.gone.saturating_sub(1);
         let then = self.pool_named_at(&view.pool_tenant, &view.pool, last);
         let same = then.filter(|(id, it)| {
-            self.tables
+            self.tables()
                 .pools
                 .get(*id)
                 .is_some_and(|now| now.created_revision == it.created_revision)
@@ -173,7 +168,7 @@ impl State {
             .flatten()
             .flat_map(|(pools, _)| pools.into_iter().rev())
             .filter(|id| {
-                let then = self.pool_of_claim_at((*id, self.tables.pool(*id)), ended.block, known);
+                let then = self.pool_of_claim_at((*id, self.pool(*id)), ended.block, known);
                 then.is_some_and(|(_, it)| {
                     (&it.spec.tenant, &it.spec.name) == (&view.pool_tenant, &view.pool)
                 })
@@ -184,7 +179,7 @@ impl State {
             .chain(named)
             .chain(successors)
             .find(|id| {
-                let pool = self.tables.pool(*id);
+                let pool = self.pool(*id);
                 pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
             });
         let (pool, block) = (&view.pool, ended.block);
@@ -195,8 +190,8 @@ impl State {
         })?;
         // A pool that was carved from the free block, and not inserted, is its new holder.
         while let Some(held) = self.allocation_covering(id, ended.block)
-            && let Holder::Child { pool } = self.tables.allocation(held).holder
-            && let child = self.tables.pool(pool)
+            && let Holder::Child { pool } = self.allocation(held).holder
+            && let child = self.pool(pool)
             && child.tenant == tenant
             && let Some((_, new)) = self.pool_at(pool, child.created_revision)
             && new.replanned_revision == new.created_revision

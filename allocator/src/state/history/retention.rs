@@ -1,12 +1,12 @@
 //! Reports how far back the retained history reaches, and by how much that falls short of the configured age.
 
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{Compacted, EventId, Reach};
 
-impl State {
-    /// How far back the history reaches.
-    pub fn history_reach(&self) -> Reach {
-        let (meta, ring) = (&self.meta, &self.tables.events);
+impl Store {
+    /// Implements [`State::history_reach`](crate::State::history_reach).
+    pub(crate) fn history_reach(&self) -> Reach {
+        let (meta, ring) = (self.meta(), &self.tables().events);
         let wall_ms = meta.clock.wall_ms();
         let oldest = ring.get(ring.first_sequence_number());
         let Some(dropped) = meta.dropped else {
@@ -31,20 +31,17 @@ impl State {
         }
     }
 
-    /// The position after the newest event.
-    pub fn events_end(&self) -> EventId {
-        EventId::end_of(self.meta.revision)
+    /// Implements [`State::events_end`](crate::State::events_end).
+    pub(crate) fn events_end(&self) -> EventId {
+        EventId::end_of(self.meta().revision)
     }
 
-    /// Checks that all events after that position are still retained.
-    ///
-    /// # Errors
-    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
-    pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
+    /// Implements [`State::events_reach`](crate::State::events_reach).
+    pub(crate) fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
         if let Some(restore) = self.restore_that_lost(after.revision) {
             return Err(self.lost_history_error(restore));
         }
-        match self.meta.dropped {
+        match self.meta().dropped {
             Some(dropped) if after < dropped => Err(Compacted {
                 oldest: dropped.revision.saturating_add(1),
             }),

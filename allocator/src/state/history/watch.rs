@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{Event, InternedStringId, PoolId};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::Store;
 use crate::types::{
     Compacted, EventFilter, EventId, EventKind, Name, PAGE_VIEW_BYTES, ViewBytes, WatchPage,
     WatchedEvent, WatchedKind, WatchedObject,
@@ -17,20 +17,16 @@ struct InternedEventFilter {
     pool: Option<InternedStringId>,
 }
 
-impl State {
-    /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
-    /// objects of at most `limit`. The page ends at [`PAGE_VIEW_BYTES`]. A position in the future yields no events.
-    ///
-    /// # Errors
-    /// [`Compacted`] if events after that position have been dropped.
-    pub fn watch(
+impl Store {
+    /// Implements [`State::watch`](crate::State::watch).
+    pub(crate) fn watch_page(
         &self,
         after: EventId,
         filter: &EventFilter,
         limit: usize,
     ) -> Result<WatchPage, Compacted> {
         self.events_reach(after)?;
-        let ring = &self.tables.events;
+        let ring = &self.tables().events;
         let mut page = WatchPage {
             items: Vec::new(),
             reached: after,
@@ -39,7 +35,7 @@ impl State {
         let wanted = self.resolve_interned_filter(filter);
         let (mut built, mut bytes) = (0_usize, 0_u64);
         let first = self
-            .tables
+            .tables()
             .events
             .partition_point(|event| event.id() <= after);
         let numbers = first..ring.next_sequence_number();
@@ -69,13 +65,12 @@ impl State {
         Ok(page)
     }
 
-    /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
-    /// pool.
-    pub fn tenant_is_known(&self, tenant: &Name) -> bool {
+    /// Implements [`State::tenant_is_known`](crate::State::tenant_is_known).
+    pub(crate) fn tenant_is_known(&self, tenant: &Name) -> bool {
         // Pool, space and actor names are interned too, and must not look different from unused names.
-        let text = self.interner.find(&self.tables, tenant.as_str());
+        let text = self.interner().find(self.tables(), tenant.as_str());
         self.tenant_find_or_reject(tenant).is_ok()
-            || self.interner.history_tenant_use_count(text) > 0
+            || self.interner().history_tenant_use_count(text) > 0
     }
 
     /// Resolves the filter's names to interned strings; `None` if one is unknown, so that no event can match.
@@ -83,14 +78,14 @@ impl State {
         let text = |name: &Option<Name>| match name {
             None => Some(None),
             Some(name) => {
-                let id = self.interner.find(&self.tables, name.as_str());
+                let id = self.interner().find(self.tables(), name.as_str());
                 id.is_some().then_some(Some(id))
             }
         };
         Some(InternedEventFilter {
             tenant: text(&filter.tenant)?,
             // An alias stands for events under other names, which only their views reveal.
-            pool: if self.index.aliases.is_empty() {
+            pool: if self.index().aliases.is_empty() {
                 text(&filter.pool)?
             } else {
                 None
@@ -146,12 +141,12 @@ impl State {
     /// The other names under which a watch finds the object.
     fn watched_object_aliases(&self, object: &WatchedObject) -> Vec<Name> {
         match object {
-            WatchedObject::Claim(claim) if !self.index.aliases.is_empty() => {
+            WatchedObject::Claim(claim) if !self.index().aliases.is_empty() => {
                 let pool = self
                     .pool_find_or_reject(&claim.pool_tenant, &claim.pool)
                     .ok();
                 let names = pool.into_iter().flat_map(|id| {
-                    let spec = &self.tables.pool(id).spec;
+                    let spec = &self.pool(id).spec;
                     let names = spec.aliases.iter().map(|alias| &alias.name);
                     names.filter(|name| spec.matches_name_or_alias(name, claim.block))
                 });
@@ -183,7 +178,7 @@ impl State {
             return WatchedObject::Gone;
         };
         if event.kind.concerns() == Some(WatchedKind::Tenant) {
-            let same = self.tables.tenant(tenant).created_revision <= event.revision;
+            let same = self.tenant(tenant).created_revision <= event.revision;
             return if same {
                 WatchedObject::Tenant(Box::new(self.tenant_view(tenant)))
             } else {
@@ -191,20 +186,25 @@ impl State {
             };
         }
         if event.kind.concerns() == Some(WatchedKind::Class) {
-            let id = pool.and_then(|class| self.index.classes.find(tenant, class));
-            return match id.filter(|id| self.tables.class(*id).created_revision <= event.revision) {
+            let id = pool.and_then(|class| self.index().classes.find(tenant, class));
+            return match id.filter(|id| self.tables().class(*id).created_revision <= event.revision)
+            {
                 Some(id) => WatchedObject::Class(Box::new(self.class_view(id))),
                 None => WatchedObject::Gone,
             };
         }
         if let Some(name) = pool {
-            let pools: Vec<PoolId> = self.index.aliases.pools_with_alias(tenant, name).collect();
+            let pools: Vec<PoolId> = self
+                .index()
+                .aliases
+                .pools_with_alias(tenant, name)
+                .collect();
             if !pools.is_empty() {
                 return WatchedObject::Pool(Box::new(self.pool_or_alias_view(name, &pools)));
             }
         }
         let id = pool.and_then(|pool| self.pool_find(tenant, pool));
-        match id.filter(|id| self.tables.pool(*id).created_revision <= event.revision) {
+        match id.filter(|id| self.pool(*id).created_revision <= event.revision) {
             Some(id) => WatchedObject::Pool(Box::new(self.pool_view(id))),
             None => WatchedObject::Gone,
         }

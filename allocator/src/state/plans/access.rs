@@ -6,8 +6,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
-use crate::state::State;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
+use crate::state::store::Store;
 use crate::state::store::pool_limit::lineage;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{EventKind, Grant, Name, Rejection, Sharing, len_to_u64};
@@ -21,7 +21,7 @@ struct PoolWithSources<'a> {
     sources: Vec<&'a Pool>,
 }
 
-impl State {
+impl Store {
     /// Returns what changes for other tenants, tokens and the quota, as sentences.
     pub(super) fn check_and_describe_plan_access(
         &self,
@@ -31,11 +31,7 @@ impl State {
         let mut before: BTreeMap<&Name, &Pool> = BTreeMap::new();
         for (id, draft) in &plan.draft.pools {
             let pool = self.pool_after_plan(plan, *id);
-            let sources: Vec<&Pool> = draft
-                .sources
-                .iter()
-                .map(|id| self.tables.pool(*id))
-                .collect();
+            let sources: Vec<&Pool> = draft.sources.iter().map(|id| self.pool(*id)).collect();
             let is_renamed = sources.iter().any(|it| it.spec.name != pool.spec.name);
             if !draft.is_reshaped && !is_renamed {
                 continue;
@@ -53,7 +49,7 @@ impl State {
             }
             // The parent of an inserted pool keeps its name and its CIDRs.
             let changed = draft.sources.iter().filter(|it| draft.parent != Some(**it));
-            let changed = changed.map(|id| self.tables.pool(*id));
+            let changed = changed.map(|id| self.pool(*id));
             before.extend(changed.map(|source| (&source.spec.name, source)));
             successors.insert(name, PoolWithSources { pool, sources });
         }
@@ -88,9 +84,9 @@ impl State {
         }
         notes.extend(self.plan_pool_grants_check(plan)?);
         let (tenant, added) = (plan.draft.tenant, self.added_pool_count(plan));
-        if let (Some(limit), 1..) = (self.tables.tenant(tenant).spec.quota.pools, added) {
+        if let (Some(limit), 1..) = (self.tenant(tenant).spec.quota.pools, added) {
             let used = self
-                .index
+                .index()
                 .tenant_usage(tenant)
                 .map_or(0, |usage| usage.pools);
             let after = used.saturating_add(added);
@@ -112,16 +108,16 @@ impl State {
         if !kinds.any(|kind| matches!(kind, EventKind::PoolMerged | EventKind::PoolMoved)) {
             return Ok(Vec::new());
         }
-        let before = |id| self.tables.pools.get(id);
+        let before = |id| self.tables().pools.get(id);
         let after = |id| Some(self.pool_after_plan(plan, id));
-        let wall_ms = self.meta.clock.wall_ms();
+        let wall_ms = self.clock().wall_ms();
         let mut notes = Vec::new();
         for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
             for source in &draft.sources {
                 let was: Vec<PoolId> = lineage(*source, before).collect();
                 let is: Vec<PoolId> = lineage(*id, after).collect();
                 let (mut gain, mut lose) = (BTreeSet::new(), BTreeSet::new());
-                for (_, credential) in self.tables.credentials.iter() {
+                for (_, credential) in self.tables().credentials.iter() {
                     let is_valid = credential.spec.ends_at_ms.is_none_or(|end| end > wall_ms);
                     for grant in (0..credential.pools.len()).filter(|_| is_valid) {
                         let has = |pools: &[PoolId]| {
@@ -135,7 +131,7 @@ impl State {
                         }
                     }
                 }
-                let name = &self.tables.pool(*source).spec.name;
+                let name = &self.pool(*source).spec.name;
                 if let Some(credential) = gain.first().filter(|_| source != id) {
                     return Err(plan_blocked_rejection(format!(
                         "The token or binding {credential} is limited to the pool {}, and would gain the addresses of the pool {name}. Replace it first.",
@@ -165,7 +161,7 @@ impl State {
         let tenant = self.tenant_name(plan.draft.tenant);
         let lists = |grant: &Grant| matches!(grant, Grant::Node(node) if node.tenant == *tenant && !node.pools.is_empty());
         let mut bound: BTreeMap<&'a Name, u64> = BTreeMap::new();
-        for (_, credential) in self.tables.credentials.iter() {
+        for (_, credential) in self.tables().credentials.iter() {
             if !credential.spec.grants.iter().any(lists) {
                 continue;
             }

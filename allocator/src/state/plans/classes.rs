@@ -5,21 +5,22 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use ipam_types::name::same_name_set;
+
 use crate::record::PoolId;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::types::{OFFERING_POOLS_MAX, Rejection, len_to_u64};
-use ipam_types::name::same_name_set;
 
 use super::draft::PlanDraft;
 
-impl State {
+impl Store {
     pub(super) fn plan_classes_check(&self, redraft: &PlanDraft) -> Result<(), Rejection> {
         for (id, successor_ids) in &redraft.removed_pools {
             self.successor_pool_classes_check(redraft, *id, successor_ids)?;
         }
         for (id, draft) in &redraft.pools {
-            let (Some(class), Some(pool)) = (&draft.spec.carved_for, self.tables.pools.get(*id))
+            let (Some(class), Some(pool)) = (&draft.spec.carved_for, self.tables().pools.get(*id))
             else {
                 continue;
             };
@@ -31,11 +32,11 @@ impl State {
             }
             let cidrs: Vec<_> = draft.blocks.iter().map(|block| block.cidr).collect();
             let range = self
-                .index
+                .index()
                 .classes
                 .range_claim_of_pool(*id)
                 .filter(|_| cidrs != pool.cidrs());
-            if let Some(claim) = range.and_then(|id| self.tables.allocation(id).claim()) {
+            if let Some(claim) = range.and_then(|id| self.allocation(id).claim()) {
                 return Err(plan_blocked_rejection(format!(
                     "The claim {} holds the pool {name} as a range, so its CIDR cannot change.",
                     claim.name
@@ -52,14 +53,14 @@ impl State {
         id: PoolId,
         successor_ids: &[PoolId],
     ) -> Result<(), Rejection> {
-        let spec = &self.tables.pool(id).spec;
+        let spec = &self.pool(id).spec;
         let name = &spec.name;
         if let Some(class) = &spec.carved_for {
             return Err(plan_blocked_rejection(format!(
                 "The pool {name} is the only pool of the class {class} for its scope, so it cannot be split or merged into another."
             )));
         }
-        let parent = self.tables.pool(id).parent_id();
+        let parent = self.pool(id).parent_id();
         if spec.classes.is_empty() && parent.is_some_and(|it| successor_ids == [it]) {
             return Ok(());
         }
@@ -75,7 +76,7 @@ impl State {
             )));
         }
         for class in &spec.classes {
-            let offering = self.index.classes.offering_pools(draft.tenant, class);
+            let offering = self.index().classes.offering_pools(draft.tenant, class);
             let others = offering.filter(|other| *other != id && !successor_ids.contains(other));
             let pools = len_to_u64(others.count().saturating_add(successor_ids.len()));
             count_limit_check("pools that offer the class", pools, OFFERING_POOLS_MAX)?;

@@ -5,21 +5,19 @@ use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::pool_limit::is_within_pool_limit;
 use crate::state::store::tables::RecordSwap;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::txn::Txn;
 use crate::types::{EventKind, FreedBy, Name, PoolOrigin, Prefix, Rejection, SpaceMove};
 
 use super::validated::ValidatedPlan;
 
-impl State {
+impl Txn<'_> {
     /// Fails only if a pool would have too many reservations; the caller then rolls back.
-    pub(super) fn plan_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        plan: ValidatedPlan,
-    ) -> Result<(), Rejection> {
-        if let Some(moved) = self.space_move_of_plan(&plan) {
+    pub(super) fn plan_commit(&mut self, plan: ValidatedPlan) -> Result<(), Rejection> {
+        if let Some(moved) = self.store().space_move_of_plan(&plan) {
             let revision = self.ensure_command_revision();
             self.record_space_move(SpaceMove { revision, ..moved });
         }
@@ -29,15 +27,15 @@ impl State {
             claims,
             reservations,
         } = plan;
-        let tenant = self.tables.tenant(redraft.tenant).text;
+        let tenant = self.store().tenant(redraft.tenant).text;
         for (kind, name) in &redraft.events {
             let name = self.text_intern(name.as_str());
-            self.event_push(actor, NewEvent::for_tenant_or_pool(*kind, tenant, name));
+            self.event_push(NewEvent::for_tenant_or_pool(*kind, tenant, name));
         }
         // The pools whose allocations change.
         let mut touched: BTreeSet<PoolId> = BTreeSet::new();
         for (id, draft) in redraft.pools.iter().filter(|(_, it)| it.is_reshaped) {
-            let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+            let sources = draft.sources.iter().map(|id| self.store().pool(*id));
             touched.extend(
                 sources
                     .filter_map(Pool::parent_id)
@@ -47,7 +45,8 @@ impl State {
         }
         // A pool that inherits other routes may have excluded its former next hops.
         let rerouted = pools.iter().filter(|(id, after)| {
-            self.tables
+            self.store()
+                .tables()
                 .pools
                 .get(**id)
                 .is_some_and(|it| it.next_hops != after.next_hops)
@@ -57,24 +56,25 @@ impl State {
             self.allocation_remove(reservation);
         }
         let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
-        let split = split.map(|(id, parts)| (self.granted_pool(*id), parts));
+        let split = split.map(|(id, parts)| (self.store().granted_pool(*id), parts));
         let mut swap = RecordSwap::default();
         for (id, new_pool) in claims {
             let has_taken_in = pools
                 .get(&new_pool)
                 .is_some_and(|it| !it.spec.taken_from.is_empty());
             let was_taken_in = redraft.moved_from_parent.contains_key(&id)
-                || self.tables.allocation(id).marks().taken_in;
-            self.stage_claim_move(&mut swap, id, new_pool, has_taken_in && was_taken_in);
+                || self.store().allocation(id).marks().taken_in;
+            self.store()
+                .stage_claim_move(&mut swap, id, new_pool, has_taken_in && was_taken_in);
         }
         for id in redraft.removed_pools.keys() {
             self.remove_pool_status(*id);
-            self.release_dropped_child_blocks(actor, &mut swap, *id, None);
+            self.release_dropped_child_blocks(&mut swap, *id, None);
             swap.pools.push((*id, None));
         }
         let mut events = Vec::new();
         for (id, pool) in &pools {
-            let is_new = self.tables.pools.get(*id).is_none();
+            let is_new = self.store().tables().pools.get(*id).is_none();
             events.push((
                 *id,
                 if is_new {
@@ -84,24 +84,24 @@ impl State {
                 },
             ));
             if !is_new {
-                self.release_dropped_child_blocks(actor, &mut swap, *id, Some(pool));
+                self.release_dropped_child_blocks(&mut swap, *id, Some(pool));
             }
         }
         let added = self.stage_pool_records(&mut swap, pools);
         self.swap_records(swap);
         for (id, kind) in events {
-            let pool = self.tables.pool(id);
-            let tenant = self.tables.tenant(pool.tenant).text;
-            self.event_push(actor, NewEvent::for_tenant_or_pool(kind, tenant, pool.text));
+            let pool = self.store().pool(id);
+            let tenant = self.store().tenant(pool.tenant).text;
+            self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, pool.text));
         }
         for allocation in added {
-            self.record_child_block_added(actor, allocation);
+            self.record_child_block_added(allocation);
         }
         if let Some((whole, parts)) = split {
             self.grant_split_parts(whole, parts);
         }
         // Outside a pool limit nothing has changed, or the command is refused anyway.
-        touched.retain(|id| self.is_within_pool_limit(*id));
+        touched.retain(|id| is_within_pool_limit(self.store(), self.pool_limit(), *id));
         for id in touched {
             self.sync_pool_reservations(id)?;
             self.mark_allocations_changed(id);
@@ -109,11 +109,13 @@ impl State {
         self.sync_gateway_reservations();
         Ok(())
     }
+}
 
+impl Store {
     /// The move between spaces that a change makes, without its revision.
     fn space_move_of_plan(&self, plan: &ValidatedPlan) -> Option<SpaceMove> {
         let moved = plan.pools.iter().filter_map(|(id, after)| {
-            let before = self.tables.pools.get(*id)?;
+            let before = self.tables().pools.get(*id)?;
             (before.space != after.space).then_some((before, after))
         });
         let (before, after) = moved.clone().min_by_key(|(before, _)| before.depth)?;
@@ -134,7 +136,7 @@ impl State {
         pool: PoolId,
         taken_in: bool,
     ) {
-        let before = self.tables.allocation(id);
+        let before = self.allocation(id);
         if before.pool != pool {
             let mut after = Allocation {
                 pool,
@@ -148,7 +150,7 @@ impl State {
     }
 
     fn stage_allocation_move(&self, swap: &mut RecordSwap, id: AllocationId, pool: PoolId) {
-        let before = self.tables.allocation(id);
+        let before = self.allocation(id);
         if before.pool != pool {
             let after = Allocation {
                 pool,
@@ -157,21 +159,22 @@ impl State {
             swap.allocations.push((id, Some(after)));
         }
     }
+}
 
+impl Txn<'_> {
     /// Ends the allocations of a child pool for the blocks that it will not have as a child.
     fn release_dropped_child_blocks(
         &mut self,
-        actor: RequestActor<'_>,
         swap: &mut RecordSwap,
         id: PoolId,
         after: Option<&Pool>,
     ) {
         let stays = |cidr| after.is_some_and(|pool| pool.parent.is_some() && pool.has_cidr(cidr));
-        let carved = self.tables.pool(id).allocations_in_parent();
+        let carved = self.store().pool(id).allocations_in_parent();
         let ending: Vec<(Prefix, AllocationId)> =
             carved.filter(|(cidr, _)| !stays(*cidr)).collect();
         for (_, allocation) in ending {
-            self.record_child_block_removed(actor, allocation, Some(FreedBy::PlanChange));
+            self.record_child_block_removed(allocation, Some(FreedBy::PlanChange));
             swap.allocations.push((allocation, None));
         }
     }
@@ -183,22 +186,25 @@ impl State {
         swap: &mut RecordSwap,
         pools: BTreeMap<PoolId, Pool>,
     ) -> Vec<AllocationId> {
-        let (revision, wall_ms) = (self.ensure_command_revision(), self.meta.clock.wall_ms());
+        let (revision, wall_ms) = (
+            self.ensure_command_revision(),
+            self.store().clock().wall_ms(),
+        );
         let blocks = pools.values().map(|pool| pool.blocks.len());
-        let ids = self
-            .tables
-            .allocations
-            .next_ids(blocks.fold(0, usize::saturating_add));
-        let mut vacant = ids.into_iter().zip(self.upcoming_generations());
+        let ids = self.next_allocation_ids(blocks.fold(0, usize::saturating_add));
+        let mut vacant = ids.into_iter().zip(self.store().upcoming_generations());
         let mut added = Vec::new();
         for (id, mut pool) in pools {
-            let before = self.tables.pools.get(id);
+            let before = self.store().tables().pools.get(id);
             (pool.created_revision, pool.created_at_ms) = before
                 .map_or((revision, wall_ms), |it| {
                     (it.created_revision, it.created_at_ms)
                 });
-            if self.is_rule_active(VersionedRule::OriginsKeepUidsStable) {
-                pool.origins = self.inherited_pool_origins(&pool, before);
+            if self
+                .store()
+                .is_rule_active(VersionedRule::OriginsKeepUidsStable)
+            {
+                pool.origins = self.store().inherited_pool_origins(&pool, before);
             }
             (pool.revision, pool.replanned_revision) = (revision, revision);
             pool.updated_at_ms = wall_ms;
@@ -211,7 +217,8 @@ impl State {
                 let mut carved = Vec::new();
                 for cidr in pool.cidrs() {
                     if let Some(allocation) = held.get(&cidr) {
-                        self.stage_allocation_move(swap, *allocation, parent);
+                        self.store()
+                            .stage_allocation_move(swap, *allocation, parent);
                         carved.push(*allocation);
                     } else if let Some((new, generation)) = vacant.next() {
                         let allocation =
@@ -229,7 +236,9 @@ impl State {
         }
         added
     }
+}
 
+impl Store {
     /// The origins that a pool takes over with its names. `before` is its record before the change.
     fn inherited_pool_origins(
         &self,
@@ -244,7 +253,7 @@ impl State {
                 .copied()?;
             Some((
                 name.clone(),
-                self.tables.pool(holder).origin_for_name_or_alias(name),
+                self.pool(holder).origin_for_name_or_alias(name),
             ))
         };
         let own = before.map(|it| {

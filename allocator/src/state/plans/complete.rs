@@ -11,14 +11,16 @@ use core::mem::take;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
+use crate::state::layout;
 use crate::state::layout::{
-    self, ReservedBlocks, current_and_former_gateways, default_claim_mode,
-    gateway_roles_within_blocks, is_positional_gateway, resolve_gateway, shortest_prefix_length,
+    ReservedBlocks, current_and_former_gateways, default_claim_mode, gateway_roles_within_blocks,
+    is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
 use crate::state::pools::closing::PoolCreationOrigin;
-use crate::state::pools::fields::{self, POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
+use crate::state::pools::fields;
+use crate::state::pools::fields::{POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
+use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::types::{
     Alias, ChildBlock, Exclusion, ExclusionKind, Gateway, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef,
@@ -27,7 +29,7 @@ use crate::types::{
 
 use super::draft::{PlanDraft, PoolDraft};
 
-impl State {
+impl Store {
     /// Drafts the children of the removed pools, and of those whose name, depth, space or routes change.
     pub(super) fn draft_descendant_pools(&self, draft: &mut PlanDraft) -> Result<(), Rejection> {
         let gone: Vec<(PoolId, Vec<PoolId>)> = draft.removed_pools.clone().into_iter().collect();
@@ -43,12 +45,12 @@ impl State {
                     parent,
                     ..self.unchanged_pool_draft(*child)
                 });
-                Self::plan_pool_limit_check(draft)?;
+                plan_pool_limit_check(draft)?;
             }
         }
         let mut open: Vec<PoolId> = draft.pools.keys().copied().collect();
         while let Some(id) = open.pop() {
-            let Some(before) = self.tables.pools.get(id) else {
+            let Some(before) = self.tables().pools.get(id) else {
                 continue;
             };
             let is_same = self.pool_spec_after_plan(draft, id).name == before.spec.name
@@ -64,21 +66,12 @@ impl State {
                     draft
                         .pools
                         .insert(*child, self.unchanged_pool_draft(*child));
-                    Self::plan_pool_limit_check(draft)?;
+                    plan_pool_limit_check(draft)?;
                     open.push(*child);
                 }
             }
         }
         Ok(())
-    }
-
-    pub(super) fn plan_pool_limit_check(draft: &PlanDraft) -> Result<(), Rejection> {
-        if draft.pools.len() <= PLAN_POOLS_MAX {
-            return Ok(());
-        }
-        Err(plan_blocked_rejection(format!(
-            "The change would rewrite more than {PLAN_POOLS_MAX} pools. Do it in steps: move the child pools one at a time, or insert a level above a part of them at a time."
-        )))
     }
 
     /// The record of a drafted pool. Its revisions and its allocations in the parent are set when it is committed.
@@ -137,8 +130,8 @@ impl State {
         }
         let (dhcp_ranges, former_dhcp_ranges) = self.dhcp_ranges_after_plan(redraft, id, draft);
         spec.dhcp_ranges = dhcp_ranges;
-        let before = self.tables.pools.get(id);
-        let source = draft.sources.first().map(|id| self.tables.pool(*id));
+        let before = self.tables().pools.get(id);
+        let source = draft.sources.first().map(|id| self.pool(*id));
         Ok(Pool {
             spec: Arc::new(spec),
             tenant: before.map_or(redraft.tenant, |pool| pool.tenant),
@@ -184,7 +177,7 @@ impl State {
             .iter()
             .filter(|_| !planted(Bug::FormerGatewayForgotten))
         {
-            let used = current_and_former_gateways(self.tables.pool(*source));
+            let used = current_and_former_gateways(self.pool(*source));
             self.carry_over_former_gateways(*source, used, spec, fields);
         }
         fields::validate_pool_fields(spec)?;
@@ -200,7 +193,7 @@ impl State {
         if draft.sources.is_empty() && draft.parent.is_none() {
             return self.new_pool_closed_state(&draft.spec, None, PoolCreationOrigin::Request);
         }
-        let closures = draft.sources.iter().map(|id| self.tables.pool(*id).closure);
+        let closures = draft.sources.iter().map(|id| self.pool(*id).closure);
         let latest = closures.max_by_key(|closure| match closure {
             Closure::Never => 0,
             Closure::Reopened { revision, .. } => *revision,
@@ -245,7 +238,7 @@ impl State {
             PoolSource::Child { .. } => &spec.child_cidrs,
         };
         let has_own = |one: &PoolCidr| one.subnet.is_some() || one.gateway.is_some();
-        let stays_listed = self.tables.pools.get(id).is_some() && was_listed.iter().any(has_own);
+        let stays_listed = self.tables().pools.get(id).is_some() && was_listed.iter().any(has_own);
         let is_plain = cidrs.len() == 1 && !stays_listed;
         if let (true, Some(only)) = (is_plain, cidrs.first_mut()) {
             spec.subnet = only.subnet.take().or(spec.subnet);
@@ -313,14 +306,14 @@ impl State {
             near.is_some_and(|(near, _)| near.contains(address))
         };
         let sources = draft.sources.iter().flat_map(|id| {
-            let special = reserved_special_addresses(self.tables.pool(*id)).into_iter();
+            let special = reserved_special_addresses(self.pool(*id)).into_iter();
             // The pool has not reserved an address that a child pool had first.
             special.filter(|(address, _)| {
                 let trie = self.pool_index(*id).trie_containing(*address);
                 let held =
-                    trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, *address));
+                    trie.and_then(|trie| trie.covering_allocation(&self.index().nodes, *address));
                 !held.is_some_and(|held| {
-                    matches!(self.tables.allocation(held).holder, Holder::Child { .. })
+                    matches!(self.allocation(held).holder, Holder::Child { .. })
                 })
             })
         });
@@ -336,7 +329,7 @@ impl State {
     /// Exclusions for what the sources reserve at the ends of their CIDRs, unless the pool's own ends cover it.
     fn former_cidr_end_exclusions(&self, draft: &PoolDraft) -> Vec<Exclusion> {
         let now = layout::cidr_end_exclusions(&draft.spec, &draft.blocks);
-        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        let sources = draft.sources.iter().map(|id| self.pool(*id));
         sources
             .flat_map(|pool| layout::cidr_end_exclusions(&pool.spec, &pool.blocks))
             .filter(|end| {
@@ -353,14 +346,14 @@ impl State {
     fn pool_spec_after_plan<'a>(&'a self, redraft: &'a PlanDraft, id: PoolId) -> &'a PoolSpec {
         match redraft.pools.get(&id) {
             Some(draft) => &draft.spec,
-            None => &self.tables.pool(id).spec,
+            None => &self.pool(id).spec,
         }
     }
 
     fn pool_blocks_after_plan<'a>(&'a self, redraft: &'a PlanDraft, id: PoolId) -> &'a [PoolBlock] {
         match redraft.pools.get(&id) {
             Some(draft) => &draft.blocks,
-            None => &self.tables.pool(id).blocks,
+            None => &self.pool(id).blocks,
         }
     }
 
@@ -372,7 +365,7 @@ impl State {
     ) -> impl Iterator<Item = PoolId> {
         let above = |id: &PoolId| match redraft.pools.get(id) {
             Some(draft) => draft.parent,
-            None => self.tables.pool(*id).parent_id(),
+            None => self.pool(*id).parent_id(),
         };
         iter::successors(Some(id), above).take(usize::from(POOL_DEPTH_MAX).saturating_add(1))
     }
@@ -383,7 +376,7 @@ impl State {
         let (root, depth) = lineage.zip(1..=u8::MAX).last().unwrap_or((id, 1));
         match redraft.pools.get(&root) {
             Some(draft) => (depth, draft.space.clone()),
-            None => (depth, self.tables.pool(root).space.clone()),
+            None => (depth, self.pool(root).space.clone()),
         }
     }
 
@@ -463,4 +456,13 @@ pub(super) fn clip_exclusions_to_blocks(
         );
     }
     kept
+}
+
+pub(super) fn plan_pool_limit_check(draft: &PlanDraft) -> Result<(), Rejection> {
+    if draft.pools.len() <= PLAN_POOLS_MAX {
+        return Ok(());
+    }
+    Err(plan_blocked_rejection(format!(
+        "The change would rewrite more than {PLAN_POOLS_MAX} pools. Do it in steps: move the child pools one at a time, or insert a level above a part of them at a time."
+    )))
 }

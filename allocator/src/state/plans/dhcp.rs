@@ -5,15 +5,15 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use crate::record::{FormerDhcpRange, Pool, PoolId};
-use crate::state::State;
 use crate::state::layout::unusable_addresses;
 use crate::state::pools::dhcp::check_dhcp_ranges;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{DhcpRange, Prefix, Range, Rejection};
 
 use super::draft::{PlanDraft, PoolDraft};
 
-impl State {
+impl Store {
     /// The current and former ranges of a drafted pool: those parts of its sources' ranges that lie in it.
     pub(super) fn dhcp_ranges_after_plan(
         &self,
@@ -22,7 +22,7 @@ impl State {
         draft: &PoolDraft,
     ) -> (Vec<DhcpRange>, Vec<FormerDhcpRange>) {
         let (mut current, mut former): (Vec<DhcpRange>, Vec<FormerDhcpRange>) = Default::default();
-        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        let sources = draft.sources.iter().map(|id| self.pool(*id));
         // At most one pool takes something from its parent.
         let inserted = redraft
             .moved_from_parent
@@ -76,11 +76,11 @@ impl State {
                 kept.entry(*source)
                     .or_default()
                     .extend(after.leased_ranges());
-                check_leased_addresses_stay_usable(self.tables.pool(*source), after)?;
+                check_leased_addresses_stay_usable(self.pool(*source), after)?;
             }
         }
         for (source, kept) in kept {
-            let source = self.tables.pool(source);
+            let source = self.pool(source);
             if let Some(range) = source
                 .leased_ranges()
                 .find(|it| !it.without(kept.iter().copied()).is_empty())

@@ -5,16 +5,17 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use ipam_types::prefix_set::coalesce_blocks;
+
 use crate::record::{AllocationId, Pool, PoolBlock, PoolId, TenantId};
-use crate::state::State;
 use crate::state::layout::{is_positional_gateway, is_valid_gateway, resolve_gateway};
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::pools::fields::CIDRS_PER_POOL_MAX;
+use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     Alias, EventKind, Family, Gateway, Name, ObjectKind, PoolSpec, Prefix, Rejection,
 };
-use ipam_types::prefix_set::coalesce_blocks;
 
 /// The pools that a command changes. Their descendants are derived from them.
 pub(super) struct PlanDraft {
@@ -68,10 +69,10 @@ impl PlanDraft {
     }
 }
 
-impl State {
+impl Store {
     /// A draft of an unchanged pool.
     pub(super) fn unchanged_pool_draft(&self, id: PoolId) -> PoolDraft {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         PoolDraft {
             spec: PoolSpec::clone(&pool.spec),
             parent: pool.parent_id(),
@@ -93,7 +94,7 @@ impl State {
 
     /// The ids for new pools.
     pub(super) fn vacant_pool_ids(&self) -> impl Iterator<Item = PoolId> {
-        let pools = &self.tables.pools;
+        let pools = &self.tables().pools;
         (pools.next_id()..PoolId::MAX).filter(|id| pools.get(*id).is_none())
     }
 
@@ -121,7 +122,7 @@ impl State {
         whole: &PoolBlock,
         cidr: Prefix,
     ) -> PoolBlock {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let awaits_hosts = whole.gateway.is_some()
             && pool.default_prefix_length == Some(pool.family.bits())
             && self.pool_index(id).usage.children.is_empty();

@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 use core::slice;
 
 use crate::record::{PoolBlock, PoolId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Name, Prefix, Rejection};
 
 use super::draft::PoolDraft;
 use super::validated::ValidatedPlan;
 
-impl State {
+impl Store {
     /// Checks that a gateway which is new to a pool's hosts, or new to its space, cannot be allocated by another pool.
     pub(super) fn check_new_gateways_unallocatable(
         &self,
@@ -28,7 +28,7 @@ impl State {
         for gateway in after.blocks.iter().filter_map(|block| block.gateway) {
             let single = Prefix::single(gateway);
             let is_new = draft.sources.iter().any(|id| {
-                let source = self.tables.pool(*id);
+                let source = self.pool(*id);
                 let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
                 (self.has_hosts(*id) || source.spec.usable_only)
                     && (!had_it || source.space != after.space)
@@ -73,8 +73,7 @@ impl State {
             };
             for after in users.map(|user| self.pool_after_plan(plan, *user)) {
                 let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
-                if uses_it && after.space == self.tables.pool(id).space && !is_kept_in(&after.space)
-                {
+                if uses_it && after.space == self.pool(id).space && !is_kept_in(&after.space) {
                     return Err(self.gateway_unreserved_rejection(id, (gateway, user)));
                 }
             }
@@ -88,11 +87,11 @@ impl State {
         id: PoolId,
         parts: &[PoolBlock],
     ) -> Result<(), Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let shares_gateway = |part: &PoolBlock| part.subnet != part.cidr && part.gateway.is_some();
         let is_inherited = pool
             .parent_id()
-            .is_some_and(|parent| self.tables.pool(parent).blocks.iter().all(|it| it.flat));
+            .is_some_and(|parent| self.pool(parent).blocks.iter().all(|it| it.flat));
         if self.legacy_gateway_checks_apply()
             && pool.spec.keep_empty_seconds.is_some()
             && !is_inherited

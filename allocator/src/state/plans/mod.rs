@@ -34,64 +34,73 @@ use alloc::vec::Vec;
 
 use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
 
-use super::State;
-use super::store::RequestActor;
+use super::store::Store;
+use super::store::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     pub(super) fn address_plan_change(
         &mut self,
-        actor: RequestActor<'_>,
         change: &PlanChange,
     ) -> Result<Outcome, Rejection> {
-        let tenant = self.tenant_find_or_reject(&change.tenant)?;
-        let pool = || self.pool_find_or_reject(&change.tenant, &change.pool);
-        let check = |draft| self.complete_and_validate_plan(draft);
+        let tenant = self.store().tenant_find_or_reject(&change.tenant)?;
+        let pool = || {
+            self.store()
+                .pool_find_or_reject(&change.tenant, &change.pool)
+        };
+        let check = |draft| self.store().complete_and_validate_plan(draft);
         let checked = match &change.action {
-            PlanAction::Resize(cidrs) => self.validated_resize_plan(pool()?, cidrs),
+            PlanAction::Resize(cidrs) => self.store().validated_resize_plan(pool()?, cidrs),
             PlanAction::ResizeTo(length) => {
                 let id = pool()?;
-                self.validated_resize_plan(id, &[self.cidr_resized_to_length(id, *length)?])
+                self.store()
+                    .validated_resize_plan(id, &[self.store().cidr_resized_to_length(id, *length)?])
             }
             PlanAction::Split {
                 length,
                 routed,
                 names,
-            } => check(self.draft_pool_split(pool()?, *length, *routed, names)?),
-            PlanAction::Merge(others) => check(self.draft_pool_merge(pool()?, others)?),
+            } => check(
+                self.store()
+                    .draft_pool_split(pool()?, *length, *routed, names)?,
+            ),
+            PlanAction::Merge(others) => check(self.store().draft_pool_merge(pool()?, others)?),
             PlanAction::Move { to, resize_parents } => {
-                check(self.draft_pool_move(pool()?, to, *resize_parents)?)
+                check(self.store().draft_pool_move(pool()?, to, *resize_parents)?)
             }
             PlanAction::Insert { at, cidrs } => {
-                check(self.draft_pool_insertion(tenant, &change.pool, at, cidrs)?)
+                check(
+                    self.store()
+                        .draft_pool_insertion(tenant, &change.pool, at, cidrs)?,
+                )
             }
-            PlanAction::Rename(name) => check(self.draft_pool_rename(pool()?, name)?),
+            PlanAction::Rename(name) => check(self.store().draft_pool_rename(pool()?, name)?),
         }?;
-        self.plan_vlans_check(&checked)?;
+        self.store().plan_vlans_check(self.pool_limit(), &checked)?;
         let changed = PlanChanged {
-            access: self.check_and_describe_plan_access(&checked)?,
-            ..self.describe_validated_plan(&checked, change)?
+            access: self.store().check_and_describe_plan_access(&checked)?,
+            ..self.store().describe_validated_plan(&checked, change)?
         };
         if change.preview || checked.pools.is_empty() {
             return Ok(Outcome::PlanChanged(Box::new(changed)));
         }
-        self.with_rollback_on_rejection(|state| {
-            let dns = |state: &Self, id| {
+        self.with_rollback_on_rejection(|txn| {
+            let dns = |store: &Store, id| {
                 Some(
-                    state
-                        .effective_network_config(state.tables.pools.get(id)?)
+                    store
+                        .effective_network_config(store.tables().pools.get(id)?)
                         .dns,
                 )
             };
             let before: Vec<_> = checked
                 .pools
                 .keys()
-                .map(|id| (*id, dns(state, *id)))
+                .map(|id| (*id, dns(txn.store(), *id)))
                 .collect();
-            state.plan_commit(actor, checked)?;
+            txn.plan_commit(checked)?;
             let with_new_dns = before
                 .into_iter()
-                .filter(|(id, was)| *was != dns(state, *id));
-            state.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
+                .filter(|(id, was)| *was != dns(txn.store(), *id));
+            txn.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
             Ok(Outcome::PlanChanged(Box::new(changed)))
         })
     }

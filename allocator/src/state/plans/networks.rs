@@ -8,19 +8,19 @@ use alloc::vec::Vec;
 
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::current_gateways;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
 
 use super::draft::format_truncated_list;
 use super::validated::ValidatedPlan;
 
-impl State {
+impl Store {
     pub(super) fn plan_host_networks_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
         for (id, draft) in &plan.draft.pools {
             let after = self.pool_after_plan(plan, *id);
-            for source in draft.sources.iter().map(|id| self.tables.pool(*id)) {
+            for source in draft.sources.iter().map(|id| self.pool(*id)) {
                 if source.space != after.space {
                     check_pool_may_leave_space(source)?;
                 }
@@ -42,7 +42,7 @@ impl State {
     /// Checks that the change brings no gateway together with a holder. A change of the plan names no gateway itself.
     fn check_gateways_avoid_holders(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
         let changes_space = |(id, after): &(&PoolId, &Pool)| {
-            self.tables
+            self.tables()
                 .pools
                 .get(**id)
                 .is_some_and(|it| it.space != after.space)
@@ -51,7 +51,7 @@ impl State {
         let mut new_gateways = BTreeMap::new();
         for (id, draft) in &plan.draft.pools {
             let after = self.pool_after_plan(plan, *id);
-            let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+            let sources = draft.sources.iter().map(|id| self.pool(*id));
             let known: BTreeSet<Address> = sources
                 .filter(|it| it.space == after.space)
                 .flat_map(current_gateways)
@@ -72,13 +72,13 @@ impl State {
                     .pool_and_ancestors_after_plan(&plan.draft, *id)
                     .map(|it| self.pool_after_plan(plan, it).tenant);
                 let there = tenants.flat_map(|tenant| {
-                    self.index
+                    self.index()
                         .gateways
                         .gateways_in_block(tenant, &after.space, cidr)
                 });
                 let there = there
                     .filter(|(.., role)| *role == GatewayRole::Current)
-                    .map(|(gateway, user, _)| (gateway, self.tables.pool(user)));
+                    .map(|(gateway, user, _)| (gateway, self.pool(user)));
                 let new = new_gateways
                     .range(cidr.first()..=cidr.last())
                     .map(|(gateway, user)| (*gateway, *user));
@@ -107,7 +107,7 @@ impl State {
             return Ok(());
         };
         let view = self.allocation_view_for(plan.draft.tenant, held);
-        let pool = self.tables.pool(self.tables.allocation(held).pool);
+        let pool = self.pool(self.allocation(held).pool);
         let range = pool
             .leased_range_overlapping(Prefix::single(gateway))
             .filter(|_| view.is_some());
@@ -157,13 +157,10 @@ impl State {
         for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
             for source in &draft.sources {
                 for (cidr, child_id) in &self.pool_index(*source).usage.children {
-                    let child = self.tables.pool(*child_id);
-                    let [own, before, after] = [
-                        child,
-                        self.tables.pool(*source),
-                        self.pool_after_plan(plan, *id),
-                    ]
-                    .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
+                    let child = self.pool(*child_id);
+                    let [own, before, after] =
+                        [child, self.pool(*source), self.pool_after_plan(plan, *id)]
+                            .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
                     let stays = child.tenant == plan.draft.tenant
                         && !plan.draft.removed_pools.contains_key(child_id);
                     if stays
@@ -184,7 +181,7 @@ impl State {
     pub(super) fn network_change_notes(&self, plan: &ValidatedPlan) -> Vec<String> {
         let (mut inheriting, mut of_cni) = (Vec::new(), Vec::new());
         for (id, draft) in &plan.draft.pools {
-            let Some(before) = self.tables.pools.get(*id).filter(|_| draft.is_reshaped) else {
+            let Some(before) = self.tables().pools.get(*id).filter(|_| draft.is_reshaped) else {
                 continue;
             };
             let mut after = NetworkConfig::default();

@@ -10,13 +10,13 @@ use core::ops::ControlFlow;
 use ipam_types::prefix_set::intersect_blocks;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
-use crate::state::State;
 use crate::state::claims::lifecycle::claim_lifecycle_check;
 use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
 use crate::state::quota::check_usage_within_quota;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs};
 
@@ -27,7 +27,7 @@ use super::validated::ValidatedPlan;
 /// The blocks that are put into each pool's tries, with the allocations that have them now.
 type IncomingBlocksByPool = BTreeMap<PoolId, Vec<(Prefix, Option<AllocationId>)>>;
 
-impl State {
+impl Store {
     pub(super) fn complete_and_validate_plan(
         &self,
         mut redraft: PlanDraft,
@@ -37,7 +37,7 @@ impl State {
         let mut pools = BTreeMap::new();
         for (id, draft) in &redraft.pools {
             let neighbours = draft.sources.iter().chain(&draft.parent);
-            let mut neighbours = neighbours.filter_map(|id| self.tables.pools.get(*id));
+            let mut neighbours = neighbours.filter_map(|id| self.tables().pools.get(*id));
             if !redraft.only_closed_pools {
                 neighbours.try_for_each(check_pool_open)?;
             }
@@ -53,7 +53,7 @@ impl State {
         self.assign_allocations_to_pools(&mut plan, &mut arrivals)?;
         let mut leaving = self.assign_child_blocks_to_parents(&plan, &mut arrivals)?;
         for (id, pool) in &plan.draft.moved_from_parent {
-            let allocation = self.tables.allocation(*id);
+            let allocation = self.allocation(*id);
             leaving.insert(*id);
             if allocation.is_pool_reservation() {
                 plan.reservations.push(*id);
@@ -73,15 +73,9 @@ impl State {
         self.plan_host_networks_check(&plan)?;
         self.plan_dhcp_ranges_check(&plan.draft, &plan.pools)?;
         let (tenant, added) = (plan.draft.tenant, self.added_pool_count(&plan));
-        let limit = self
-            .tables
-            .tenant(tenant)
-            .spec
-            .quota
-            .pools
-            .filter(|_| added > 0);
+        let limit = self.tenant(tenant).spec.quota.pools.filter(|_| added > 0);
         let used = self
-            .index
+            .index()
             .tenant_usage(tenant)
             .map_or(0, |usage| usage.pools);
         check_usage_within_quota("pools", limit.map(u128::from), used.into(), added.into())?;
@@ -98,7 +92,7 @@ impl State {
         let reshaped = redraft.pools.iter().filter(|(_, draft)| draft.is_reshaped);
         let reshaped = reshaped.map(|(id, _)| (*id, Vec::from([*id])));
         for (id, successor_ids) in reshaped.chain(redraft.removed_pools.clone()) {
-            let Some(index) = self.index.pool(id) else {
+            let Some(index) = self.index().pool(id) else {
                 continue;
             };
             let blocks_of = |successor_id: PoolId| {
@@ -113,8 +107,8 @@ impl State {
             let mut unplaced = Vec::new();
             let replaced = index.tries.iter();
             for trie in replaced.filter(|trie| new_pools.get(&trie.cidr()) != Some(&id)) {
-                let _end = trie.visit_allocations_from(&self.index.nodes, None, &mut |held| {
-                    let allocation = self.tables.allocation(held);
+                let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |held| {
+                    let allocation = self.allocation(held);
                     let near = new_pools.range(..=allocation.block).next_back();
                     let new_pool = near.filter(|(cidr, _)| cidr.contains(allocation.block));
                     match (&allocation.holder, new_pool) {
@@ -162,7 +156,7 @@ impl State {
         arrivals: &mut IncomingBlocksByPool,
     ) -> Result<BTreeSet<AllocationId>, Rejection> {
         let changed = plan.pools.keys().chain(plan.draft.removed_pools.keys());
-        let before = changed.filter_map(|id| self.tables.pools.get(*id));
+        let before = changed.filter_map(|id| self.tables().pools.get(*id));
         let leaving = before
             .flat_map(Pool::allocations_in_parent)
             .map(|(_, id)| id)
@@ -172,7 +166,7 @@ impl State {
                 continue;
             };
             let parent = self.pool_after_plan(plan, parent_id);
-            let before = self.tables.pools.get(*id).into_iter();
+            let before = self.tables().pools.get(*id).into_iter();
             let before: BTreeMap<Prefix, AllocationId> =
                 before.flat_map(Pool::allocations_in_parent).collect();
             for cidr in pool.cidrs() {
@@ -204,7 +198,7 @@ impl State {
             return Ok(());
         };
         let (parent, tenant) = (self.pool_after_plan(plan, parent_id), &draft.spec.tenant);
-        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        let sources = draft.sources.iter().map(|id| self.pool(*id));
         let siblings = sources.filter(|source| source.parent_id() == Some(parent_id));
         let had: Vec<Prefix> = siblings.flat_map(Pool::cidrs).collect();
         for cidr in draft.blocks.iter().map(|block| block.cidr) {
@@ -248,7 +242,7 @@ impl State {
             }
         }
         let tries = self
-            .index
+            .index()
             .pool(id)
             .into_iter()
             .flat_map(|index| &index.tries);
@@ -256,14 +250,14 @@ impl State {
             let start = blocks.partition_point(|(block, _)| *block < trie.cidr());
             let inside = blocks.iter().skip(start).map(|(block, _)| *block);
             for block in inside.take_while(|block| trie.cidr().contains(*block)) {
-                let Some(first) = trie.overlapping_allocation(&self.index.nodes, block) else {
+                let Some(first) = trie.overlapping_allocation(&self.index().nodes, block) else {
                     continue;
                 };
-                let first = self.tables.allocation(first).block.first();
+                let first = self.allocation(first).block.first();
                 let mut staying = Vec::new();
                 let _end =
-                    trie.visit_allocations_from(&self.index.nodes, Some(first), &mut |held| {
-                        let is_beyond = !self.tables.allocation(held).block.overlaps(block);
+                    trie.visit_allocations_from(&self.index().nodes, Some(first), &mut |held| {
+                        let is_beyond = !self.allocation(held).block.overlaps(block);
                         if is_beyond || staying.len() >= REJECTION_HOLDERS_MAX {
                             return ControlFlow::Break(());
                         }
@@ -294,8 +288,8 @@ impl State {
         let mut drafted: Vec<(&Name, Prefix, &Name)> = Vec::new();
         for pool in plan.pools.values().filter(|pool| pool.parent.is_none()) {
             for cidr in pool.cidrs() {
-                let around = self.index.root_overlapping(tenant, &pool.space, cidr);
-                let inside = self.index.roots_inside(tenant, &pool.space, cidr);
+                let around = self.index().root_overlapping(tenant, &pool.space, cidr);
+                let inside = self.index().roots_inside(tenant, &pool.space, cidr);
                 let mut staying = around.into_iter().chain(inside).filter(|(_, id)| {
                     !plan.pools.contains_key(id) && !plan.draft.removed_pools.contains_key(id)
                 });
@@ -324,13 +318,13 @@ impl State {
         for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
             let special = reserved_special_addresses(self.pool_after_plan(plan, *id));
             for source in &draft.sources {
-                let before = reserved_special_addresses(self.tables.pool(*source));
+                let before = reserved_special_addresses(self.pool(*source));
                 for (address, what) in special.iter().filter(|(it, _)| !before.contains_key(it)) {
                     let trie = self.pool_index(*source).trie_containing(*address);
-                    let held =
-                        trie.and_then(|trie| trie.covering_allocation(&self.index.nodes, *address));
+                    let held = trie
+                        .and_then(|trie| trie.covering_allocation(&self.index().nodes, *address));
                     let held = held.filter(|held| {
-                        let allocation = self.tables.allocation(*held);
+                        let allocation = self.allocation(*held);
                         let is_its_router =
                             what.kind == ReservedAs::Gateway && !allocation.is_ordinary_holder();
                         allocation.claim().is_some()
@@ -348,9 +342,9 @@ impl State {
             }
         }
         let is_refused = |(held, new_pool): &&(AllocationId, PoolId)| {
-            let allocation = self.tables.allocation(*held);
+            let allocation = self.allocation(*held);
             !pool_accepts_claim(self.pool_after_plan(plan, *new_pool), allocation)
-                && pool_accepts_claim(self.tables.pool(allocation.pool), allocation)
+                && pool_accepts_claim(self.pool(allocation.pool), allocation)
         };
         let refused = plan.claims.iter().filter(is_refused);
         let refused: Vec<AllocationId> = refused
@@ -372,7 +366,7 @@ impl State {
             ends.extend(reserved.map(|end| ((*id, end.first), end.last)));
         }
         let is_covered = |(held, new_pool): &&(AllocationId, PoolId)| {
-            let allocation = self.tables.allocation(*held);
+            let allocation = self.allocation(*held);
             let near = ends
                 .range(..=(*new_pool, allocation.block.last()))
                 .next_back();

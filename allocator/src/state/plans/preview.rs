@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{AllocationId, Pool, PoolId};
-use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
+use crate::state::store::Store;
 use crate::state::views::pools::cidr_view;
 use crate::types::{
     EventKind, HolderChange, PLAN_CLAIMS_MAX, PlanChange, PlanChanged, PlanPool, PoolSource,
@@ -20,7 +20,7 @@ const PLAN_RESULT_HOLDERS_MAX: usize = 100;
 /// Maximum number of pools in each tree, and of changes of routes.
 const PREVIEW_POOLS_MAX: usize = 1_000;
 
-impl State {
+impl Store {
     /// Describes the change, without `access`. Fails if it is not the one that the caller has seen.
     pub(super) fn describe_validated_plan(
         &self,
@@ -29,7 +29,7 @@ impl State {
     ) -> Result<PlanChanged, Rejection> {
         let tenant = plan.draft.tenant;
         let mut changed = PlanChanged {
-            at_revision: self.meta.revision,
+            at_revision: self.meta().revision,
             merged: self.merge_participant_views(plan),
             ..PlanChanged::default()
         };
@@ -38,7 +38,7 @@ impl State {
         for (id, routes) in &rerouted {
             let claims = self.pool_index(*id).usage.claims.allocated;
             changed.holders_total = changed.holders_total.saturating_add(claims);
-            if self.tables.pool(*id).tenant == tenant && changed.routes.len() < PREVIEW_POOLS_MAX {
+            if self.pool(*id).tenant == tenant && changed.routes.len() < PREVIEW_POOLS_MAX {
                 changed.routes.push(routes.clone());
             }
         }
@@ -52,8 +52,8 @@ impl State {
             PLAN_RESULT_HOLDERS_MAX
         };
         for (held, new_pool) in claims {
-            let allocation = self.tables.allocation(held);
-            let (block, pool) = (allocation.block, self.tables.pool(allocation.pool));
+            let allocation = self.allocation(held);
+            let (block, pool) = (allocation.block, self.pool(allocation.pool));
             let before = holder_subnet_and_gateway(pool, block);
             let after = holder_subnet_and_gateway(self.pool_after_plan(plan, new_pool), block);
             let routes = rerouted.contains_key(&allocation.pool);
@@ -83,7 +83,7 @@ impl State {
         let gone = draft.removed_pools.iter();
         let gone = gone.filter_map(|(id, successor_ids)| Some((*id, *successor_ids.first()?)));
         let changes = staying.chain(gone).filter_map(|(id, successor_id)| {
-            let pool = self.tables.pools.get(id)?;
+            let pool = self.tables().pools.get(id)?;
             let change = RoutesChange {
                 pool: pool.spec.name.clone(),
                 before: self.effective_network_config(pool).routes,
@@ -111,11 +111,11 @@ impl State {
             };
             let tries = self.pool_index(*id).tries.iter();
             for trie in tries.filter(|trie| after.has_cidr(trie.cidr())) {
-                let _end = trie.visit_allocations_from(&self.index.nodes, None, &mut |held| {
+                let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |held| {
                     if claims.len() >= PLAN_CLAIMS_MAX {
                         return ControlFlow::Break(());
                     }
-                    claims.extend(self.tables.allocation(held).claim().map(|_| (held, *id)));
+                    claims.extend(self.allocation(held).claim().map(|_| (held, *id)));
                     ControlFlow::Continue(())
                 });
             }
@@ -138,22 +138,22 @@ impl State {
             .flat_map(|id| self.pool_and_ancestors_after_plan(draft, *id));
         let existing = after.chain(draft.removed_pools.keys().copied());
         let existing: BTreeSet<PoolId> = existing
-            .filter(|id| self.tables.pools.get(*id).is_some())
+            .filter(|id| self.tables().pools.get(*id).is_some())
             .collect();
         let pools = existing
             .into_iter()
             .flat_map(|id| self.pool_and_ancestors(Some(id)));
-        let pools = pools.map(|id| self.tables.pool(id).revision);
+        let pools = pools.map(|id| self.pool(id).revision);
         let claims = claims
             .iter()
-            .map(|(held, _)| self.tables.allocation(*held).allocated_revision());
+            .map(|(held, _)| self.allocation(*held).allocated_revision());
         let newest = pools.chain(claims).max().unwrap_or(0);
-        if (newest..=self.meta.revision).contains(&given) {
+        if (newest..=self.meta().revision).contains(&given) {
             return Ok(());
         }
         Err(Rejection::RevisionMismatch {
             given,
-            current: self.meta.revision,
+            current: self.meta().revision,
         })
     }
 
@@ -168,22 +168,22 @@ impl State {
             .collect();
         for (id, pool) in &plan.pools {
             ids.extend(pool.parent_id());
-            ids.extend(self.tables.pools.get(*id).and_then(Pool::parent_id));
+            ids.extend(self.tables().pools.get(*id).and_then(Pool::parent_id));
         }
         let claims_before = |id: PoolId| {
-            let claims = self.index.pool(id).map(|index| index.usage.claims);
+            let claims = self.index().pool(id).map(|index| index.usage.claims);
             claims.map_or(0, |claims| claims.allocated.saturating_add(claims.released))
         };
         let mut moved: BTreeMap<PoolId, i64> = BTreeMap::new();
         for (held, new_pool) in &plan.claims {
-            for (pool, step) in [(self.tables.allocation(*held).pool, -1), (*new_pool, 1)] {
+            for (pool, step) in [(self.allocation(*held).pool, -1), (*new_pool, 1)] {
                 let claims = moved.entry(pool).or_default();
                 *claims = claims.saturating_add(step);
             }
         }
         let before = ids
             .iter()
-            .filter_map(|id| Some((self.tables.pools.get(*id)?, claims_before(*id))));
+            .filter_map(|id| Some((self.tables().pools.get(*id)?, claims_before(*id))));
         let after = ids
             .iter()
             .filter(|id| !draft.removed_pools.contains_key(id))

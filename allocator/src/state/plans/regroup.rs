@@ -5,13 +5,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use ipam_types::prefix_set::{coalesce_blocks, subnets};
+
 use crate::legacy;
 use crate::record::{PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
 use crate::state::pools::fields::CONTROLLERS_MAX;
 use crate::state::pools::taken_from::has_name_or_alias;
+use crate::state::store::Store;
 use crate::state::validation::{
     check_label_counts, count_limit_check, invalid_field_rejection, plan_blocked_rejection,
 };
@@ -19,14 +21,13 @@ use crate::types::{
     EventKind, Gateway, LABELS_MAX, Manager, Name, PLAN_PARTS_MAX, PoolSpec, Prefix, Rejection,
     VLAN_KEY, len_to_u64,
 };
-use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
 use super::draft::{
     PlanDraft, aliases_for_successors, block_as_own_subnet, replacement_pool_block,
 };
 use super::take_in::check_claims_may_leave_pool;
 
-impl State {
+impl Store {
     pub(super) fn draft_pool_split(
         &self,
         id: PoolId,
@@ -34,14 +35,14 @@ impl State {
         routed: bool,
         names: &[Name],
     ) -> Result<PlanDraft, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let parts = self.split_part_blocks(id, length, routed)?;
         let names = self.split_part_names(id, parts.len(), names)?;
         self.check_split_keeps_gateway(id, &parts)?;
         let aliases = aliases_for_successors(pool);
         for alias in &aliases {
             let others = self
-                .index
+                .index()
                 .aliases
                 .pools_with_alias(pool.tenant, &alias.name);
             let others = others.filter(|other| *other != id).count();
@@ -79,7 +80,7 @@ impl State {
         length: u8,
         routed: bool,
     ) -> Result<Vec<PoolBlock>, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let mut wholes = pool.blocks.clone();
         wholes.sort_by_key(|whole| whole.cidr);
         let parts = wholes.iter().flat_map(|whole| {
@@ -113,7 +114,7 @@ impl State {
         parts: usize,
         names: &[Name],
     ) -> Result<Vec<Name>, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let numbered = (1..=parts).map(|number| Name::new(&format!("{}-{number}", pool.spec.name)));
         let names: Vec<Name> = match names {
             [] => numbered.flatten().collect(),
@@ -148,7 +149,7 @@ impl State {
         id: PoolId,
         others: &[Name],
     ) -> Result<PlanDraft, Rejection> {
-        let kept = self.tables.pool(id);
+        let kept = self.pool(id);
         if !(1..PLAN_PARTS_MAX).contains(&others.len()) {
             let allowed = format!("1 to {}", PLAN_PARTS_MAX.saturating_sub(1));
             return Err(invalid_field_rejection(
@@ -170,7 +171,7 @@ impl State {
                     String::from("other pools, each once"),
                 ));
             }
-            let (other, spec) = (self.tables.pool(other_id), &mut draft.spec);
+            let (other, spec) = (self.pool(other_id), &mut draft.spec);
             self.merge_vlans(spec, kept, other)?;
             if other.parent_id() == Some(id)
                 && self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
@@ -203,7 +204,7 @@ impl State {
         check_label_counts(&draft.spec.labels, &draft.spec.annotations)?;
         draft.blocks = join_adjacent_blocks(&draft.blocks, &kept.cidrs());
         let mut sources = draft.sources.iter();
-        redraft.only_closed_pools = sources.all(|id| self.tables.pool(*id).is_closed());
+        redraft.only_closed_pools = sources.all(|id| self.pool(*id).is_closed());
         redraft.pools.insert(id, draft);
         Ok(redraft)
     }
@@ -222,7 +223,7 @@ impl State {
     }
 
     fn check_pools_mergeable(&self, kept: PoolId, other: PoolId) -> Result<(), Rejection> {
-        let (kept, other) = (self.tables.pool(kept), self.tables.pool(other));
+        let (kept, other) = (self.pool(kept), self.pool(other));
         let problem = if kept.family != other.family {
             "have different address families"
         } else if kept.parent_id() != other.parent_id() || kept.space != other.space {

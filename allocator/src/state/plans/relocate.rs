@@ -5,20 +5,22 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::iter;
 
-use crate::record::{PoolId, TenantId};
-use crate::state::State;
-use crate::state::pools::aliases::clip_aliases_to_cidrs;
-use crate::state::pools::fields::default_space;
-use crate::state::validation::plan_blocked_rejection;
-use crate::types::{EventKind, Name, PoolPlace, PoolSource, PoolSpec, Prefix, Rejection};
 use ipam_types::prefix_set::subtract_blocks;
 
+use crate::record::{PoolId, TenantId};
+use crate::state::pools::aliases::clip_aliases_to_cidrs;
+use crate::state::pools::fields::default_space;
+use crate::state::store::Store;
+use crate::state::validation::plan_blocked_rejection;
+use crate::types::{EventKind, Name, PoolPlace, PoolSource, PoolSpec, Prefix, Rejection};
+
+use super::complete::plan_pool_limit_check;
 use super::draft::{
     PlanDraft, PoolDraft, aliases_for_successors, check_cidr_count_and_family,
     format_truncated_list, new_pool_block,
 };
 
-impl State {
+impl Store {
     /// In one space, a pool's addresses belong to its ancestors too. So the former ancestors lose them, and the new
     /// ones gain them. In another space the block is simply free in the former parent.
     pub(super) fn draft_pool_move(
@@ -27,7 +29,7 @@ impl State {
         to: &PoolPlace,
         resize_parents: bool,
     ) -> Result<PlanDraft, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let (name, cidrs) = (&pool.spec.name, pool.cidrs());
         let (parent, space) = self.resolve_parent_and_space(pool.tenant, to, &pool.space)?;
         if parent == pool.parent_id() && space == pool.space {
@@ -43,7 +45,7 @@ impl State {
             .iter()
             .filter(|it| space == pool.space && !new.contains(it))
         {
-            let blocks = self.tables.pool(*above).blocks.iter().flat_map(|whole| {
+            let blocks = self.pool(*above).blocks.iter().flat_map(|whole| {
                 let left = subtract_blocks(whole.cidr, &cidrs).into_iter();
                 left.map(move |cidr| self.part_of_pool_block(*above, whole, cidr))
             });
@@ -53,7 +55,7 @@ impl State {
             ));
         }
         for above in new.iter().filter(|it| !old.contains(it)) {
-            let there = self.tables.pool(*above);
+            let there = self.pool(*above);
             let missing = cidrs
                 .iter()
                 .filter(|cidr| there.block_containing(**cidr).is_none());
@@ -64,7 +66,7 @@ impl State {
             }
         }
         let ids = || resized.iter().map(|(id, _)| *id);
-        if ids().any(|id| self.tables.pool(id).tenant != pool.tenant) {
+        if ids().any(|id| self.pool(id).tenant != pool.tenant) {
             return Err(plan_blocked_rejection(format!(
                 "Moving the pool {name} there would resize a pool of another tenant."
             )));
@@ -90,7 +92,7 @@ impl State {
         self.keep_vlan_domain(pool, &mut draft);
         let mut redraft = PlanDraft::for_one_pool(EventKind::PoolMoved, pool, id, draft);
         redraft.only_closed_pools = (ids().chain([id]).chain(pool.parent_id()).chain(parent))
-            .all(|id| self.tables.pool(id).is_closed());
+            .all(|id| self.pool(id).is_closed());
         for (above, draft) in resized {
             redraft
                 .events
@@ -107,13 +109,13 @@ impl State {
         parent: Option<PoolId>,
         above: &[PoolId],
     ) -> Result<(), Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let leaves = pool.parent_id().filter(|parent| !above.contains(parent));
         let problem = if above.contains(&id) {
             "cannot lie below itself"
-        } else if parent.is_some_and(|parent| self.tables.pool(parent).family != pool.family) {
+        } else if parent.is_some_and(|parent| self.pool(parent).family != pool.family) {
             "has another address family than that parent"
-        } else if leaves.is_some_and(|parent| self.tables.pool(parent).tenant != pool.tenant) {
+        } else if leaves.is_some_and(|parent| self.pool(parent).tenant != pool.tenant) {
             "lies in a pool of another tenant, and cannot leave it"
         } else if pool.is_host_block() {
             "is a node block, which its host finds by the parent. Move the parent instead"
@@ -136,7 +138,7 @@ impl State {
     ) -> Result<PlanDraft, Rejection> {
         self.check_pool_name_unused(tenant, name)?;
         let (parent, space) = self.resolve_parent_and_space(tenant, at, &default_space())?;
-        let above = parent.map(|parent| self.tables.pool(parent));
+        let above = parent.map(|parent| self.pool(parent));
         check_cidr_count_and_family(cidrs, above.map(|above| above.family))?;
         let mut inside: BTreeSet<PoolId> = BTreeSet::new();
         for cidr in cidrs {
@@ -145,14 +147,14 @@ impl State {
                 let children = children.take_while(|(block, _)| cidr.contains(*block));
                 inside.extend(children.map(|(_, child)| *child));
             } else {
-                let roots = self.index.roots_inside(tenant, &space, *cidr);
+                let roots = self.index().roots_inside(tenant, &space, *cidr);
                 inside.extend(roots.map(|(_, root)| root));
             }
         }
         let new = self.vacant_pool_ids().next().expect("ids are 32 bits");
         let mut redraft = PlanDraft::new(tenant);
         for id in inside {
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             // The others are not moved, and so they conflict.
             if pool.tenant == tenant && !pool.is_host_block() {
                 let draft = PoolDraft {
@@ -163,7 +165,7 @@ impl State {
                 redraft
                     .events
                     .push((EventKind::PoolMoved, pool.spec.name.clone()));
-                Self::plan_pool_limit_check(&redraft)?;
+                plan_pool_limit_check(&redraft)?;
             }
         }
         let source = PoolSource::Root {
@@ -194,13 +196,13 @@ impl State {
         id: PoolId,
         name: &Name,
     ) -> Result<PlanDraft, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         if pool.spec.name == *name {
             return Ok(PlanDraft::new(pool.tenant));
         }
         // A pool may take back a name that is an alias of no other pool.
         if !self
-            .index
+            .index()
             .aliases
             .pools_with_alias(pool.tenant, name)
             .eq([id])
@@ -228,7 +230,7 @@ impl State {
         Ok(match place {
             PoolPlace::Below(parent) => {
                 let id = self.pool_find_or_reject(self.tenant_name(tenant), parent)?;
-                (Some(id), self.tables.pool(id).space.clone())
+                (Some(id), self.pool(id).space.clone())
             }
             PoolPlace::Top(space) => (None, space.as_ref().unwrap_or(default).clone()),
         })
@@ -236,6 +238,6 @@ impl State {
 
     /// A pool and its ancestors, upwards.
     pub(super) fn pool_and_ancestors(&self, pool: Option<PoolId>) -> Vec<PoolId> {
-        iter::successors(pool, |id| self.tables.pool(*id).parent_id()).collect()
+        iter::successors(pool, |id| self.pool(*id).parent_id()).collect()
     }
 }

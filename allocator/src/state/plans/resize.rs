@@ -10,8 +10,8 @@ use ipam_types::prefix_set::subtract_blocks;
 
 use crate::free::AddressSpan;
 use crate::record::{PoolBlock, PoolId};
-use crate::state::State;
 use crate::state::layout::is_positional_gateway;
+use crate::state::store::Store;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{
     EventKind, PLAN_CLAIMS_MAX, Prefix, Rejection, address_number, address_of_number,
@@ -27,7 +27,7 @@ const ALTERNATIVE_SIZES_MAX: usize = 3;
 /// Maximum number of blocks after a root's CIDR that are examined for a free one.
 const ADJACENT_BLOCKS_EXAMINED_MAX: usize = 256;
 
-impl State {
+impl Store {
     pub(super) fn validated_resize_plan(
         &self,
         id: PoolId,
@@ -39,7 +39,7 @@ impl State {
             Err(Rejection::PlanBlocked(obstacle)) => obstacle,
             other => return other,
         };
-        let before = self.tables.pool(id).cidrs();
+        let before = self.pool(id).cidrs();
         let works = |other: &Vec<Prefix>| *other != before && check(other).is_ok();
         let replacing = |cidr: Prefix, blocks: &[Prefix]| -> Vec<Prefix> {
             let others = cidrs.iter().filter(|other| **other != cidr);
@@ -68,7 +68,7 @@ impl State {
         id: PoolId,
         length: u8,
     ) -> Result<Prefix, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let [only] = &*pool.blocks else {
             let allowed = String::from("cidrs instead");
             return Err(invalid_field_rejection(
@@ -86,14 +86,14 @@ impl State {
     }
 
     fn draft_pool_resize(&self, id: PoolId, cidrs: &[Prefix]) -> Result<PlanDraft, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         check_cidr_count_and_family(cidrs, Some(pool.family))?;
         let is_same = cidrs.len() == pool.blocks.len()
             && pool.blocks.iter().all(|block| cidrs.contains(&block.cidr));
         if is_same {
             return Ok(PlanDraft::new(pool.tenant));
         }
-        let parent = pool.parent_id().map(|parent| self.tables.pool(parent));
+        let parent = pool.parent_id().map(|parent| self.pool(parent));
         let block = |cidr: &Prefix| {
             replacement_pool_block(*cidr, &pool.blocks)
                 .unwrap_or_else(|| new_pool_block(*cidr, &pool.spec, parent))
@@ -117,7 +117,7 @@ impl State {
         block: &PoolBlock,
         cidrs: &[Prefix],
     ) -> Result<(), Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let Some((before, gateway)) =
             (pool.block_containing(block.cidr)).and_then(|before| Some((before, before.gateway?)))
         else {
@@ -158,7 +158,7 @@ impl State {
         if old.first().is_some_and(|old| old.contains(cidr)) {
             return None;
         }
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         // To double its size, a pool needs one more block of the size that it has.
         let length = subtract_blocks(cidr, old)
             .iter()
@@ -174,7 +174,7 @@ impl State {
         });
         following.take(ADJACENT_BLOCKS_EXAMINED_MAX).find(|block| {
             let taken = self
-                .index
+                .index()
                 .root_overlapping(pool.tenant, &pool.space, *block);
             taken.is_none()
         })
@@ -182,13 +182,16 @@ impl State {
 
     /// Whether all of a block that the pool lacks is free in its parent or space.
     fn is_growth_space_free(&self, id: PoolId, cidr: Prefix) -> bool {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let is_free = |part: Prefix| match pool.parent_id() {
             Some(parent) => (self.pool_index(parent).trie_containing(part)).is_some_and(|trie| {
-                trie.overlapping_allocation(&self.index.nodes, part)
+                trie.overlapping_allocation(&self.index().nodes, part)
                     .is_none()
             }),
-            None => (self.index.root_overlapping(pool.tenant, &pool.space, part)).is_none(),
+            None => (self
+                .index()
+                .root_overlapping(pool.tenant, &pool.space, part))
+            .is_none(),
         };
         subtract_blocks(cidr, &pool.cidrs())
             .into_iter()
@@ -197,12 +200,12 @@ impl State {
 
     /// The smallest block that contains the holders and the gateway of one of the pool's CIDRs.
     fn smallest_block_around_holders(&self, id: PoolId, cidr: Prefix) -> Option<Prefix> {
-        let gateway = self.tables.pool(id).block_containing(cidr)?.gateway;
+        let gateway = self.pool(id).block_containing(cidr)?.gateway;
         let gateway = gateway.filter(|gateway| cidr.contains_address(*gateway));
         let mut parts = Vec::new();
         let trie = self.pool_index(id).trie_containing(cidr)?;
-        let _end = trie.visit_allocations_from(&self.index.nodes, None, &mut |id| {
-            let allocation = self.tables.allocation(id);
+        let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |id| {
+            let allocation = self.allocation(id);
             parts.extend((!allocation.is_pool_reservation()).then_some(allocation.block));
             if parts.len() > PLAN_CLAIMS_MAX {
                 return ControlFlow::Break(());

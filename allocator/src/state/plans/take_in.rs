@@ -7,21 +7,22 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
+use ipam_types::prefix_set::subtract_blocks;
+
 use crate::legacy;
 use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
 use crate::state::pools::fields::validate_pool_fields;
 use crate::state::pools::taken_from::names_of_hosts_in;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Exclusion, Labels, PLAN_CLAIMS_MAX, PoolSpec, Prefix, Rejection};
-use ipam_types::prefix_set::subtract_blocks;
 
 use super::complete::clip_exclusions_to_blocks;
 use super::draft::PlanDraft;
 
-impl State {
+impl Store {
     /// Extends the draft of an insertion, if claims or DHCP ranges of the parent lie in the new pool.
     pub(super) fn draft_claims_into_inserted_pool(
         &self,
@@ -33,9 +34,9 @@ impl State {
         if !self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools) {
             return Ok(());
         }
-        let parent = self.tables.pool(parent_id);
+        let parent = self.pool(parent_id);
         let taken_in = self.allocations_to_transfer(new, parent_id, cidrs)?;
-        let is_claim = |id: &AllocationId| self.tables.allocation(*id).claim().is_some();
+        let is_claim = |id: &AllocationId| self.allocation(*id).claim().is_some();
         let has_dhcp_clients = cidrs
             .iter()
             .any(|it| parent.leased_range_overlapping(*it).is_some());
@@ -73,7 +74,7 @@ impl State {
         parent_id: PoolId,
         cidrs: &[Prefix],
     ) -> Result<BTreeMap<AllocationId, PoolId>, Rejection> {
-        let (parent, nodes) = (self.tables.pool(parent_id), &self.index.nodes);
+        let (parent, nodes) = (self.pool(parent_id), &self.index().nodes);
         let mut taken_in = BTreeMap::new();
         for cidr in cidrs {
             let trie = self.pool_index(parent_id).trie_containing(*cidr);
@@ -81,9 +82,9 @@ impl State {
             let Some((trie, first)) = trie.zip(first) else {
                 continue;
             };
-            let from = self.tables.allocation(first).block.first();
+            let from = self.allocation(first).block.first();
             let _end = trie.visit_allocations_from(nodes, Some(from), &mut |id| {
-                let allocation = self.tables.allocation(id);
+                let allocation = self.allocation(id);
                 if !allocation.block.overlaps(*cidr) || taken_in.len() > PLAN_CLAIMS_MAX {
                     return ControlFlow::Break(());
                 }

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, Pool, PoolId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::len_to_u64;
 
 use super::draft::PlanDraft;
@@ -20,17 +20,17 @@ pub(super) struct ValidatedPlan {
     pub(super) reservations: Vec<AllocationId>,
 }
 
-impl State {
+impl Store {
     /// A pool's record after the change.
     pub(super) fn pool_after_plan<'a>(&'a self, plan: &'a ValidatedPlan, id: PoolId) -> &'a Pool {
         let drafted = plan.pools.get(&id);
-        drafted.unwrap_or_else(|| self.tables.pool(id))
+        drafted.unwrap_or_else(|| self.pool(id))
     }
 
     /// By how many the number of pools grows.
     pub(super) fn added_pool_count(&self, plan: &ValidatedPlan) -> u64 {
         let ids = plan.pools.keys();
-        let new = ids.filter(|id| self.tables.pools.get(**id).is_none());
+        let new = ids.filter(|id| self.tables().pools.get(**id).is_none());
         len_to_u64(new.count().saturating_sub(plan.draft.removed_pools.len()))
     }
 }

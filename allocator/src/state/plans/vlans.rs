@@ -6,13 +6,14 @@ use alloc::string::{String, ToString};
 
 use crate::record::{Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::pools::vlan_label::write_vlan_id;
 use crate::state::pools::vlans::check_no_duplicates;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
     effective_vlan, effective_vlan_domain, effective_vlan_ranges,
 };
+use crate::state::store::pool_limit::{PoolLimit, refuse_limited_role};
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{
     Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings, vlan_id_in_text,
@@ -21,18 +22,18 @@ use crate::types::{
 use super::draft::{PoolDraft, format_truncated_list};
 use super::validated::ValidatedPlan;
 
-impl State {
+impl Store {
     /// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.
     pub(super) fn keep_vlan_domain(&self, pool: &Pool, draft: &mut PoolDraft) {
         let above = || {
             draft
                 .parent
                 .into_iter()
-                .flat_map(|it| pool_and_ancestors(&self.tables, self.tables.pool(it)))
+                .flat_map(|it| pool_and_ancestors(self.tables(), self.pool(it)))
         };
         let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
         if let Some(domain) = self.vlan_domain_of(pool).filter(|_| stays) {
-            let ranges = effective_vlan_ranges(pool_and_ancestors(&self.tables, pool));
+            let ranges = effective_vlan_ranges(pool_and_ancestors(self.tables(), pool));
             draft.spec.vlan.domain = Some(domain.clone());
             draft.spec.vlan.ranges = ranges.unwrap_or_default().to_vec();
         }
@@ -48,7 +49,7 @@ impl State {
         for (id, draft) in &plan.draft.pools {
             let lineage = || self.lineage_after_plan(plan, *id);
             let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
-            for source in draft.sources.iter().map(|it| self.tables.pool(*it)) {
+            for source in draft.sources.iter().map(|it| self.pool(*it)) {
                 let was = text(self.vlan_of(source), self.vlan_domain_of(source));
                 if was != is && source.tenant == plan.draft.tenant {
                     changes.insert(format!("{} (from {was} to {is})", source.spec.name));
@@ -94,7 +95,11 @@ impl State {
             && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
     }
 
-    pub(super) fn plan_vlans_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
+    pub(super) fn plan_vlans_check(
+        &self,
+        pool_limit: Option<&PoolLimit>,
+        plan: &ValidatedPlan,
+    ) -> Result<(), Rejection> {
         let lineage = |id| self.lineage_after_plan(plan, id);
         let mut has_new_domain = false;
         for (id, draft) in &plan.draft.pools {
@@ -107,13 +112,13 @@ impl State {
                 )));
             }
             let domain = effective_vlan_domain(lineage(*id));
-            let mut sources = draft.sources.iter().map(|it| self.tables.pool(*it));
+            let mut sources = draft.sources.iter().map(|it| self.pool(*it));
             has_new_domain |= sources.any(|it| self.vlan_domain_of(it) != domain);
         }
         if !has_new_domain {
             return Ok(());
         }
-        self.refuse_limited_role(PoolLimitCause::Vlans)?;
+        refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
         let duplicates = self.new_vlan_duplicates(plan.draft.tenant, |vlan, id| {
             let Some(successors) = plan.draft.removed_pools.get(&id) else {
                 return effective_vlan_domain(lineage(id));
@@ -121,7 +126,7 @@ impl State {
             let kept = *successors.first()?;
             let has_it = |pool: &Pool| pool.spec.own_vlan() == Some(vlan);
             let gains_it = has_it(self.pool_after_plan(plan, kept))
-                && !self.tables.pools.get(kept).is_some_and(has_it);
+                && !self.tables().pools.get(kept).is_some_and(has_it);
             effective_vlan_domain(lineage(kept)).filter(|_| gains_it)
         });
         check_no_duplicates(&duplicates)

@@ -11,8 +11,9 @@ use alloc::vec::Vec;
 use ipam_types::prefix_set::{coalesce_blocks, intersect_blocks};
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::state::State;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::state::views::pools::{cidr_view, utilization_e4};
 use crate::types::{
@@ -44,7 +45,7 @@ pub(crate) fn clip_aliases_to_cidrs(
 }
 
 /// Narrows the aliases to an edited pool's CIDRs. If the edit excludes a tenant, they allow only what the pool allows.
-pub(crate) fn narrow_aliases_after_edit(before: &PoolSpec, spec: &mut PoolSpec, cidrs: &[Prefix]) {
+pub(super) fn narrow_aliases_after_edit(before: &PoolSpec, spec: &mut PoolSpec, cidrs: &[Prefix]) {
     spec.aliases = clip_aliases_to_cidrs(core::mem::take(&mut spec.aliases), cidrs);
     if !before.shared_with.is_subset_of(&spec.shared_with) {
         for alias in &mut spec.aliases {
@@ -53,7 +54,7 @@ pub(crate) fn narrow_aliases_after_edit(before: &PoolSpec, spec: &mut PoolSpec, 
     }
 }
 
-impl State {
+impl Store {
     /// Checks that no alias has the name that a pool is to get.
     pub(crate) fn check_name_not_alias(
         &self,
@@ -99,7 +100,7 @@ impl State {
                 ));
             }
             let others = self
-                .index
+                .index()
                 .aliases
                 .pools_with_alias(tenant, &alias.name)
                 .count();
@@ -108,16 +109,17 @@ impl State {
         }
         Ok(())
     }
+}
 
+impl Txn<'_> {
     /// Removes an alias from all its pools.
     pub(crate) fn alias_delete(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: &Name,
         alias: &Name,
     ) -> Result<Outcome, Rejection> {
-        let pools = self.pools_by_name_or_alias(tenant, alias)?;
-        if self.pool_find_or_reject(tenant, alias).is_ok() {
+        let pools = self.store().pools_by_name_or_alias(tenant, alias)?;
+        if self.store().pool_find_or_reject(tenant, alias).is_ok() {
             let allowed = String::from("a former name of a pool");
             return Err(invalid_field_rejection(
                 "alias",
@@ -125,25 +127,27 @@ impl State {
                 allowed,
             ));
         }
-        let view = self.alias_view(alias, &pools);
+        let view = self.store().alias_view(alias, &pools);
         let revision = self.ensure_command_revision();
         for id in pools {
-            let mut pool = self.tables.pool(id).clone();
+            let mut pool = self.store().pool(id).clone();
             let aliases = &mut Arc::make_mut(&mut pool.spec).aliases;
             aliases.retain(|there| there.name != *alias);
-            (pool.revision, pool.updated_at_ms) = (revision, self.meta.clock.wall_ms());
-            let tenant = self.tables.tenant(pool.tenant).text;
+            (pool.revision, pool.updated_at_ms) = (revision, self.store().clock().wall_ms());
+            let tenant = self.store().tenant(pool.tenant).text;
             let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
             self.pool_replace(id, pool);
-            self.event_push(actor, new_event);
+            self.event_push(new_event);
         }
         Ok(Outcome::PoolDeleted(Box::new(view)))
     }
+}
 
+impl Store {
     /// The view of a pool, or of an alias and its pools.
     pub(crate) fn pool_or_alias_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
         match *pools {
-            [id] if self.tables.pool(id).spec.name == *name => self.pool_view(id),
+            [id] if self.pool(id).spec.name == *name => self.pool_view(id),
             _ => self.alias_view(name, pools),
         }
     }
@@ -155,7 +159,7 @@ impl State {
         let mut view = views
             .reduce(sum_pool_view_counts)
             .expect("an alias has a pool");
-        let pools: Vec<&Pool> = pools.iter().map(|id| self.tables.pool(*id)).collect();
+        let pools: Vec<&Pool> = pools.iter().map(|id| self.pool(*id)).collect();
         view.alias_of = pools.iter().map(|pool| pool.spec.name.clone()).collect();
         if let Some(alias) = view.spec.alias(name).cloned() {
             view.spec.shared_with = alias.shared_with;

@@ -8,17 +8,20 @@ use crate::record::{
     Allocation, AllocationId, EndedAllocation, EndedHolder, Extras, Holder, PackedLabels, Pool,
     PoolId,
 };
-use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::types::{EndReason, EventKind, FreedBy, Labels, Phase, PoolSpec, Prefix};
 
-impl State {
+impl Store {
     /// The generations that will be issued next.
     pub(crate) fn upcoming_generations(&self) -> RangeFrom<u64> {
-        self.meta.generation.saturating_add(1)..
+        self.meta().generation.saturating_add(1)..
     }
+}
 
+impl Txn<'_> {
     /// The record of a block that a child pool gets from its parent now.
     pub(crate) fn build_child_pool_allocation(
         &mut self,
@@ -33,70 +36,73 @@ impl State {
             pool: parent,
             generation,
             revision: self.ensure_command_revision(),
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             holder: Holder::Child { pool: child },
         }
     }
 
     /// Issues the generation that a child pool's new allocation was given in advance, and records its event.
-    pub(crate) fn record_child_block_added(
-        &mut self,
-        actor: RequestActor<'_>,
-        allocation: AllocationId,
-    ) {
-        let new_event = self.child_block_event(EventKind::PoolBlockAdded, allocation);
+    pub(crate) fn record_child_block_added(&mut self, allocation: AllocationId) {
+        let new_event = self
+            .store()
+            .child_block_event(EventKind::PoolBlockAdded, allocation);
         let issued = self.issue_generation();
         assert!(
             issued == new_event.generation,
             "generations are issued in order"
         );
-        self.event_push(actor, new_event);
+        self.event_push(new_event);
     }
 
     /// Records the history and the event for a child pool's allocation that is about to be removed.
     pub(crate) fn record_child_block_removed(
         &mut self,
-        actor: RequestActor<'_>,
         allocation: AllocationId,
         freed: Option<FreedBy>,
     ) {
-        let mut new_event = self.child_block_event(EventKind::PoolBlockRemoved, allocation);
+        let mut new_event = self
+            .store()
+            .child_block_event(EventKind::PoolBlockRemoved, allocation);
         new_event.ends = true;
         let ended = self.build_ended_child_allocation(allocation);
         self.push_ended_allocation(EndedAllocation { freed, ..ended });
-        self.event_push(actor, new_event);
+        self.event_push(new_event);
     }
+}
 
+impl Store {
     fn child_block_event(&self, kind: EventKind, allocation: AllocationId) -> NewEvent {
         let child = self.child_pool_of_allocation(allocation);
         NewEvent {
-            generation: self.tables.allocation(allocation).generation,
+            generation: self.allocation(allocation).generation,
             allocation,
-            ..NewEvent::for_tenant_or_pool(kind, self.tables.tenant(child.tenant).text, child.text)
+            ..NewEvent::for_tenant_or_pool(kind, self.tenant(child.tenant).text, child.text)
         }
     }
 
     fn child_pool_of_allocation(&self, allocation: AllocationId) -> &Pool {
-        let Holder::Child { pool } = self.tables.allocation(allocation).holder else {
+        let Holder::Child { pool } = self.allocation(allocation).holder else {
             unreachable!("the allocation is that of a child pool");
         };
-        self.tables.pool(pool)
+        self.pool(pool)
     }
+}
 
+impl Txn<'_> {
     /// Builds the history record for the end of a child pool's allocation.
     pub(super) fn build_ended_child_allocation(
         &mut self,
         allocation: AllocationId,
     ) -> EndedAllocation {
         let revision = self.ensure_command_revision();
-        let space = self.intern_pool_space(self.tables.allocation(allocation).pool);
+        let space = self.intern_pool_space(self.store().allocation(allocation).pool);
         let (pool, allocation) = (
-            self.child_pool_of_allocation(allocation),
-            self.tables.allocation(allocation),
+            self.store().child_pool_of_allocation(allocation),
+            self.store().allocation(allocation),
         );
-        let parent = self.tables.pool(allocation.pool);
+        let parent = self.store().pool(allocation.pool);
         let (subnet, gateway) = holder_subnet_and_gateway(parent, allocation.block);
-        let tenant = self.tables.tenant(pool.tenant);
+        let tenant = self.store().tenant(pool.tenant);
         EndedAllocation {
             block: allocation.block,
             subnet_length: subnet.length(),
@@ -108,10 +114,10 @@ impl State {
             reason: EndReason::PoolDeleted,
             freed: None,
             allocated_at_ms: allocation.allocated_at_ms,
-            until_ms: self.meta.clock.wall_ms(),
+            until_ms: self.store().clock().wall_ms(),
             tenant_serial: tenant.serial,
             tenant: tenant.text,
-            pool_tenant: self.tables.tenant(parent.tenant).text,
+            pool_tenant: self.store().tenant(parent.tenant).text,
             pool: parent.text,
             space,
             holder: EndedHolder::Child {

@@ -6,14 +6,13 @@
 //! installed under running pods, and a recovered pool that has [controllers](super::controllers).
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::legacy;
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::types::{Manager, Name, Outcome, PoolSpec, Rejection};
 
 /// Fails if the pool is closed.
@@ -39,78 +38,82 @@ fn pool_closed_rejection(pool: &Pool) -> Rejection {
     }
 }
 
-impl State {
-    pub(crate) fn pool_open(
-        &mut self,
-        actor: RequestActor<'_>,
-        tenant: &Name,
-        pool: &Name,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.pool_find_or_reject(tenant, pool)?;
-        self.check_controllers_reported(self.tables.pool(id))?;
-        self.pool_open_commit(actor, id);
-        Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
+impl Txn<'_> {
+    pub(crate) fn pool_open(&mut self, tenant: &Name, pool: &Name) -> Result<Outcome, Rejection> {
+        let id = self.store().pool_find_or_reject(tenant, pool)?;
+        self.store()
+            .check_controllers_reported(self.store().pool(id))?;
+        self.pool_open_commit(id);
+        Ok(Outcome::PoolEdited(Box::new(self.store().pool_view(id))))
     }
 
     /// Opens a closed pool and its hosts' blocks.
-    pub(crate) fn pool_open_commit(&mut self, actor: RequestActor<'_>, id: PoolId) {
-        let pool = self.tables.pool(id);
-        if pool.closure == Closure::Never && self.has_roll_call(&pool.spec.tenant) {
-            let (at_ms, revision) = (self.meta.clock.now_ms(), self.ensure_command_revision());
-            self.pool_closed_state_set(actor, id, Closure::Reopened { at_ms, revision });
+    pub(crate) fn pool_open_commit(&mut self, id: PoolId) {
+        let pool = self.store().pool(id);
+        if pool.closure == Closure::Never && self.store().has_roll_call(&pool.spec.tenant) {
+            let (at_ms, revision) = (
+                self.store().clock().now_ms(),
+                self.ensure_command_revision(),
+            );
+            self.pool_closed_state_set(id, Closure::Reopened { at_ms, revision });
         }
-        if !self.tables.pool(id).is_closed() {
+        if !self.store().pool(id).is_closed() {
             return;
         }
-        let children = self.pool_index(id).usage.children.iter().map(|(_, id)| *id);
-        let blocks = children.filter(|child| self.tables.pool(*child).is_host_block());
+        let children = self
+            .store()
+            .pool_index(id)
+            .usage
+            .children
+            .iter()
+            .map(|(_, id)| *id);
+        let blocks = children.filter(|child| self.store().pool(*child).is_host_block());
         let pools: Vec<PoolId> = blocks.chain([id]).collect();
-        self.pools_open(actor, pools);
+        self.pools_open(pools);
     }
 
     /// Opens all pools. From now on new pools start open.
-    pub(crate) fn recovery_end(&mut self, actor: RequestActor<'_>) -> Result<Outcome, Rejection> {
-        if self.meta.recovering {
-            for (_, pool) in self.tables.pools.iter() {
-                self.check_controllers_reported(pool)?;
+    pub(crate) fn recovery_end(&mut self) -> Result<Outcome, Rejection> {
+        if self.store().meta().recovering {
+            for (_, pool) in self.store().tables().pools.iter() {
+                self.store().check_controllers_reported(pool)?;
             }
             self.ensure_command_revision();
-            self.meta.recovering = false;
-            // The digest of every entry covers this record, so the list of pools must not stay.
-            if let Some(tail) = &mut self.meta.restored_tail {
-                Arc::make_mut(tail).recent_pools = Vec::new();
-            }
-            let pools = self.tables.pools.iter().map(|(id, _)| id).collect();
-            self.pools_open(actor, pools);
+            self.clear_recovery();
+            let pools = self
+                .store()
+                .tables()
+                .pools
+                .iter()
+                .map(|(id, _)| id)
+                .collect();
+            self.pools_open(pools);
         }
-        Ok(Outcome::RecoveryEnded(self.recovery()))
+        Ok(Outcome::RecoveryEnded(self.store().recovery_status()))
     }
 
     /// Leaves those closed that wait for a controller.
-    pub(crate) fn pools_open(&mut self, actor: RequestActor<'_>, pools: Vec<PoolId>) {
-        let at_ms = self.meta.clock.now_ms();
+    pub(crate) fn pools_open(&mut self, pools: Vec<PoolId>) {
+        let at_ms = self.store().clock().now_ms();
         for id in pools {
-            let pool = self.tables.pool(id);
-            if pool.is_closed() && self.check_controllers_reported(pool).is_ok() {
+            let pool = self.store().pool(id);
+            if pool.is_closed() && self.store().check_controllers_reported(pool).is_ok() {
                 let revision = self.ensure_command_revision();
-                self.pool_closed_state_set(actor, id, Closure::Reopened { at_ms, revision });
+                self.pool_closed_state_set(id, Closure::Reopened { at_ms, revision });
             }
         }
     }
 
-    pub(crate) fn pool_closed_state_set(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: PoolId,
-        closure: Closure,
-    ) {
+    pub(crate) fn pool_closed_state_set(&mut self, id: PoolId, closure: Closure) {
         let pool = Pool {
             closure,
-            ..self.tables.pool(id).clone()
+            ..self.store().pool(id).clone()
         };
-        self.pool_change_commit(actor, id, pool);
+        self.pool_change_commit(id, pool);
     }
+}
 
+impl Store {
     /// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
     pub(crate) fn new_pool_closed_state(
         &self,
@@ -118,7 +121,7 @@ impl State {
         parent: Option<PoolId>,
         origin: PoolCreationOrigin,
     ) -> Closure {
-        let parent = parent.map(|id| self.tables.pool(id));
+        let parent = parent.map(|id| self.pool(id));
         let has_controllers = !spec.controllers.is_empty()
             || parent.is_some_and(|it| self.controllers_of(it).next().is_some());
         let is_closed = match parent {
@@ -129,7 +132,7 @@ impl State {
             Some(_) | None => {
                 let is_in_use = origin == PoolCreationOrigin::Recovery;
                 let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
-                if self.meta.recovering {
+                if self.meta().recovering {
                     is_in_use
                         || has_pods
                         || (parent.is_none()
@@ -142,7 +145,7 @@ impl State {
             }
         };
         if is_closed {
-            let since_ms = self.meta.clock.wall_ms();
+            let since_ms = self.clock().wall_ms();
             Closure::Closed { since_ms }
         } else {
             Closure::Never

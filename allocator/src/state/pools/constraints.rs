@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use crate::free::{AddressSpan, CidrTrie};
 use crate::record::{Pool, PoolId};
-use crate::state::State;
 use crate::state::layout::shortest_prefix_length;
+use crate::state::store::Store;
 use crate::state::validation::{format_block_list, invalid_field_rejection};
 use crate::types::{
     ClaimSpec, Family, Name, Prefix, RANGES_PER_CLAIM_MAX, Range, Rejection, address_number,
@@ -217,7 +217,7 @@ pub(crate) fn check_pool_not_draining(pool: &Pool) -> Result<(), Rejection> {
     })
 }
 
-impl State {
+impl Store {
     /// Checks that the block lies in the pool, and returns the trie of its CIDR.
     pub(crate) fn check_block_in_pool(
         &self,
@@ -225,7 +225,7 @@ impl State {
         pool: PoolId,
         cidr: Prefix,
     ) -> Result<&CidrTrie, Rejection> {
-        let blocks = &self.tables.pool(pool).blocks;
+        let blocks = &self.pool(pool).blocks;
         self.pool_index(pool).trie_containing(cidr).ok_or_else(|| {
             invalid_field_rejection(
                 field,

@@ -13,12 +13,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{ClaimSpec, Manager, Name, Rejection};
 
-impl State {
+impl Store {
     /// Invariant 1.
     pub(crate) fn check_controller_listed(
         &self,
@@ -61,7 +62,7 @@ impl State {
         if !pool.is_closed() {
             return Ok(());
         }
-        let reports = &self.tables.tenant(pool.tenant).reports;
+        let reports = &self.tenant(pool.tenant).reports;
         let awaited: BTreeSet<&str> = self
             .controllers_of(pool)
             .filter(|name| reports.get(*name).is_none_or(|it| it.conflicts > 0))
@@ -81,29 +82,33 @@ impl State {
 
     /// Whether a closed pool waits for the report of this name. Walks through all pools.
     pub(crate) fn is_controller_of_closed_pool(&self, tenant: TenantId, name: &Name) -> bool {
-        self.tables.pools.iter().any(|(_, pool)| {
+        self.tables().pools.iter().any(|(_, pool)| {
             pool.tenant == tenant
                 && pool.is_closed()
                 && self.controllers_of(pool).any(|it| it == name)
         })
     }
+}
 
+impl Txn<'_> {
     /// A report says nothing about a pool that is created closed after it.
     pub(super) fn discard_reports_of_controllers(&mut self, id: PoolId) {
-        let pool = self.tables.pool(id);
-        if !pool.is_closed() || self.controllers_of(pool).next().is_none() {
+        let pool = self.store().pool(id);
+        if !pool.is_closed() || self.store().controllers_of(pool).next().is_none() {
             return;
         }
-        let (tenant, mut record) = (pool.tenant, self.tables.tenant(pool.tenant).clone());
-        for name in self.controllers_of(pool) {
+        let (tenant, mut record) = (pool.tenant, self.store().tenant(pool.tenant).clone());
+        for name in self.store().controllers_of(pool) {
             Arc::make_mut(&mut record.reports).remove(name);
         }
         self.tenant_replace(tenant, record);
     }
+}
 
+impl Store {
     /// The controllers that a pool or an ancestor lists. A name may repeat.
     pub(super) fn controllers_of<'s>(&'s self, pool: &'s Pool) -> impl Iterator<Item = &'s Name> {
-        pool_and_ancestors(&self.tables, pool)
+        pool_and_ancestors(self.tables(), pool)
             .take_while(|above| above.tenant == pool.tenant)
             .flat_map(|above| &above.spec.controllers)
     }

@@ -12,11 +12,12 @@ use crate::free::AddressSpan;
 use crate::legacy;
 use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::ReservedBlocks;
 use crate::state::managers::check_manager_agrees;
-use crate::state::pools::dhcp;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::pool_limit::PoolLimit;
+use crate::state::store::txn::Txn;
 use crate::types::{
     ChildBlock, EventKind, FormerAddresses, Name, ObjectKind, Outcome, PoolRef, PoolSource,
     PoolSpec, Prefix, Rejection,
@@ -29,7 +30,7 @@ use super::constraints::{
 };
 use super::fields::PrefixLengthBounds;
 use super::network_config::check_network_config;
-use super::{aliases, difference, fields};
+use super::{aliases, dhcp, difference, fields};
 
 /// How long an imported pool waits for its claims, before its `keepEmptySeconds` begin.
 const IMPORTED_POOL_CLAIMS_WAIT_MS: u64 = 3_600_000;
@@ -89,37 +90,37 @@ impl ValidatedNewPool {
     }
 }
 
-impl State {
-    pub(crate) fn pool_create(
-        &mut self,
-        actor: RequestActor<'_>,
-        spec: &PoolSpec,
-    ) -> Result<Outcome, Rejection> {
-        self.pool_create_with_origin(actor, spec, PoolCreationOrigin::Request)
+impl Txn<'_> {
+    pub(crate) fn pool_create(&mut self, spec: &PoolSpec) -> Result<Outcome, Rejection> {
+        self.pool_create_with_origin(spec, PoolCreationOrigin::Request)
     }
 
     pub(crate) fn pool_create_with_origin(
         &mut self,
-        actor: RequestActor<'_>,
         spec: &PoolSpec,
         origin: PoolCreationOrigin,
     ) -> Result<Outcome, Rejection> {
-        match self.pool_create_decide(spec, origin)? {
+        match self
+            .store()
+            .pool_create_decide(self.pool_limit(), spec, origin)?
+        {
             PoolCreateDecision::Existing(id) => {
-                Ok(Outcome::PoolRepeated(Box::new(self.pool_view(id))))
+                Ok(Outcome::PoolRepeated(Box::new(self.store().pool_view(id))))
             }
             PoolCreateDecision::NewPool(record, reserved) => {
-                let id = self.pool_create_commit(actor, *record, reserved, origin);
+                let id = self.pool_create_commit(*record, reserved, origin);
                 self.discard_reports_of_controllers(id);
-                Ok(Outcome::PoolCreated(Box::new(self.pool_view(id))))
+                Ok(Outcome::PoolCreated(Box::new(self.store().pool_view(id))))
             }
         }
     }
+}
 
+impl Store {
     /// The other pools in which creating this pool would reserve a gateway.
     pub(crate) fn pools_that_must_reserve_gateways(&self, spec: &PoolSpec) -> Vec<&Pool> {
         let Ok(PoolCreateDecision::NewPool(record, _)) =
-            self.pool_create_decide(spec, PoolCreationOrigin::Request)
+            self.pool_create_decide(None, spec, PoolCreationOrigin::Request)
         else {
             return Vec::new();
         };
@@ -129,6 +130,7 @@ impl State {
 
     fn pool_create_decide(
         &self,
+        pool_limit: Option<&PoolLimit>,
         spec: &PoolSpec,
         origin: PoolCreationOrigin,
     ) -> Result<PoolCreateDecision, Rejection> {
@@ -184,7 +186,7 @@ impl State {
             self.check_derived_gateways(None, &record)?;
             dhcp::check_no_new_exclusion_in_range(None, &record)?;
         }
-        self.resolve_new_pool_vlan(&mut record, origin)?;
+        self.resolve_new_pool_vlan(pool_limit, &mut record, origin)?;
         Ok(PoolCreateDecision::NewPool(Box::new(record), reserved))
     }
 
@@ -210,13 +212,11 @@ impl State {
         exported_former: Option<&[FormerAddresses]>,
         origin: PoolCreationOrigin,
     ) -> Result<PoolCreateDecision, Rejection> {
-        if let (Some((parent, _)), PoolCreationOrigin::Request) =
-            (self.tables.pool(id).parent, origin)
-        {
+        if let (Some((parent, _)), PoolCreationOrigin::Request) = (self.pool(id).parent, origin) {
             // Like a repeated claim: the block may have changed hands.
-            check_pool_open(self.tables.pool(parent))?;
+            check_pool_open(self.pool(parent))?;
         }
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let mut asked = spec.clone();
         asked.exported = Vec::new();
         // A released client cannot state these fields, so only a new export means their absence.
@@ -262,7 +262,7 @@ impl State {
         let mut parents =
             self.resolve_pools_for_block((tenant, &spec.tenant), parent, asked.cidr())?;
         if let ChildBlock::Cidr(cidr) = asked {
-            parents.sort_by_key(|id| self.tables.pool(*id).block_containing(cidr).is_none());
+            parents.sort_by_key(|id| self.pool(*id).block_containing(cidr).is_none());
         }
         let mut refused = None;
         for id in parents {
@@ -282,7 +282,7 @@ impl State {
         asked: ChildBlock,
         origin: PoolCreationOrigin,
     ) -> Result<ValidatedNewPool, Rejection> {
-        let parent = self.tables.pool(parent_id);
+        let parent = self.pool(parent_id);
         fields::check_pool_depth(parent)?;
         check_family_matches_pool("family", spec.family, parent.family)?;
         let (field, length) = match asked {
@@ -344,7 +344,7 @@ impl State {
             self.check_exact_block_obtainable(parent_id, block.cidr, |id| {
                 self.is_gateway_reservation(id)
                     || (is_exempt
-                        && self.tables.allocation(id).is_pool_reservation()
+                        && self.allocation(id).is_pool_reservation()
                         && parent.leased_range_overlapping(block.cidr).is_none())
             })?;
             self.check_siblings_reserve_gateway(parent_id, block)?;
@@ -360,7 +360,7 @@ impl State {
 
     /// A block that is free but for gateways.
     fn find_block_ignoring_gateways(&self, id: PoolId, length: u8, named: &Name) -> Option<Prefix> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let mut around = (pool.gateways.keys().copied())
             .chain(pool.blocks.iter().filter_map(|block| block.gateway))
             .filter_map(|it| Prefix::around(it, length));
@@ -379,30 +379,31 @@ impl State {
         space: &Name,
         cidr: Prefix,
     ) -> Result<(), Rejection> {
-        match self.index.root_overlapping(tenant, space, cidr) {
+        match self.index().root_overlapping(tenant, space, cidr) {
             None => Ok(()),
             Some((other, pool)) => Err(Rejection::CidrOverlap {
                 cidr,
                 other,
-                pool: self.tables.pool(pool).spec.name.clone(),
+                pool: self.pool(pool).spec.name.clone(),
             }),
         }
     }
+}
 
+impl Txn<'_> {
     fn pool_create_commit(
         &mut self,
-        actor: RequestActor<'_>,
         record: Pool,
         reserved: ReservedBlocks,
         origin: PoolCreationOrigin,
     ) -> PoolId {
         let (mut spec, cidrs) = (PoolSpec::clone(&record.spec), record.cidrs());
         let (tenant, parent_id) = (record.tenant, record.parent_id());
-        let closure = self.new_pool_closed_state(&spec, parent_id, origin);
+        let closure = self.store().new_pool_closed_state(&spec, parent_id, origin);
         let revision = self.ensure_command_revision();
-        let wall_ms = self.meta.clock.wall_ms();
+        let wall_ms = self.store().clock().wall_ms();
         let text = self.text_intern(spec.name.as_str());
-        let pool = self.tables.pools.next_id();
+        let pool = self.store().tables().pools.next_id();
 
         let is_imported = !spec.exported.is_empty();
         fields::strip_exported_cidrs(&mut spec, &record.blocks);
@@ -410,11 +411,11 @@ impl State {
         let mut carved = Vec::new();
         if let (Some(id), PoolSource::Child { parent, block }) = (parent_id, &mut spec.source) {
             // The request may have named an alias.
-            parent.name = self.tenant_and_pool_name(id).1;
+            parent.name = self.store().tenant_and_pool_name(id).1;
             for cidr in &cidrs {
                 self.unreserve_block(id, *cidr);
             }
-            for (cidr, generation) in cidrs.into_iter().zip(self.upcoming_generations()) {
+            for (cidr, generation) in cidrs.into_iter().zip(self.store().upcoming_generations()) {
                 let allocation = self.build_child_pool_allocation((id, pool), cidr, generation);
                 carved.push(self.allocation_insert(allocation));
                 match block {
@@ -440,7 +441,7 @@ impl State {
             id == pool,
             "a pool gets the id that its allocation refers to"
         );
-        let tenant = self.tables.tenant(tenant).text;
+        let tenant = self.store().tenant(tenant).text;
         let mut new_event = NewEvent::for_tenant_or_pool(EventKind::PoolCreated, tenant, text);
         let mut carved = carved.into_iter();
         if let Some(allocation) = carved.next() {
@@ -448,12 +449,12 @@ impl State {
         }
         if carved.len() > 0 {
             // The history finds the event of an allocation by the generation counter at that event.
-            self.event_push(actor, new_event);
-            carved.for_each(|allocation| self.record_child_block_added(actor, allocation));
+            self.event_push(new_event);
+            carved.for_each(|allocation| self.record_child_block_added(allocation));
             self.reserve_excluded_blocks(pool, reserved);
         } else {
             self.reserve_excluded_blocks(pool, reserved);
-            self.event_push(actor, new_event);
+            self.event_push(new_event);
         }
         if is_imported {
             self.postpone_empty_pool_deletion(id, IMPORTED_POOL_CLAIMS_WAIT_MS);

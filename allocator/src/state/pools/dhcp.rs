@@ -10,12 +10,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{FormerDhcpRange, Pool, PoolId, seconds_to_ms};
-use crate::state::State;
 use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, add_dhcp_blocks};
+use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, format_block_list, invalid_field_rejection};
 use crate::types::{DhcpRange, ExclusionKind, Prefix, Range, Rejection, len_to_u64};
 
-impl State {
+impl Store {
     /// The former ranges after an edit of the current ones. What leaves them stays for so many seconds, or else until it is
     /// reclaimed.
     pub(super) fn former_ranges_after_edit(
@@ -29,7 +29,7 @@ impl State {
         if grace_seconds != Some(0) {
             kept.extend(former.iter().map(|it| it.range));
             let reclaim_ms =
-                grace_seconds.map(|it| self.meta.clock.now_ms().saturating_add(seconds_to_ms(it)));
+                grace_seconds.map(|it| self.clock().now_ms().saturating_add(seconds_to_ms(it)));
             let leaving = before
                 .iter()
                 .flat_map(|it| it.range.without(kept.iter().copied()));
@@ -63,7 +63,7 @@ impl State {
 }
 
 /// Checks a pool's ranges, and adds them to the blocks that it reserves.
-pub(crate) fn reserve_dhcp_ranges(
+pub(super) fn reserve_dhcp_ranges(
     pool: &Pool,
     reserved: &mut ReservedBlocks,
 ) -> Result<(), Rejection> {

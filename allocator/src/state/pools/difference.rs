@@ -10,7 +10,7 @@ use crate::types::{
 use super::fields::PrefixLengthBounds;
 
 /// The first field in which the existing pool differs from the request. An explicit default equals an absent field.
-pub(crate) fn first_differing_pool_field(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
+pub(super) fn first_differing_pool_field(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
     let existing = &*pool.spec;
     if let Some(field) = first_differing_source_field(existing, spec) {
         return Some(field);
@@ -35,7 +35,7 @@ pub(crate) fn first_differing_pool_field(pool: &Pool, spec: &PoolSpec) -> Option
 }
 
 /// Replaces the block and the gateways that a request states with the pool's own settings, if those resolved to them.
-pub(crate) fn normalize_spec_for_comparison(pool: &Pool, asked: &mut PoolSpec) {
+pub(super) fn normalize_spec_for_comparison(pool: &Pool, asked: &mut PoolSpec) {
     let existing = &*pool.spec;
     let is_gateway_of = |cidr: Prefix, stated: Option<Gateway>| {
         let block = pool.blocks.iter().find(|block| block.cidr == cidr);

@@ -9,13 +9,14 @@ use core::ops::ControlFlow;
 
 use crate::record::{AllocationId, FormerDhcpRange, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::{
     ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
 };
 use crate::state::managers::{Metadata, MetadataChange};
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_expected_revision, check_label_counts, invalid_field_rejection,
 };
@@ -49,42 +50,44 @@ struct ValidatedPoolEdit {
     reserved: ReservedBlocks,
 }
 
-impl State {
-    pub(crate) fn pool_edit(
-        &mut self,
-        actor: RequestActor<'_>,
-        edit: &PoolEdit,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.pool_find_or_reject(&edit.tenant, &edit.pool)?;
-        let pool = self.tables.pool(id);
+impl Txn<'_> {
+    pub(crate) fn pool_edit(&mut self, edit: &PoolEdit) -> Result<Outcome, Rejection> {
+        let id = self.store().pool_find_or_reject(&edit.tenant, &edit.pool)?;
+        let pool = self.store().pool(id);
         check_expected_revision(edit.if_revision, pool.revision)?;
         let opens = edit.changes.contains(&PoolChange::Drain(false));
         if opens {
-            self.check_controllers_reported(pool)?;
+            self.store().check_controllers_reported(pool)?;
         }
         let mut spec = pool_spec_after_edit(pool, &edit.changes, |parent| {
-            self.is_child_of_referenced_pool(pool, parent)
+            self.store().is_child_of_referenced_pool(pool, parent)
         })?;
         let metadata: Vec<MetadataChange<'_>> =
             edit.changes.iter().filter_map(metadata_change).collect();
-        self.edit_metadata(&mut Metadata::of_pool(&mut spec), &metadata)?;
-        self.resolve_edited_vlan(id, &mut spec, &edit.changes)?;
+        self.store()
+            .edit_metadata(&mut Metadata::of_pool(&mut spec), &metadata)?;
+        self.store()
+            .resolve_edited_vlan(self.pool_limit(), id, &mut spec, &edit.changes)?;
         check_label_counts(&spec.labels, &spec.annotations)?;
-        let former = self.former_address_edit(pool, &mut spec, &edit.changes)?;
+        let former = self
+            .store()
+            .former_address_edit(pool, &mut spec, &edit.changes)?;
         if spec != *pool.spec || former.is_imported || !former.reclaim.is_empty() {
-            let edited = self.pool_edit_decide(id, spec, former)?;
+            let edited = self.store().pool_edit_decide(id, spec, former)?;
             if (&edited.after.spec, &edited.after.former_dhcp_ranges)
                 != (&pool.spec, &pool.former_dhcp_ranges)
             {
-                self.with_rollback_on_rejection(|state| state.pool_edit_commit(actor, edited))?;
+                self.with_rollback_on_rejection(|txn| txn.pool_edit_commit(edited))?;
             }
         }
         if opens {
-            self.pool_open_commit(actor, id);
+            self.pool_open_commit(id);
         }
-        Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
+        Ok(Outcome::PoolEdited(Box::new(self.store().pool_view(id))))
     }
+}
 
+impl Store {
     fn former_address_edit(
         &self,
         pool: &Pool,
@@ -119,7 +122,7 @@ impl State {
         mut spec: PoolSpec,
         mut former: FormerAddressEdit,
     ) -> Result<ValidatedPoolEdit, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         fields::validate_pool_fields(&spec)?;
         let mut fields = match &spec.source {
             PoolSource::Root { space, cidrs } => {
@@ -182,7 +185,7 @@ impl State {
         fields: &mut ResolvedPoolFields,
         former: &mut FormerAddressEdit,
     ) -> Result<(), Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         // An empty list frees the former gateways.
         let is_replaced = spec.exclude.is_empty() || former.is_imported;
         if self.is_rule_active(VersionedRule::EditKeepsGateways) {
@@ -236,7 +239,7 @@ impl State {
         after: Pool,
         excluded_blocks: &ReservedBlocks,
     ) -> Result<ValidatedPoolEdit, Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let mut reserved = self.unallocated_parts_to_reserve(id, excluded_blocks)?;
         let mut reservations_to_free = Vec::new();
         // A removed CIDR loses its reservations, even if another CIDR reserves the same addresses.
@@ -245,10 +248,7 @@ impl State {
             cidr.is_some_and(|cidr| after.has_cidr(cidr))
         };
         for (block, allocation) in &self.pool_index(id).excluded_blocks {
-            match (
-                reserved.get(block),
-                &self.tables.allocation(*allocation).holder,
-            ) {
+            match (reserved.get(block), &self.allocation(*allocation).holder) {
                 (Some(why), Holder::Reservation { reason })
                     if why.reason == *reason && stays(*block) =>
                 {
@@ -275,7 +275,7 @@ impl State {
         let block = pool.blocks.first().expect("a child has its block");
         if spec.subnet != pool.spec.subnet || spec.gateway != pool.spec.gateway {
             let (parent, _) = pool.parent.expect("a child has a parent");
-            return fields::resolve_child_fields(spec, self.tables.pool(parent), block.cidr);
+            return fields::resolve_child_fields(spec, self.pool(parent), block.cidr);
         }
         for block in &pool.blocks {
             fields::check_cidr_private("privateOnly", block.cidr, spec)?;
@@ -298,9 +298,9 @@ impl State {
         cidr: Prefix,
         own: PoolId,
     ) -> Result<(), Rejection> {
-        let around = self.index.root_overlapping(tenant, space, cidr);
+        let around = self.index().root_overlapping(tenant, space, cidr);
         // At most the pool's own blocks are passed over.
-        let inside = self.index.roots_inside(tenant, space, cidr);
+        let inside = self.index().roots_inside(tenant, space, cidr);
         match around
             .into_iter()
             .chain(inside)
@@ -310,7 +310,7 @@ impl State {
             Some((other, pool)) => Err(Rejection::CidrOverlap {
                 cidr,
                 other,
-                pool: self.tables.pool(pool).spec.name.clone(),
+                pool: self.pool(pool).spec.name.clone(),
             }),
         }
     }
@@ -323,7 +323,7 @@ impl State {
             return Ok(());
         }
         Err(Rejection::CidrInUse {
-            pool: self.tables.pool(id).spec.name.clone(),
+            pool: self.pool(id).spec.name.clone(),
             cidr,
             holders,
         })
@@ -331,17 +331,17 @@ impl State {
 
     /// Checks that no claim has addresses that the pool is to reserve at an end. It could not return to them.
     fn check_end_reservation_free(&self, id: PoolId, end: &Exclusion) -> Result<(), Rejection> {
-        let first = Prefix::around(end.first, self.tables.pool(id).family.bits());
+        let first = Prefix::around(end.first, self.pool(id).family.bits());
         let Some((first, trie)) =
             first.and_then(|it| Some((it, self.pool_index(id).trie_containing(it)?)))
         else {
             return Ok(());
         };
-        let covering = trie.covering_allocation(&self.index.nodes, first);
-        let start = covering.map_or(end.first, |held| self.tables.allocation(held).block.first());
+        let covering = trie.covering_allocation(&self.index().nodes, first);
+        let start = covering.map_or(end.first, |held| self.allocation(held).block.first());
         let mut claimed = None;
-        let _end = trie.visit_allocations_from(&self.index.nodes, Some(start), &mut |held| {
-            let allocation = self.tables.allocation(held);
+        let _end = trie.visit_allocations_from(&self.index().nodes, Some(start), &mut |held| {
+            let allocation = self.allocation(held);
             if allocation.block.first() > end.last {
                 return ControlFlow::Break(());
             }
@@ -360,16 +360,16 @@ impl State {
             ))
         })
     }
+}
 
+impl Txn<'_> {
     /// Fails only for a descendant's sake; the caller then rolls back.
-    fn pool_edit_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        edited: ValidatedPoolEdit,
-    ) -> Result<(), Rejection> {
+    fn pool_edit_commit(&mut self, edited: ValidatedPoolEdit) -> Result<(), Rejection> {
         let (id, mut after) = (edited.id, edited.after);
-        (after.revision, after.updated_at_ms) =
-            (self.ensure_command_revision(), self.meta.clock.wall_ms());
+        (after.revision, after.updated_at_ms) = (
+            self.ensure_command_revision(),
+            self.store().clock().wall_ms(),
+        );
         after.draining_since_ms = after
             .draining_since_ms
             .or(Some(after.updated_at_ms))
@@ -377,8 +377,8 @@ impl State {
         for allocation in edited.reservations_to_free {
             self.allocation_remove(allocation);
         }
-        let before = self.tables.pool(id);
-        let (tenant, text) = (self.tables.tenant(before.tenant).text, before.text);
+        let before = self.store().pool(id);
+        let (tenant, text) = (self.store().tenant(before.tenant).text, before.text);
         let (old, new) = (&before.spec, &after.spec);
         let is_rerouted = old.network_config.routes != new.network_config.routes;
         let has_new_dns = old.network_config.dns != new.network_config.dns;
@@ -402,19 +402,20 @@ impl State {
         if is_layout_changed {
             self.mark_allocations_changed(id);
         }
-        self.event_push(
-            actor,
-            NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, text),
-        );
+        self.event_push(NewEvent::for_tenant_or_pool(
+            EventKind::PoolChanged,
+            tenant,
+            text,
+        ));
         if is_rerouted {
-            self.pass_on_next_hops(actor, id)?;
+            self.pass_on_next_hops(id)?;
         }
         self.sync_gateway_reservations();
         if has_new_dns {
             self.refresh_exhaustion_below(Vec::from([id]));
         }
         if had_dhcp_clients {
-            self.former_gateways_expire(actor, id);
+            self.former_gateways_expire(id);
         }
         Ok(())
     }

@@ -166,7 +166,7 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
 }
 
 /// Checks that a child of this parent would not exceed the maximum depth.
-pub(crate) fn check_pool_depth(parent: &Pool) -> Result<(), Rejection> {
+pub(super) fn check_pool_depth(parent: &Pool) -> Result<(), Rejection> {
     if parent.depth < POOL_DEPTH_MAX {
         return Ok(());
     }
@@ -178,7 +178,7 @@ pub(crate) fn check_pool_depth(parent: &Pool) -> Result<(), Rejection> {
 }
 
 /// Resolves the fields of a root pool.
-pub(crate) fn resolve_root_fields(
+pub(super) fn resolve_root_fields(
     spec: &PoolSpec,
     space: Option<&Name>,
     cidrs: &[PoolCidr],
@@ -235,7 +235,7 @@ pub(crate) fn resolve_root_fields(
 }
 
 /// Resolves the fields of a child pool whose blocks lie in the parent. `first` is its only block, unless it lists them.
-pub(crate) fn resolve_child_fields(
+pub(super) fn resolve_child_fields(
     spec: &PoolSpec,
     parent: &Pool,
     first: Prefix,
@@ -339,7 +339,7 @@ fn block_from_export(spec: &PoolSpec, one: &PoolCidr) -> Option<PoolBlock> {
 
 /// Removes the exported CIDRs from the specification of a new pool. An export shows a gateway that stayed in place as an address,
 /// so this puts its rule back.
-pub(crate) fn strip_exported_cidrs(spec: &mut PoolSpec, blocks: &[PoolBlock]) {
+pub(super) fn strip_exported_cidrs(spec: &mut PoolSpec, blocks: &[PoolBlock]) {
     spec.exported = Vec::new();
     let restore = |stated: &mut Option<Gateway>, block: &PoolBlock| {
         if is_positional_gateway(block.rule) && *stated == block.gateway.map(Gateway::Address) {
@@ -409,7 +409,7 @@ impl PrefixLengthBounds {
 }
 
 /// The blocks that the pool reserves. `gateways` is `None` before state version 5, when every exclusion had to lie in the pool.
-pub(crate) fn validated_reserved_blocks(
+pub(super) fn validated_reserved_blocks(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
     gateways: Option<&GatewayRolesByAddress>,

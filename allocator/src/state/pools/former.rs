@@ -13,8 +13,9 @@ use alloc::vec::Vec;
 use crate::legacy;
 use crate::record::{FormerDhcpRange, Pool, PoolId, seconds_to_ms};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::store::{NewEvent, RequestActor};
+use crate::state::store::Store;
+use crate::state::store::journal::NewEvent;
+use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{
     Address, DhcpRange, EventKind, Exclusion, ExclusionKind, FormerAddresses, FormerUse,
@@ -24,7 +25,7 @@ use crate::types::{
 use super::dhcp::former_ranges_without;
 use super::fields::EXCLUSIONS_MAX;
 
-impl State {
+impl Store {
     /// The exclusion of a gateway or unusable address that the pool has reserved so far.
     pub(crate) fn former_address_exclusion(
         &self,
@@ -85,7 +86,7 @@ impl State {
             len_to_u64(most),
         )?;
         type_exclusions_as_listed(exclude);
-        let (now_ms, wall_ms) = (self.meta.clock.now_ms(), self.meta.clock.wall_ms());
+        let (now_ms, wall_ms) = (self.clock().now_ms(), self.clock().wall_ms());
         let mut leased = Vec::new();
         for (index, one) in stated.iter().enumerate() {
             if one.was == FormerUse::DhcpRange {
@@ -116,32 +117,26 @@ impl State {
         leased.sort_unstable();
         Ok(leased)
     }
+}
 
+impl Txn<'_> {
     /// Replaces a pool with one that has other former addresses. The caller settles the gateways.
-    pub(super) fn commit_former_addresses(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: PoolId,
-        after: Pool,
-    ) {
-        self.pool_change_commit(actor, id, after);
+    pub(super) fn commit_former_addresses(&mut self, id: PoolId, after: Pool) {
+        self.pool_change_commit(id, after);
         self.sync_pool_reservations_unlimited(id);
         self.mark_allocations_changed(id);
     }
 
     /// Replaces a pool, with a new revision and an event.
-    pub(super) fn pool_change_commit(
-        &mut self,
-        actor: RequestActor<'_>,
-        id: PoolId,
-        mut after: Pool,
-    ) {
-        (after.revision, after.updated_at_ms) =
-            (self.ensure_command_revision(), self.meta.clock.wall_ms());
-        let tenant = self.tables.tenant(after.tenant).text;
+    pub(super) fn pool_change_commit(&mut self, id: PoolId, mut after: Pool) {
+        (after.revision, after.updated_at_ms) = (
+            self.ensure_command_revision(),
+            self.store().clock().wall_ms(),
+        );
+        let tenant = self.store().tenant(after.tenant).text;
         let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, after.text);
         self.pool_replace(id, after);
-        self.event_push(actor, new_event);
+        self.event_push(new_event);
     }
 }
 

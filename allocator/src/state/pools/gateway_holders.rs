@@ -10,13 +10,13 @@ use alloc::string::String;
 
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::{current_gateways, holder_subnet_and_gateway, is_positional_gateway};
+use crate::state::store::Store;
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, AllocationView, Prefix, Rejection};
 
-impl State {
+impl Store {
     /// Checks the gateways that the rules `first` and `last` give to a new or edited pool.
     pub(super) fn check_derived_gateways(
         &self,
@@ -67,17 +67,16 @@ impl State {
         held: AllocationId,
         gateway: Address,
     ) -> bool {
-        let held = self.tables.allocation(held);
+        let held = self.allocation(held);
         child.parent_id() == Some(held.pool)
             && held.is_ordinary_holder()
             && !held.block.is_single()
             && self
-                .tables
                 .pool(held.pool)
                 .blocks
                 .iter()
                 .any(|it| it.gateway == Some(gateway))
-            && holder_subnet_and_gateway(self.tables.pool(held.pool), held.block).1 == Some(gateway)
+            && holder_subnet_and_gateway(self.pool(held.pool), held.block).1 == Some(gateway)
     }
 
     /// The allocation that a new gateway of `user` must not land on, in any pool of its space.
@@ -86,11 +85,11 @@ impl State {
         user: &Pool,
         gateway: Address,
     ) -> Option<AllocationId> {
-        let tenants = [user.tenant, root_pool_tenant(&self.tables, user)].into_iter();
+        let tenants = [user.tenant, root_pool_tenant(self.tables(), user)].into_iter();
         let pools =
             tenants.flat_map(|tenant| self.pools_containing_address(tenant, &user.space, gateway));
         pools
-            .filter(|id| self.must_respect_gateway(user, gateway, self.tables.pool(*id)))
+            .filter(|id| self.must_respect_gateway(user, gateway, self.pool(*id)))
             .find_map(|id| self.holder_in_way_of_gateway(id, gateway))
     }
 
@@ -102,31 +101,26 @@ impl State {
     ) -> Option<AllocationId> {
         let single = Prefix::single(address);
         let id = self.allocation_covering(pool, single)?;
-        let held = self.tables.allocation(id);
+        let held = self.allocation(id);
         let is_host = held.claim().is_some() && held.is_ordinary_holder();
         // An exclusion or a reservation in a range does not end the leases there.
         let is_leased = !held.is_subject_to_policy()
-            && self
-                .tables
-                .pool(pool)
-                .leased_range_overlapping(single)
-                .is_some();
+            && self.pool(pool).leased_range_overlapping(single).is_some();
         ((is_host || is_leased) && !self.is_current_gateway(pool, address)).then_some(id)
     }
 
     /// Whether an address of the pool is a gateway or next hop, of this pool or another.
     pub(crate) fn is_current_gateway(&self, id: PoolId, address: Address) -> bool {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         pool.gateways.get(&address) == Some(&GatewayRole::Current)
             || current_gateways(pool).any(|it| it == address)
     }
 
     /// Whether a block of the pool has a gateway of another tenant, whose pool lies in none of this tenant's.
     pub(crate) fn has_foreign_gateway(&self, id: PoolId, block: Prefix) -> bool {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let is_foreign = |user: PoolId| {
-            pool_and_ancestors(&self.tables, self.tables.pool(user))
-                .all(|it| it.tenant != pool.tenant)
+            pool_and_ancestors(self.tables(), self.pool(user)).all(|it| it.tenant != pool.tenant)
         };
         self.is_rule_active(VersionedRule::GatewaysAvoidHolders)
             && self
@@ -140,7 +134,7 @@ impl State {
         viewer: TenantId,
         id: AllocationId,
     ) -> Option<AllocationView> {
-        let pool = self.tables.pool(self.tables.allocation(id).pool);
+        let pool = self.pool(self.allocation(id).pool);
         (pool.tenant == viewer || pool.spec.shared_with.allows(self.tenant_name(viewer)))
             .then(|| self.allocation_view(id))
     }

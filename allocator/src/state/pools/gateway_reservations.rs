@@ -11,35 +11,41 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::iter;
-use core::mem::take;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{AllocationId, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::current_and_former_gateways;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
+use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
 
-impl State {
+impl Txn<'_> {
     /// Updates the reservations after pools were written.
     pub(crate) fn sync_gateway_reservations(&mut self) {
-        let changed = take(&mut self.index.gateways.dirty_addresses);
-        if !self.is_rule_active(VersionedRule::GatewaysAreReserved) {
+        let changed = self.take_changed_gateways();
+        if !self
+            .store()
+            .is_rule_active(VersionedRule::GatewaysAreReserved)
+        {
             return;
         }
         let mut updates: BTreeMap<PoolId, BTreeMap<Address, Option<GatewayRole>>> = BTreeMap::new();
         for (tenant, space, address) in changed {
-            for id in self.pools_containing_address(tenant, &space, address) {
-                let role = self.expected_gateway_role(id, address);
-                if self.tables.pool(id).gateways.get(&address) != role.as_ref() {
+            for id in self
+                .store()
+                .pools_containing_address(tenant, &space, address)
+            {
+                let role = self.store().expected_gateway_role(id, address);
+                if self.store().pool(id).gateways.get(&address) != role.as_ref() {
                     updates.entry(id).or_default().insert(address, role);
                 }
             }
         }
         for (id, roles) in updates {
-            let mut pool = self.tables.pool(id).clone();
+            let mut pool = self.store().pool(id).clone();
             for (address, role) in &roles {
                 match role {
                     Some(role) => pool.gateways.insert(*address, *role),
@@ -47,7 +53,7 @@ impl State {
                 };
             }
             self.pool_replace(id, pool);
-            if self.tables.pool(id).leased_ranges().next().is_some() {
+            if self.store().pool(id).leased_ranges().next().is_some() {
                 // A gateway may have to be cut out of a DHCP range's reservation.
                 self.sync_pool_reservations_unlimited(id);
             } else {
@@ -61,26 +67,31 @@ impl State {
 
     /// Applies the rules of the active state version to the pools that exist.
     pub(crate) fn activate_gateway_rules(&mut self) {
-        let pools: Vec<PoolId> = self.tables.pools.iter().map(|(id, _)| id).collect();
+        let pools: Vec<PoolId> = self
+            .store()
+            .tables()
+            .pools
+            .iter()
+            .map(|(id, _)| id)
+            .collect();
         for id in pools {
-            let root = self.pool_index(id).root_tenant;
-            self.index
-                .gateways
-                .mark_gateways_changed(&self.tables, self.tables.pool(id), root);
-            if self.are_all_free_addresses_skipped(id) {
+            self.mark_gateways_changed(id);
+            if self.store().are_all_free_addresses_skipped(id) {
                 self.mark_allocations_changed(id);
             }
         }
         self.sync_gateway_reservations();
     }
+}
 
+impl Store {
     /// The entry that an address of a pool must have in `Pool::gateways`.
     pub(crate) fn expected_gateway_role(
         &self,
         id: PoolId,
         address: Address,
     ) -> Option<GatewayRole> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let is_own = pool.defaults_to_single_address()
             && pool.blocks.iter().any(|it| it.gateway == Some(address));
         let is_in_child = self.child_pool_containing(id, address).is_some();
@@ -108,17 +119,17 @@ impl State {
         pool: &'s Pool,
         block: Prefix,
     ) -> impl Iterator<Item = (PoolId, GatewayRole)> {
-        let tenants: BTreeSet<TenantId> = pool_and_ancestors(&self.tables, pool)
+        let tenants: BTreeSet<TenantId> = pool_and_ancestors(self.tables(), pool)
             .map(|it| it.tenant)
             .collect();
         let gateways = tenants.into_iter().flat_map(move |tenant| {
-            self.index
+            self.index()
                 .gateways
                 .gateways_in_block(tenant, &pool.space, block)
         });
         gateways
             .filter(|(address, user, _)| {
-                self.must_respect_gateway(self.tables.pool(*user), *address, pool)
+                self.must_respect_gateway(self.pool(*user), *address, pool)
             })
             .map(|(_, user, role)| (user, role))
     }
@@ -126,15 +137,15 @@ impl State {
     /// Whether a pool of the same space must respect this gateway of `user`.
     pub(crate) fn must_respect_gateway(&self, user: &Pool, gateway: Address, pool: &Pool) -> bool {
         let is_same_root =
-            root_pool_tenant(&self.tables, user) == root_pool_tenant(&self.tables, pool);
+            root_pool_tenant(self.tables(), user) == root_pool_tenant(self.tables(), pool);
         let named_by = iter::once(user).chain(self.ancestors_with_gateway(user, gateway));
         // That pool may be shared no longer.
         let is_carved_from = |guest: &Pool, host: &Pool| {
             let parent =
-                pool_and_ancestors(&self.tables, guest).find(|it| it.tenant != guest.tenant);
+                pool_and_ancestors(self.tables(), guest).find(|it| it.tenant != guest.tenant);
             parent.is_some_and(|it| (it.tenant, &it.spec.name) == (host.tenant, &host.spec.name))
         };
-        pool_and_ancestors(&self.tables, pool).any(|above| {
+        pool_and_ancestors(self.tables(), pool).any(|above| {
             above.tenant == user.tenant
                 || (is_same_root
                     && named_by
@@ -149,7 +160,7 @@ impl State {
         pool: &'s Pool,
         gateway: Address,
     ) -> impl Iterator<Item = &'s Pool> + Clone {
-        let ancestors = pool_and_ancestors(&self.tables, pool).skip(1);
+        let ancestors = pool_and_ancestors(self.tables(), pool).skip(1);
         let has_hops = self.is_rule_active(VersionedRule::NextHopsAreGateways);
         ancestors.filter(move |it| {
             it.blocks.iter().any(|block| block.gateway == Some(gateway))
@@ -168,7 +179,7 @@ impl State {
         }
         let known = before
             .iter()
-            .flat_map(|id| current_and_former_gateways(self.tables.pool(*id)));
+            .flat_map(|id| current_and_former_gateways(self.pool(*id)));
         let known: BTreeSet<Address> = known.map(|(address, _)| address).collect();
         let mut named = Vec::new();
         for (address, _) in current_and_former_gateways(after) {
@@ -176,9 +187,7 @@ impl State {
             let is_its_own =
                 before.is_empty() && after.block_containing(Prefix::single(address)).is_some();
             let is_known = known.contains(&address)
-                && before
-                    .iter()
-                    .all(|id| self.tables.pool(*id).space == after.space);
+                && before.iter().all(|id| self.pool(*id).space == after.space);
             let is_inherited =
                 after.spec.network_config.routes.is_none() && after.next_hops.contains(&address);
             if is_its_own
@@ -188,9 +197,9 @@ impl State {
             {
                 continue;
             }
-            for tenant in [after.tenant, root_pool_tenant(&self.tables, after)] {
+            for tenant in [after.tenant, root_pool_tenant(self.tables(), after)] {
                 for id in self.pools_containing_address(tenant, &after.space, address) {
-                    let pool = self.tables.pool(id);
+                    let pool = self.pool(id);
                     if self.child_pool_containing(id, address).is_none()
                         && !self
                             .pool_index(id)
@@ -231,9 +240,9 @@ impl State {
 
     /// Whether an allocation is the reservation of a gateway, which a new child pool takes over.
     pub(crate) fn is_gateway_reservation(&self, id: AllocationId) -> bool {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
 
-        let (pool, block) = (self.tables.pool(allocation.pool), allocation.block);
+        let (pool, block) = (self.pool(allocation.pool), allocation.block);
         self.is_rule_active(VersionedRule::GatewaysAreReserved)
             && allocation.is_pool_reservation()
             && pool.leased_range_overlapping(block).is_none()
@@ -255,17 +264,15 @@ impl State {
     ) -> Vec<PoolId> {
         let single = Prefix::single(address);
         let root = self
-            .index
+            .index()
             .root_overlapping(tenant, space, single)
             .map(|(_, id)| id);
         let guests = self
-            .index
+            .index()
             .cross_tenant
             .allocations_containing(tenant, single)
-            .filter_map(|id| match self.tables.allocation(id).holder {
-                Holder::Child { pool } => {
-                    Some(pool).filter(|it| self.tables.pool(*it).space == *space)
-                }
+            .filter_map(|id| match self.allocation(id).holder {
+                Holder::Child { pool } => Some(pool).filter(|it| self.pool(*it).space == *space),
                 Holder::Claim(_) | Holder::Reservation { .. } => None,
             });
         let downwards =
@@ -278,8 +285,8 @@ impl State {
         let allocation = self
             .pool_index(id)
             .trie_containing(single)?
-            .covering_allocation(&self.index.nodes, single)?;
-        match self.tables.allocation(allocation).holder {
+            .covering_allocation(&self.index().nodes, single)?;
+        match self.allocation(allocation).holder {
             Holder::Child { pool } => Some(pool),
             Holder::Claim(_) | Holder::Reservation { .. } => None,
         }

@@ -11,11 +11,12 @@ use core::ops::ControlFlow;
 use crate::legacy;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::layout;
 use crate::state::layout::{
     DefaultClaimMode, default_claim_mode, is_former_gateway_exclusion, is_positional_gateway,
 };
+use crate::state::store::Store;
 use crate::state::store::index::gateways::root_pool_tenant;
-use crate::state::{State, layout};
 use crate::types::{
     Address, Exclusion, Family, PoolSource, PoolSpec, Prefix, Rejection, ReservedAs, address_number,
 };
@@ -26,7 +27,7 @@ use super::fields::ResolvedPoolFields;
 const HOST_SEARCH_ALLOCATIONS_MAX: usize = 1_024;
 
 /// Keeps each gateway whose rule is unchanged at its address, as long as that is in the subnet.
-pub(crate) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoolFields) {
+pub(super) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoolFields) {
     for block in &mut fields.blocks {
         if !is_positional_gateway(block.rule) {
             continue;
@@ -41,7 +42,7 @@ pub(crate) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoo
 }
 
 /// Keeps each CIDR as it is if the edit states the same subnet and gateway for it.
-pub(crate) fn keep_unchanged_blocks(
+pub(super) fn keep_unchanged_blocks(
     before: &Pool,
     spec: &PoolSpec,
     fields: &mut ResolvedPoolFields,
@@ -68,7 +69,7 @@ pub(crate) fn keep_unchanged_blocks(
 }
 
 /// The gateways and unusable addresses that the edit would make allocatable.
-pub(crate) fn addresses_losing_reservation(
+pub(super) fn addresses_losing_reservation(
     before: &Pool,
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
@@ -114,7 +115,7 @@ pub(crate) fn addresses_losing_reservation(
 
 /// The automatically added exclusions that an edit of the list omits. They are preserved, unless the edit empties the
 /// list.
-pub(crate) fn omitted_automatic_exclusions(
+pub(super) fn omitted_automatic_exclusions(
     before: &Pool,
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
@@ -140,10 +141,10 @@ pub(crate) fn omitted_automatic_exclusions(
         .collect()
 }
 
-impl State {
+impl Store {
     /// Whether the pool has claims of single addresses or DHCP clients, which use its subnets and gateways.
     pub(crate) fn has_hosts(&self, id: PoolId) -> bool {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         self.pool_index(id)
             .policy
             .has_holder_of_length(pool.family.bits())
@@ -153,13 +154,7 @@ impl State {
     /// Whether the pool has a host in the part that two blocks have in common.
     fn has_host_in_overlap(&self, id: PoolId, own: Prefix, other: Prefix) -> bool {
         let part = if own.contains(other) { other } else { own };
-        if own.overlaps(other)
-            && self
-                .tables
-                .pool(id)
-                .leased_range_overlapping(part)
-                .is_some()
-        {
+        if own.overlaps(other) && self.pool(id).leased_range_overlapping(part).is_some() {
             return true;
         }
         let trie = self
@@ -168,8 +163,8 @@ impl State {
             .filter(|_| own.overlaps(other));
         let (mut left, mut found) = (HOST_SEARCH_ALLOCATIONS_MAX, false);
         let _end = trie.map(|trie| {
-            trie.visit_allocations_from(&self.index.nodes, Some(part.first()), &mut |id| {
-                let allocation = self.tables.allocation(id);
+            trie.visit_allocations_from(&self.index().nodes, Some(part.first()), &mut |id| {
+                let allocation = self.allocation(id);
                 if allocation.block.first() > part.last() {
                     return ControlFlow::Break(());
                 }
@@ -197,7 +192,7 @@ impl State {
         if !self.is_rule_active(VersionedRule::GatewaysAreReserved) {
             return;
         }
-        let before = self.tables.pool(source);
+        let before = self.pool(source);
         let has_host = |old: &&PoolBlock| {
             self.has_hosts(source)
                 && fields
@@ -244,7 +239,7 @@ impl State {
 
     /// Whether an address has the pool's family, and lies in any pool of its space.
     fn is_in_space_of(&self, pool: &Pool, address: Address) -> bool {
-        let mut tenants = [pool.tenant, root_pool_tenant(&self.tables, pool)].into_iter();
+        let mut tenants = [pool.tenant, root_pool_tenant(self.tables(), pool)].into_iter();
         Family::of(address) == pool.family
             && tenants.any(|tenant| {
                 !self
@@ -266,7 +261,7 @@ impl State {
         {
             return Ok(());
         }
-        let before = &self.tables.pool(id).blocks;
+        let before = &self.pool(id).blocks;
         let there: Vec<Address> = before.iter().filter_map(|block| block.gateway).collect();
         let index = self.pool_index(id);
         for block in fields
@@ -280,11 +275,11 @@ impl State {
             let single = Prefix::single(gateway);
             let held = index
                 .trie_containing(single)
-                .and_then(|trie| trie.overlapping_allocation(&self.index.nodes, single));
+                .and_then(|trie| trie.overlapping_allocation(&self.index().nodes, single));
             let Some(held) = held else {
                 continue;
             };
-            let is_withheld = match &self.tables.allocation(held).holder {
+            let is_withheld = match &self.allocation(held).holder {
                 Holder::Reservation { .. } => true,
                 Holder::Claim(claim) => claim.asked.reservation,
                 Holder::Child { .. } => self.is_rule_active(VersionedRule::GatewaysAreReserved),

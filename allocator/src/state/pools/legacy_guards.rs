@@ -11,15 +11,15 @@ use core::iter;
 
 use crate::record::{Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::ReservedBlocks;
+use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, PLAN_POOLS_MAX, PoolSpec, Prefix, Rejection};
 
-impl State {
+impl Store {
     /// The gateways of other pools that this pool keeps from being allocated, each with a pool that uses it.
     pub(crate) fn gateways_reserved_for_others(&self, id: PoolId) -> Vec<(Address, PoolId)> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let mut kept = Vec::new();
         for block in self.blocks_in_wider_subnet(pool) {
             let is_inside = |gateway: &Address| block.cidr.contains_address(*gateway);
@@ -28,7 +28,7 @@ impl State {
                 continue;
             }
             for other in self.other_pools_in_subnet(id, block.subnet) {
-                let gateways = self.tables.pool(other).blocks.iter();
+                let gateways = self.pool(other).blocks.iter();
                 let gateways = gateways.filter_map(|block| block.gateway).filter(is_inside);
                 kept.extend(gateways.map(|gateway| (gateway, other)));
             }
@@ -42,7 +42,7 @@ impl State {
         id: PoolId,
         top: PoolId,
     ) -> Result<(), Rejection> {
-        let above = |id: &PoolId| self.tables.pool(*id).parent_id();
+        let above = |id: &PoolId| self.pool(*id).parent_id();
         let stays = |user: PoolId| !iter::successors(Some(user), above).any(|it| it == top);
         let mut kept = self.gateways_reserved_for_others(id).into_iter();
         let lost = kept.find(|(_, user)| stays(*user));
@@ -59,7 +59,7 @@ impl State {
         blocks: &[PoolBlock],
         reserved: &ReservedBlocks,
     ) -> Result<(), Rejection> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         for (gateway, user) in self.gateways_reserved_for_others(id) {
             let has_it = |it: &Prefix| it.contains_address(gateway);
             let subnet = pool
@@ -91,8 +91,8 @@ impl State {
         let Some(gateway) = block.gateway else {
             return Ok(());
         };
-        for part in iter::successors(Some(id), |id| self.tables.pool(*id).parent_id()) {
-            let mut shared = self.blocks_in_wider_subnet(self.tables.pool(part));
+        for part in iter::successors(Some(id), |id| self.pool(*id).parent_id()) {
+            let mut shared = self.blocks_in_wider_subnet(self.pool(part));
             let shared =
                 shared.find(|it| it.cidr.contains(block.cidr) && it.gateway != block.gateway);
             let others = shared.map(|shared| self.other_pools_in_subnet(part, shared.subnet));
@@ -114,10 +114,10 @@ impl State {
     /// Whether an address is free in a pool, or becomes free when its claim is released.
     pub(crate) fn could_allocate_address(&self, id: PoolId, address: Address) -> bool {
         let single = Prefix::single(address);
-        let block = self.tables.pool(id).block_containing(single);
+        let block = self.pool(id).block_containing(single);
         let trie = self.pool_index(id).trie_containing(single);
-        let held = trie.and_then(|trie| trie.overlapping_allocation(&self.index.nodes, single));
-        let claim = held.map(|held| self.tables.allocation(held).claim());
+        let held = trie.and_then(|trie| trie.overlapping_allocation(&self.index().nodes, single));
+        let claim = held.map(|held| self.allocation(held).claim());
         block.is_some_and(|block| block.gateway != Some(address))
             && claim.is_none_or(|claim| claim.is_some_and(|claim| !claim.asked.reservation))
     }
@@ -145,7 +145,7 @@ impl State {
     ) -> impl Iterator<Item = &'a PoolBlock> {
         // An import carries the aliases, but no revisions.
         let is_replanned = pool.replanned_revision != 0 || !pool.spec.aliases.is_empty();
-        let parent = pool.parent_id().map(|parent| self.tables.pool(parent));
+        let parent = pool.parent_id().map(|parent| self.pool(parent));
         pool.blocks.iter().filter(move |block| {
             let above = parent.and_then(|parent| parent.block_containing(block.cidr));
             self.legacy_gateway_checks_apply()
@@ -157,7 +157,7 @@ impl State {
 
     /// The tenant's pools in a subnet of the pool's space, without the pool and its descendants.
     pub(crate) fn other_pools_in_subnet(&self, id: PoolId, subnet: Prefix) -> Vec<PoolId> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let children = |parent: PoolId| {
             let inside = self.pool_index(parent).usage.children.range((subnet, 0)..);
             let inside = inside.take_while(|(block, _)| subnet.contains(*block));
@@ -166,11 +166,11 @@ impl State {
         let (around, _) = self.containment_chain(pool.tenant, &pool.space, subnet);
         let mut open: Vec<PoolId> = pool.parent_id().into_iter().flat_map(children).collect();
         open.extend(around.last().into_iter().copied().flat_map(children));
-        let roots = self.index.roots_inside(pool.tenant, &pool.space, subnet);
+        let roots = self.index().roots_inside(pool.tenant, &pool.space, subnet);
         open.extend(roots.map(|(_, root)| root).take(PLAN_POOLS_MAX));
         let mut found = BTreeSet::new();
         while let Some(other) = open.pop().filter(|_| found.len() < PLAN_POOLS_MAX) {
-            if other != id && self.tables.pool(other).tenant == pool.tenant && found.insert(other) {
+            if other != id && self.pool(other).tenant == pool.tenant && found.insert(other) {
                 open.extend(children(other));
             }
         }

@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 
 use crate::record::{GatewayRole, Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::types::{Address, PoolSpec, Rejection, Route};
 
 use super::fields::{ResolvedPoolFields, validate_pool_fields};
 
-impl State {
+impl Store {
     /// The next hops that a pool must list, by the routes that it and its stored ancestors have.
     pub(crate) fn effective_next_hops(&self, pool: &Pool) -> Vec<Address> {
         let routes = self.effective_network_config(pool).routes;
@@ -38,38 +38,43 @@ impl State {
             .filter(|hop| !hop.is_unspecified())
             .collect()
     }
+}
 
+impl Txn<'_> {
     /// Gives the descendants that inherit an edited pool's routes their next hops. Fails if one would have too many exclusions.
-    pub(super) fn pass_on_next_hops(
-        &mut self,
-        actor: RequestActor<'_>,
-        edited: PoolId,
-    ) -> Result<(), Rejection> {
+    pub(super) fn pass_on_next_hops(&mut self, edited: PoolId) -> Result<(), Rejection> {
         let mut parents = Vec::from([edited]);
         while let Some(parent) = parents.pop() {
-            let children = self.pool_index(parent).usage.child_pools.keys().copied();
+            let children = self
+                .store()
+                .pool_index(parent)
+                .usage
+                .child_pools
+                .keys()
+                .copied();
             let heirs: Vec<PoolId> = children
-                .filter(|id| self.tables.pool(*id).spec.network_config.routes.is_none())
+                .filter(|id| self.store().pool(*id).spec.network_config.routes.is_none())
                 .collect();
             for id in &heirs {
-                self.inherit_next_hops(actor, *id)?;
+                self.inherit_next_hops(*id)?;
             }
             parents.extend(heirs);
         }
         Ok(())
     }
 
-    fn inherit_next_hops(&mut self, actor: RequestActor<'_>, id: PoolId) -> Result<(), Rejection> {
-        let before = self.tables.pool(id);
+    fn inherit_next_hops(&mut self, id: PoolId) -> Result<(), Rejection> {
+        let before = self.store().pool(id);
         let fields = ResolvedPoolFields {
-            next_hops: self.effective_next_hops(before),
+            next_hops: self.store().effective_next_hops(before),
             ..ResolvedPoolFields::from(before)
         };
         if fields.next_hops == before.next_hops {
             return Ok(());
         }
         let mut spec = PoolSpec::clone(&before.spec);
-        self.carry_over_former_next_hops(id, &mut spec, &fields)?;
+        self.store()
+            .carry_over_former_next_hops(id, &mut spec, &fields)?;
         let after = Pool {
             next_hops: fields.next_hops,
             spec: Arc::new(spec),
@@ -78,11 +83,13 @@ impl State {
         if after.spec == before.spec {
             self.pool_replace(id, after);
         } else {
-            self.commit_former_addresses(actor, id, after);
+            self.commit_former_addresses(id, after);
         }
         Ok(())
     }
+}
 
+impl Store {
     /// Excludes the next hops that a pool loses, if nothing else about it changes.
     pub(crate) fn carry_over_former_next_hops(
         &self,
@@ -90,7 +97,7 @@ impl State {
         spec: &mut PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Result<(), Rejection> {
-        let hops = &self.tables.pool(id).next_hops;
+        let hops = &self.pool(id).next_hops;
         if *hops == fields.next_hops {
             return Ok(());
         }

@@ -7,22 +7,20 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::state::State;
-use crate::state::store::RequestActor;
+use crate::state::store::txn::Txn;
 use crate::types::{
     Address, FormerAddresses, FormerUse, HostDetails, Manager, PoolChange, PoolEdit, Prefix, Range,
     Rejection,
 };
 
-impl State {
+impl Txn<'_> {
     /// Walks through all pools. The caller rolls back a rejection.
     pub(crate) fn reserve_ends_of_reported_subnets(
         &mut self,
-        actor: RequestActor<'_>,
         tenant: TenantId,
         details: &HostDetails,
     ) -> Result<(), Rejection> {
-        let candidates = self.tables.pools.iter().filter(|(_, pool)| {
+        let candidates = self.store().tables().pools.iter().filter(|(_, pool)| {
             pool.tenant == tenant
                 && pool.is_closed()
                 && pool.parent.is_none()
@@ -31,23 +29,23 @@ impl State {
         });
         let candidates: Vec<PoolId> = candidates.map(|(id, _)| id).collect();
         for (reported, subnet, _) in &details.gateways {
-            let Some(reported) = self.pool_find(tenant, reported) else {
+            let Some(reported) = self.store().pool_find(tenant, reported) else {
                 continue;
             };
             for id in &candidates {
-                let pool = self.tables.pool(*id);
+                let pool = self.store().pool(*id);
                 let missing = unreserved_ends(pool, *subnet);
-                if missing.is_empty() || pool.space != self.tables.pool(reported).space {
+                if missing.is_empty() || pool.space != self.store().pool(reported).space {
                     continue;
                 }
-                let former = [self.former_addresses(pool), missing].concat();
+                let former = [self.store().former_addresses(pool), missing].concat();
                 let edit = PoolEdit {
                     tenant: pool.spec.tenant.clone(),
                     pool: pool.spec.name.clone(),
                     if_revision: None,
                     changes: vec![PoolChange::FormerAddresses(former)],
                 };
-                self.pool_edit(actor, &edit)?;
+                self.pool_edit(&edit)?;
             }
         }
         Ok(())

@@ -7,17 +7,20 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{Allocation, AllocationId, GatewayRolesByAddress, Holder, PoolId};
-use crate::rules::VersionedRule;
-use crate::state::State;
-use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_blocks};
-use crate::state::validation::count_limit_check;
-use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
 use ipam_types::prefix_set::subtract_blocks;
 
-use super::fields::{self, ResolvedPoolFields};
+use crate::record::{Allocation, AllocationId, GatewayRolesByAddress, Holder, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_blocks};
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
+use crate::state::validation::count_limit_check;
+use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
 
-impl State {
+use super::fields;
+use super::fields::ResolvedPoolFields;
+
+impl Store {
     /// Validates a pool's exclusions, and returns the blocks that it reserves.
     pub(crate) fn validate_blocks_to_reserve(
         &self,
@@ -39,7 +42,7 @@ impl State {
         excluded_blocks: &ReservedBlocks,
     ) -> Result<ReservedBlocks, Rejection> {
         // Other pools' gateways do not count towards the limit.
-        let limit = RESERVATIONS_MAX.saturating_add(self.tables.pool(id).gateways.len());
+        let limit = RESERVATIONS_MAX.saturating_add(self.pool(id).gateways.len());
         self.unallocated_parts_up_to(id, excluded_blocks, limit)
     }
 
@@ -49,10 +52,10 @@ impl State {
         excluded_blocks: &ReservedBlocks,
         limit: usize,
     ) -> Result<ReservedBlocks, Rejection> {
-        let (index, nodes) = (self.pool_index(id), &self.index.nodes);
+        let (index, nodes) = (self.pool_index(id), &self.index().nodes);
         let held = index.allocated_blocks_overlapping(
             nodes,
-            &self.tables,
+            self.tables(),
             excluded_blocks.keys(),
             limit,
             |allocation| !allocation.is_pool_reservation(),
@@ -72,12 +75,14 @@ impl State {
         count_limit_check("exclude", len_to_u64(most), len_to_u64(limit))?;
         Ok(reservations)
     }
+}
 
+impl Txn<'_> {
     /// Removes the allocation of a claim or child pool, and reserves any part of its block that the pool now excludes.
     pub(crate) fn remove_allocation_reserving_excluded(&mut self, id: AllocationId) {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.store().allocation(id);
         let (pool, block) = (allocation.pool, allocation.block);
-        let policy = &self.pool_index(pool).policy;
+        let policy = &self.store().pool_index(pool).policy;
         if !policy.overlaps_excluded(block) {
             self.allocation_remove(id);
             return;
@@ -94,23 +99,27 @@ impl State {
 
     /// Makes a pool's reservations those that its policy calls for, around its holders. Fails if they would be too many.
     pub(crate) fn sync_pool_reservations(&mut self, id: PoolId) -> Result<(), Rejection> {
-        let wanted =
-            self.unallocated_parts_to_reserve(id, &pool_reserved_blocks(self.tables.pool(id)))?;
+        let wanted = self
+            .store()
+            .unallocated_parts_to_reserve(id, &pool_reserved_blocks(self.store().pool(id)))?;
         self.replace_reservations(id, wanted);
         Ok(())
     }
 
     /// Like [`Self::sync_pool_reservations`], for a change that cannot be refused.
     pub(super) fn sync_pool_reservations_unlimited(&mut self, id: PoolId) {
-        let wanted =
-            self.unallocated_parts_up_to(id, self.pool_index(id).policy.blocks(), usize::MAX);
+        let wanted = self.store().unallocated_parts_up_to(
+            id,
+            self.store().pool_index(id).policy.blocks(),
+            usize::MAX,
+        );
         self.replace_reservations(id, wanted.expect("there is no limit"));
     }
 
     fn replace_reservations(&mut self, id: PoolId, mut missing: ReservedBlocks) {
         let mut stale = Vec::new();
-        for (block, allocation) in &self.pool_index(id).excluded_blocks {
-            let holder = &self.tables.allocation(*allocation).holder;
+        for (block, allocation) in &self.store().pool_index(id).excluded_blocks {
+            let holder = &self.store().allocation(*allocation).holder;
             let wanted = missing.get(block).map(|why| &why.reason);
             if matches!(holder, Holder::Reservation { reason } if wanted == Some(reason)) {
                 missing.remove(block);
@@ -129,16 +138,16 @@ impl State {
     /// Reserves or frees one address, as the pool's policy says.
     pub(super) fn sync_address_reservation(&mut self, pool: PoolId, address: Address) {
         let single = Prefix::single(address);
-        let index = self.pool_index(pool);
+        let index = self.store().pool_index(pool);
         let wanted = index
             .policy
             .reserved(single)
             .map(|why| Arc::clone(&why.reason));
         let holder = index
             .trie_containing(single)
-            .and_then(|trie| trie.covering_allocation(&self.index.nodes, single));
+            .and_then(|trie| trie.covering_allocation(&self.store().index().nodes, single));
         if let Some(id) = holder {
-            match &self.tables.allocation(id).holder {
+            match &self.store().allocation(id).holder {
                 Holder::Reservation { reason } if Some(reason) != wanted.as_ref() => {
                     self.allocation_remove(id);
                 }
@@ -149,7 +158,9 @@ impl State {
             self.reserve_block(pool, single, reason);
         }
     }
+}
 
+impl Store {
     /// Checks that an exact block lies in the pool, and overlaps only allocations that may give way.
     pub(crate) fn check_exact_block_obtainable(
         &self,
@@ -159,7 +170,7 @@ impl State {
     ) -> Result<(), Rejection> {
         let (trie, nodes) = (
             self.check_block_in_pool("cidr", pool, cidr)?,
-            &self.index.nodes,
+            &self.index().nodes,
         );
         let Some(first) = trie.overlapping_allocation(nodes, cidr) else {
             return Ok(());
@@ -167,9 +178,9 @@ impl State {
         let mut taken = None;
         let _end = trie.visit_allocations_from(
             nodes,
-            Some(self.tables.allocation(first).block.first()),
+            Some(self.allocation(first).block.first()),
             &mut |id| {
-                if !self.tables.allocation(id).block.overlaps(cidr) {
+                if !self.allocation(id).block.overlaps(cidr) {
                     return ControlFlow::Break(());
                 }
                 if gives_way(id) {
@@ -184,10 +195,12 @@ impl State {
             Err(Rejection::AddressTaken { cidr, held })
         })
     }
+}
 
+impl Txn<'_> {
     /// Removes a block from the pool's reservations, for a holder that is about to get it.
     pub(crate) fn unreserve_block(&mut self, pool: PoolId, cidr: Prefix) {
-        let reserved = &self.pool_index(pool).excluded_blocks;
+        let reserved = &self.store().pool_index(pool).excluded_blocks;
         let around = reserved
             .range(..cidr)
             .next_back()
@@ -199,7 +212,7 @@ impl State {
             .map(|(_, id)| *id)
             .collect();
         for id in overlapping {
-            let Allocation { block, holder, .. } = self.tables.allocation(id).clone();
+            let Allocation { block, holder, .. } = self.store().allocation(id).clone();
             self.allocation_remove(id);
             if let Holder::Reservation { reason } = holder {
                 for rest in subtract_blocks(block, &[cidr]) {
@@ -219,7 +232,7 @@ impl State {
             pool,
             generation,
             revision,
-            allocated_at_ms: self.meta.clock.wall_ms(),
+            allocated_at_ms: self.store().clock().wall_ms(),
             holder: Holder::Reservation { reason },
         });
     }

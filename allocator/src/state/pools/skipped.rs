@@ -5,28 +5,36 @@ use alloc::vec::Vec;
 
 use crate::record::{Holder, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::unusable_addresses;
+use crate::state::store::Store;
+use crate::state::store::txn::Txn;
 use crate::types::{Address, Exclusion, PoolSpec, Prefix, Range};
 
-impl State {
+impl Txn<'_> {
     /// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
     pub(crate) fn refresh_exhaustion_below(&mut self, mut pools: Vec<PoolId>) {
-        if !self.is_rule_active(VersionedRule::NameServersAreSkipped) {
+        if !self
+            .store()
+            .is_rule_active(VersionedRule::NameServersAreSkipped)
+        {
             return;
         }
         while let Some(id) = pools.pop() {
-            let status = self.tables.pool_statuses.get(id);
-            if status.is_some_and(|it| it.exhausted_since_ms.is_some() != self.is_exhausted(id)) {
+            let status = self.store().tables().pool_statuses.get(id);
+            if status
+                .is_some_and(|it| it.exhausted_since_ms.is_some() != self.store().is_exhausted(id))
+            {
                 self.mark_allocations_changed(id);
             }
-            let children = self.pool_index(id).usage.child_pools.keys();
+            let children = self.store().pool_index(id).usage.child_pools.keys();
             pools.extend(
-                children.filter(|it| self.tables.pool(**it).spec.network_config.dns.is_none()),
+                children.filter(|it| self.store().pool(**it).spec.network_config.dns.is_none()),
             );
         }
     }
+}
 
+impl Store {
     /// Excludes the skipped ends of the sources' subnets that lie inside a wider subnet of `blocks`. Hosts with the old mask
     /// could not reach them.
     pub(crate) fn exclude_former_subnet_ends(
@@ -41,12 +49,12 @@ impl State {
         // A site may have a gateway rule only for its subnets to inherit.
         let is_subnet = |id: &&PoolId| {
             self.has_hosts(**id)
-                || (self.tables.pool(**id).defaults_to_single_address()
+                || (self.pool(**id).defaults_to_single_address()
                     && self.pool_index(**id).usage.children.is_empty())
         };
         let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
         let subnets = sources.iter().filter(is_subnet);
-        for old in subnets.flat_map(|id| self.blocks_with_skipped_ends(self.tables.pool(*id))) {
+        for old in subnets.flat_map(|id| self.blocks_with_skipped_ends(self.pool(*id))) {
             for (address, kind) in unusable_addresses(old.subnet) {
                 let becomes_usable = |new: &PoolBlock| {
                     new.cidr.contains_address(address)
@@ -77,8 +85,8 @@ impl State {
         let tries = pools
             .iter()
             .filter_map(|id| self.pool_index(*id).trie_containing(single));
-        let mut held = tries.filter_map(|it| it.covering_allocation(&self.index.nodes, single));
-        held.any(|id| match &self.tables.allocation(id).holder {
+        let mut held = tries.filter_map(|it| it.covering_allocation(&self.index().nodes, single));
+        held.any(|id| match &self.allocation(id).holder {
             Holder::Claim(_) => true,
             Holder::Child { pool } => !pools.contains(pool),
             Holder::Reservation { .. } => false,
@@ -87,10 +95,7 @@ impl State {
 
     /// Whether the pool itself had the address, in this subnet.
     fn had_subnet_at(&self, id: PoolId, address: Address, subnet: Prefix) -> bool {
-        let block = self
-            .tables
-            .pool(id)
-            .block_containing(Prefix::single(address));
+        let block = self.pool(id).block_containing(Prefix::single(address));
         block.is_some_and(|it| it.subnet == subnet)
             && self.child_pool_containing(id, address).is_none()
     }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::free::{AddressSpan, CidrTrie, TrieNodeStore, Wanted};
 use crate::record::PoolId;
 use crate::rules::VersionedRule;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::utilization::CidrsByUtilization;
 use crate::types::{Address, Prefix, Range, Rejection, Strategy, address_number};
@@ -25,7 +25,7 @@ struct BlockSearchCriteria<'a> {
     spans: &'a [AddressSpan],
 }
 
-impl State {
+impl Store {
     /// The next block of this length according to the pool's strategy.
     pub(crate) fn next_free_block(
         &self,
@@ -34,9 +34,9 @@ impl State {
         spans: &[AddressSpan],
     ) -> Result<Prefix, Rejection> {
         let index = self.pool_index(pool);
-        let nodes = &self.index.nodes;
+        let nodes = &self.index().nodes;
         let search = BlockSearchCriteria { length, spans };
-        let spec = &self.tables.pool(pool).spec;
+        let spec = &self.pool(pool).spec;
         let found = match spec.strategy {
             Strategy::FirstFit if spec.sparse => index.find_in_largest_free_block(nodes, search),
             Strategy::FirstFit => index.find_first_fit(nodes, search, Wanted::UpTo(length)),
@@ -100,7 +100,7 @@ impl State {
 
     /// The first current or former DHCP range of a pool that overlaps one of the spans.
     fn leased_range_in_spans(&self, pool: PoolId, spans: &[AddressSpan]) -> Option<Range> {
-        let found = self.tables.pool(pool).leased_ranges().find(|range| {
+        let found = self.pool(pool).leased_ranges().find(|range| {
             let (first, last) = (address_number(range.first), address_number(range.last));
             spans.iter().any(|it| it.first <= last && first <= it.last)
         });
@@ -117,7 +117,7 @@ impl State {
         let length = preferred.length();
         let before = address_number(preferred.first()).checked_sub(1);
         self.pool_index(pool).find_next_fit(
-            &self.index.nodes,
+            &self.index().nodes,
             BlockSearchCriteria { length, spans },
             before,
         )
@@ -125,7 +125,7 @@ impl State {
 
     /// The last address that the pool allocated.
     fn next_fit_cursor(&self, pool: PoolId) -> Option<u128> {
-        let cursor = self.tables.pool_statuses.get(pool)?.cursor?;
+        let cursor = self.tables().pool_statuses.get(pool)?.cursor?;
         Some(address_number(cursor))
     }
 }

@@ -4,20 +4,20 @@ use alloc::collections::BTreeSet;
 
 use crate::legacy::TAKEN_FROM_ANNOTATION;
 use crate::record::Pool;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::types::{Name, PoolSpec, Prefix};
 
 use super::fields::TAKEN_FROM_MAX;
 
-impl State {
+impl Store {
     /// The names for a pool that has only the annotation of 0.4.0.
     pub(crate) fn annotated_taken_from(&self, pool: &Pool) -> BTreeSet<Name> {
         let annotation = pool.spec.annotations.get(TAKEN_FROM_ANNOTATION);
         let Some(name) = annotation.and_then(|it| Name::new(it).ok()) else {
             return BTreeSet::new();
         };
-        let mut ancestors = pool_and_ancestors(&self.tables, pool).skip(1);
+        let mut ancestors = pool_and_ancestors(self.tables(), pool).skip(1);
         let source = ancestors.find(|it| has_name_or_alias(&it.spec, &name));
         let names = source.map(|it| names_of_hosts_in(&it.spec, &pool.cidrs()));
         [name]

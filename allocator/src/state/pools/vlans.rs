@@ -13,11 +13,12 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
     effective_vlan, effective_vlan_domain, effective_vlan_ranges,
 };
+use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, refuse_limited_role};
 use crate::state::validation::{
     check_label_counts, invalid_field_rejection, plan_blocked_rejection,
 };
@@ -30,7 +31,8 @@ use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
 
 /// The creation or edit of one pool.
 struct PoolWrite<'s> {
-    state: &'s State,
+    store: &'s Store,
+    pool_limit: Option<&'s PoolLimit>,
     /// `None` for a new pool.
     id: Option<PoolId>,
     /// The pool with its new domain and ranges.
@@ -48,15 +50,17 @@ pub(crate) struct VlanDuplicate<'s> {
     other: &'s Name,
 }
 
-impl State {
+impl Store {
     pub(super) fn resolve_new_pool_vlan(
         &self,
+        pool_limit: Option<&PoolLimit>,
         pool: &mut Pool,
         origin: PoolCreationOrigin,
     ) -> Result<(), Rejection> {
         let mut spec = PoolSpec::clone(&pool.spec);
         let write = PoolWrite {
-            state: self,
+            store: self,
+            pool_limit,
             id: None,
             pool,
             stated: StatedVlan::in_new_pool(&pool.spec),
@@ -72,18 +76,20 @@ impl State {
     /// Completes `spec`, to which the changes were applied.
     pub(super) fn resolve_edited_vlan(
         &self,
+        pool_limit: Option<&PoolLimit>,
         id: PoolId,
         spec: &mut PoolSpec,
         changes: &[PoolChange],
     ) -> Result<(), Rejection> {
-        let before = self.tables.pool(id);
+        let before = self.pool(id);
         let pool = &Pool {
             spec: Arc::new(spec.clone()),
             ..before.clone()
         };
         let stated = StatedVlan::in_edit(changes);
         let write = PoolWrite {
-            state: self,
+            store: self,
+            pool_limit,
             id: Some(id),
             pool,
             stated,
@@ -116,7 +122,7 @@ impl State {
             Some(VlanChoice::Next) => id.is_some(),
             Some(VlanChoice::SameAs(name)) => {
                 let other = self.pool_find(pool.tenant, name);
-                id.is_some() && other.is_none_or(|it| self.vlan_of(self.tables.pool(it)) == id)
+                id.is_some() && other.is_none_or(|it| self.vlan_of(self.pool(it)) == id)
             }
         };
         if is_match {
@@ -138,11 +144,11 @@ impl State {
         domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
     ) -> Vec<VlanDuplicate<'s>> {
         let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
-        for (vlan, id) in self.index.vlans.of_tenant(tenant) {
+        for (vlan, id) in self.index().vlans.of_tenant(tenant) {
             let Some(domain) = domain_after(vlan, id) else {
                 continue;
             };
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             let (name, from) = (&pool.spec.name, self.vlan_domain_of(pool));
             let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
             if from != first_from {
@@ -163,11 +169,11 @@ impl State {
     }
 
     pub(crate) fn vlan_of(&self, pool: &Pool) -> Option<u16> {
-        effective_vlan(pool_and_ancestors(&self.tables, pool))
+        effective_vlan(pool_and_ancestors(self.tables(), pool))
     }
 
     pub(crate) fn vlan_domain_of<'s>(&'s self, pool: &'s Pool) -> Option<&'s Name> {
-        effective_vlan_domain(pool_and_ancestors(&self.tables, pool))
+        effective_vlan_domain(pool_and_ancestors(self.tables(), pool))
     }
 }
 
@@ -220,18 +226,18 @@ impl<'s> PoolWrite<'s> {
 
     fn id_of_other_pool(&self, name: &Name) -> Result<u16, Rejection> {
         let id = self
-            .state
+            .store
             .pool_find_or_reject(&self.pool.spec.tenant, name)?;
         self.check_within_limit(id)?;
-        let other = self.state.tables.pool(id);
-        let vlan = self.state.vlan_of(other).ok_or_else(|| {
+        let other = self.store.tables().pool(id);
+        let vlan = self.store.vlan_of(other).ok_or_else(|| {
             let problem = format!("names the pool {name}, which has no VLAN");
             invalid_field_rejection("vlan", &problem, String::from("a pool that has one"))
         })?;
         let has_it_there = |own| {
-            let before = self.state.tables.pool(own);
+            let before = self.store.tables().pool(own);
             before.spec.own_vlan() == Some(vlan)
-                && self.state.vlan_domain_of(before) == self.domain_of(self.pool)
+                && self.store.vlan_domain_of(before) == self.domain_of(self.pool)
         };
         // The same number in another domain is another VLAN, so the request does not mean to share this one.
         if self.domain_of(self.pool_after(id)) != self.domain_of(self.pool)
@@ -249,7 +255,7 @@ impl<'s> PoolWrite<'s> {
             invalid_field_rejection("vlan", "is next, but the pool is in no VLAN domain", allowed.into())
         })?;
         // The backup lacks the IDs that were assigned after it.
-        if self.state.is_recovering() {
+        if self.store.is_recovering() {
             if self.id.is_none() && self.pool.parent.is_none() {
                 let problem = "is next, but a new root pool starts closed until the recovery ends";
                 return Err(invalid_field_rejection(
@@ -259,8 +265,8 @@ impl<'s> PoolWrite<'s> {
                 ));
             }
             let all = self
-                .state
-                .tables
+                .store
+                .tables()
                 .pools
                 .iter()
                 .map(|(id, _)| self.pool_after(id));
@@ -339,29 +345,28 @@ impl<'s> PoolWrite<'s> {
             let inherited = ranges_or_all(self.lineage(self.pool).skip(1));
             self.pool
                 .parent_id()
-                .is_some_and(|it| self.state.is_within_pool_limit(it))
+                .is_some_and(|it| is_within_pool_limit(self.store, self.pool_limit, it))
                 && ids_in(&new.ranges).all(|id| has_id(inherited, id))
         };
         if old.domain == new.domain && (old.ranges == new.ranges || is_narrowed()) {
             return Ok(());
         }
-        self.state.refuse_limited_role(PoolLimitCause::Vlans)
+        refuse_limited_role(self.pool_limit, PoolLimitCause::Vlans)
     }
 
     fn check_in_ranges_of_role(&self, vlan: u16) -> Result<(), Rejection> {
         if has_id(ranges_or_all(self.lineage(self.pool)), vlan) {
             return Ok(());
         }
-        self.state.refuse_limited_role(PoolLimitCause::Vlans)
+        refuse_limited_role(self.pool_limit, PoolLimitCause::Vlans)
     }
 
     fn check_within_limit(&self, id: PoolId) -> Result<(), Rejection> {
-        if self.state.is_within_pool_limit(id) {
+        if is_within_pool_limit(self.store, self.pool_limit, id) {
             return Ok(());
         }
         let name = self.pool_after(id).spec.name.clone();
-        self.state
-            .refuse_limited_role(PoolLimitCause::Outside(Some(name)))
+        refuse_limited_role(self.pool_limit, PoolLimitCause::Outside(Some(name)))
     }
 
     fn is_shared(&self) -> bool {
@@ -373,7 +378,7 @@ impl<'s> PoolWrite<'s> {
         self.domain_of(self.pool)
             .into_iter()
             .flat_map(move |domain| {
-                let all = self.state.index.vlans.pools_with(self.pool.tenant, vlan);
+                let all = self.store.index().vlans.pools_with(self.pool.tenant, vlan);
                 all.filter(move |it| {
                     Some(*it) != self.id && self.domain_of(self.pool_after(*it)) == Some(domain)
                 })
@@ -381,14 +386,14 @@ impl<'s> PoolWrite<'s> {
     }
 
     fn before(&self) -> Option<&'s PoolSpec> {
-        self.id.map(|id| &*self.state.tables.pool(id).spec)
+        self.id.map(|id| &*self.store.tables().pool(id).spec)
     }
 
     fn pool_after(&self, id: PoolId) -> &'s Pool {
         if Some(id) == self.id {
             self.pool
         } else {
-            self.state.tables.pool(id)
+            self.store.tables().pool(id)
         }
     }
 

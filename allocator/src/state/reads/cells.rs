@@ -7,27 +7,22 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::free::CidrTrie;
-use crate::free::StepBudget;
-use crate::record::{Holder, PoolId};
-use crate::state::State;
-use crate::state::validation::invalid_field_rejection;
-use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 use ipam_types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
 use ipam_types::prefix_set::subnets;
+
+use crate::free::{CidrTrie, StepBudget};
+use crate::record::{Holder, PoolId};
+use crate::state::store::Store;
+use crate::state::validation::invalid_field_rejection;
+use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 
 /// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
 /// allocated takes about 1,040.
 const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
 
-impl State {
-    /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
-    /// the pool's lowest CIDR and `length` is the next octet boundary.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] if
-    /// `within` is not inside a CIDR of the pool or `length` does not give 1 to 256 cells.
-    pub fn cells(
+impl Store {
+    /// Implements [`State::cells`](crate::State::cells).
+    pub(crate) fn pool_cells(
         &self,
         tenant: &Name,
         pool: &Name,
@@ -75,8 +70,8 @@ impl State {
         cidr: Prefix,
         pools: &mut BTreeMap<(Prefix, u8), Name>,
     ) -> CellView {
-        let tenant = self.tables.pool(pool).tenant;
-        let nodes = &self.index.nodes;
+        let tenant = self.pool(pool).tenant;
+        let nodes = &self.index().nodes;
         let mut depth = 0_u8;
         let content = loop {
             let trie = self.pool_index(pool).trie_containing(cidr);
@@ -87,12 +82,12 @@ impl State {
                     None => CellContent::Free,
                 };
             };
-            let allocation = self.tables.allocation(id);
+            let allocation = self.allocation(id);
             let block = allocation.block;
             match &allocation.holder {
-                Holder::Child { pool: child } if self.tables.pool(*child).tenant == tenant => {
+                Holder::Child { pool: child } if self.pool(*child).tenant == tenant => {
                     (pool, depth) = (*child, depth.saturating_add(1));
-                    pools.insert((block, depth), self.tables.pool(pool).spec.name.clone());
+                    pools.insert((block, depth), self.pool(pool).spec.name.clone());
                 }
                 Holder::Child { .. } => break CellContent::ForeignPool(block),
                 Holder::Reservation { reason } => {
@@ -116,7 +111,7 @@ impl State {
         };
         CellView {
             cidr,
-            pool: self.tables.pool(pool).spec.name.clone(),
+            pool: self.pool(pool).spec.name.clone(),
             content,
         }
     }
@@ -141,7 +136,7 @@ impl State {
     ) -> (Count, Count) {
         let index = self.pool_index(pool);
         let mut used = index.trie_containing(block).map_or(Count::ZERO, |trie| {
-            trie.used_address_count(&self.index.nodes, block, budget)
+            trie.used_address_count(&self.index().nodes, block, budget)
         });
         let mut excluded = Count::ZERO;
         for (part, _) in index.excluded_blocks.range(block..) {
@@ -150,13 +145,13 @@ impl State {
             }
             excluded = add_counts(excluded, part.size());
         }
-        let tenant = self.tables.pool(pool).tenant;
+        let tenant = self.pool(pool).tenant;
         for (part, child) in index.usage.children.range((block, PoolId::MIN)..) {
             // If a step is left, the count above was complete and includes the child's whole block.
             if !block.contains(*part) || !budget.try_take_step() {
                 break;
             }
-            if self.tables.pool(*child).tenant == tenant {
+            if self.pool(*child).tenant == tenant {
                 let (used_below, excluded_below) =
                     self.used_and_excluded_counts(*child, *part, budget);
                 used = add_counts(subtract_counts(used, part.size()), used_below);

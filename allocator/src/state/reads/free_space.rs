@@ -4,30 +4,23 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, Wanted};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
     Address, Count, Family, Name, Prefix, Rejection, add_counts, address_number, address_of_number,
 };
 
-impl State {
-    /// The family of a pool.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
+impl Store {
+    /// Implements [`State::pool_family`](crate::State::pool_family).
+    pub(crate) fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
         let pools = self.pools_by_name_or_alias(tenant, pool)?;
         let first = pools.first().expect("a name that resolves has a pool");
-        Ok(self.tables.pool(*first).family)
+        Ok(self.pool(*first).family)
     }
 
-    /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
-    /// Returns at most `limit`, capped at 2,000, and none for a length that is invalid in the family.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn free_blocks(
+    /// Implements [`State::free_blocks`](crate::State::free_blocks).
+    pub(crate) fn free_blocks(
         &self,
         tenant: &Name,
         pool: &Name,
@@ -42,11 +35,8 @@ impl State {
         })
     }
 
-    /// How many free blocks a pool has: of one length, or maximal ones.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn free_count(
+    /// Implements [`State::free_count`](crate::State::free_count).
+    pub(crate) fn free_count(
         &self,
         tenant: &Name,
         pool: &Name,
@@ -74,7 +64,7 @@ impl State {
                 .filter(|trie| trie.maximal_free_block_count(length) > 0)
             {
                 let full = trie.visit_free_blocks(
-                    &self.index.nodes,
+                    &self.index().nodes,
                     Wanted::Exactly(length),
                     &mut |block| push_within_limit(&mut blocks, block, limit),
                 );
@@ -96,7 +86,7 @@ impl State {
             .filter(|trie| length <= trie.cidr().family().bits());
         for trie in tries {
             let full =
-                trie.visit_free_blocks(&self.index.nodes, Wanted::UpTo(length), &mut |whole| {
+                trie.visit_free_blocks(&self.index().nodes, Wanted::UpTo(length), &mut |whole| {
                     let mut next = Prefix::around(whole.first(), length);
                     while let Some(block) = next.filter(|block| whole.contains(*block)) {
                         push_within_limit(&mut blocks, block, limit)?;

@@ -10,7 +10,7 @@ use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{
     Address, ClaimFilter, ClaimView, Family, Name, Owner, Page, Phase, PoolFilter, PoolPhase,
     PoolView, Prefix, Rejection, TenantFilter, TenantView,
@@ -18,17 +18,14 @@ use crate::types::{
 
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
-impl State {
-    /// One tenant.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn tenant(&self, tenant: &Name) -> Result<TenantView, Rejection> {
+impl Store {
+    /// Implements [`State::tenant`](crate::State::tenant).
+    pub(crate) fn tenant_get(&self, tenant: &Name) -> Result<TenantView, Rejection> {
         Ok(self.tenant_view(self.tenant_find_or_reject(tenant)?))
     }
 
-    /// Tenants by name.
-    pub fn tenants(
+    /// Implements [`State::tenants`](crate::State::tenants).
+    pub(crate) fn tenants_list(
         &self,
         filter: &TenantFilter,
         after: Option<&Name>,
@@ -41,7 +38,7 @@ impl State {
                 None => break false,
                 Some(_) if builder.is_full() => break true,
                 Some(id) => {
-                    let spec = &self.tables.tenant(id).spec;
+                    let spec = &self.tenant(id).spec;
                     let passes = filter.labels.matches_labels(&spec.labels);
                     builder
                         .add_examined_row(spec.name.clone(), passes.then(|| self.tenant_view(id)));
@@ -51,8 +48,8 @@ impl State {
         builder.into_page(more)
     }
 
-    /// Lists only the given tenants, by name.
-    pub fn tenants_among(
+    /// Implements [`State::tenants_among`](crate::State::tenants_among).
+    pub(crate) fn tenants_among(
         &self,
         among: &BTreeSet<&Name>,
         filter: &TenantFilter,
@@ -66,7 +63,7 @@ impl State {
                 None => break false,
                 Some(_) if builder.is_full() => break true,
                 Some(name) => {
-                    let tenant = self.tenant(name).ok();
+                    let tenant = self.tenant_get(name).ok();
                     let passes =
                         |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
                     builder.add_examined_row(Name::clone(name), tenant.filter(passes));
@@ -78,24 +75,18 @@ impl State {
 
     pub(crate) fn tenants_after(&self, after: Option<&Name>) -> impl Iterator<Item = TenantId> {
         let key = IndexKey::from_text(0, after.map_or("", Name::as_str));
-        self.index
+        self.index()
             .tenant_names
-            .iter_after(key, self.tables.tenant_keys())
+            .iter_after(key, self.tables().tenant_keys())
     }
 
-    /// One pool, or an alias as a pool.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn pool(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
+    /// Implements [`State::pool`](crate::State::pool).
+    pub(crate) fn pool_get(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
         Ok(self.pool_or_alias_view(pool, &self.pools_by_name_or_alias(tenant, pool)?))
     }
 
-    /// Pools of a tenant by name.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn pools(
+    /// Implements [`State::pools`](crate::State::pools).
+    pub(crate) fn pools_list(
         &self,
         tenant: &Name,
         filter: &PoolFilter,
@@ -121,7 +112,7 @@ impl State {
         let ids: Box<dyn Iterator<Item = PoolId>> = match self.pools_via_owner_index(tenant, filter)
         {
             Some(few) => Box::new(few.into_iter().filter(move |id| {
-                let name = &self.tables.pool(*id).spec.name;
+                let name = &self.pool(*id).spec.name;
                 after.is_none_or(|after| name > after)
             })),
             None => Box::new(self.pools_after(tenant, after)),
@@ -130,7 +121,7 @@ impl State {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             let passes = self.pool_matches_filter(id, pool, visibility, filter);
             let item = passes.then(|| self.pool_view(id));
             builder.add_examined_row(pool.spec.name.clone(), item);
@@ -145,10 +136,10 @@ impl State {
     ) -> impl Iterator<Item = PoolId> {
         let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
         let ids = self
-            .index
+            .index()
             .pool_names
-            .iter_after(key, self.tables.pool_keys());
-        ids.take_while(move |id| self.tables.pool(*id).tenant == tenant)
+            .iter_after(key, self.tables().pool_keys());
+        ids.take_while(move |id| self.pool(*id).tenant == tenant)
     }
 
     fn pool_matches_filter(
@@ -160,7 +151,7 @@ impl State {
     ) -> bool {
         let parent = pool
             .parent
-            .map(|(parent, _)| &*self.tables.pool(parent).spec)
+            .map(|(parent, _)| &*self.pool(parent).spec)
             .filter(|parent| {
                 visibility == ListTenantScope::All || parent.tenant == pool.spec.tenant
             })
@@ -187,18 +178,15 @@ impl State {
     }
 
     fn pool_phase(&self, id: PoolId) -> PoolPhase {
-        let exhausted = self.tables.pool_statuses.get(id);
+        let exhausted = self.tables().pool_statuses.get(id);
         PoolPhase::of(
-            self.tables.pool(id).not_allocating_since_ms(),
+            self.pool(id).not_allocating_since_ms(),
             exhausted.and_then(|content| content.exhausted_since_ms),
         )
     }
 
-    /// One claim.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
-    pub fn claim(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
+    /// Implements [`State::claim`](crate::State::claim).
+    pub(crate) fn claim_get(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
         let tenant = self.tenant_find_or_reject(tenant)?;
         match self.claim_find(tenant, claim) {
             Some(id) => Ok(self.claim_view_by_id(id)),
@@ -206,11 +194,8 @@ impl State {
         }
     }
 
-    /// Claims of a tenant by name. With the phase `Released`, its blocks in a grace period, by generation.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn claims(
+    /// Implements [`State::claims`](crate::State::claims).
+    pub(crate) fn claims_list(
         &self,
         tenant: &Name,
         filter: &ClaimFilter,
@@ -240,17 +225,17 @@ impl State {
         let ids: Box<dyn Iterator<Item = AllocationId>> =
             match self.claims_via_owner_index(tenant, filter) {
                 Some(few) => Box::new(few.into_iter().filter(move |id| {
-                    let name = self.tables.allocation(*id).claim().map(|claim| &claim.name);
+                    let name = self.allocation(*id).claim().map(|claim| &claim.name);
                     after.is_none_or(|after| name > Some(after))
                 })),
                 None => Box::new(
-                    self.index
+                    self.index()
                         .claim_names
-                        .iter_after(key, self.tables.claim_keys()),
+                        .iter_after(key, self.tables().claim_keys()),
                 ),
             };
         for id in ids {
-            let allocation = self.tables.allocation(id);
+            let allocation = self.allocation(id);
             let claim = allocation
                 .claim()
                 .expect("the claim index refers to claims");
@@ -279,7 +264,7 @@ impl State {
     ) -> ControlFlow<()> {
         let after: u64 = after.and_then(|key| key.as_str().parse().ok()).unwrap_or(0);
         for (generation, id) in self
-            .index
+            .index()
             .lifecycle
             .generations
             .range(after.saturating_add(1)..)
@@ -287,7 +272,7 @@ impl State {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            let allocation = self.tables.allocation(*id);
+            let allocation = self.allocation(*id);
             let claim = allocation.claim().filter(|claim| {
                 claim.tenant == tenant
                     && self.claim_matches_filter(allocation, claim, visibility, filter)
@@ -305,7 +290,7 @@ impl State {
         visibility: ListTenantScope,
         filter: &ClaimFilter,
     ) -> bool {
-        let pool = self.tables.pool(allocation.pool);
+        let pool = self.pool(allocation.pool);
         passes_optional_filter(filter.pool.as_ref(), |name| {
             pool.spec.matches_name_or_alias(name, allocation.block)
                 && (visibility == ListTenantScope::All || pool.tenant == claim.tenant)

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, PoolId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
@@ -12,13 +12,9 @@ use crate::types::{
 use super::list::{block_matches_filter, owner_matches_filter};
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
-impl State {
-    /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
-    /// by address.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn allocations(
+impl Store {
+    /// Implements [`State::allocations`](crate::State::allocations).
+    pub(crate) fn allocations_list(
         &self,
         tenant: &Name,
         filter: &AllocationFilter,
@@ -51,8 +47,8 @@ impl State {
                 if builder.is_full() {
                     return ControlFlow::Break(());
                 }
-                let allocation = self.tables.allocation(id);
-                let passes = allocation_pool_matches(self.tables.pool(allocation.pool), filter)
+                let allocation = self.allocation(id);
+                let passes = allocation_pool_matches(self.pool(allocation.pool), filter)
                     && self.allocation_matches_filter(tenant, allocation, filter);
                 let item = passes.then(|| self.allocation_view(id));
                 builder.add_examined_row(self.allocation_pagination_key(tenant, id), item);
@@ -73,7 +69,7 @@ impl State {
             Some(name) => {
                 let named = self.pools_by_name_or_alias(self.tenant_name(tenant), name);
                 let mut pools = named.unwrap_or_default();
-                let name_of = |id: &PoolId| &self.tables.pool(*id).spec.name;
+                let name_of = |id: &PoolId| &self.pool(*id).spec.name;
                 pools.retain(|id| own.is_none_or(|(at, _)| name_of(id) > at));
                 pools.sort_by_key(name_of);
                 Box::new(pools.into_iter())
@@ -82,7 +78,7 @@ impl State {
         };
         let rest = rest.map(|id| (id, None));
         for (id, from) in begun.into_iter().chain(rest) {
-            let pool = self.tables.pool(id);
+            let pool = self.pool(id);
             if allocation_pool_matches(pool, filter) {
                 self.list_pool_allocations(id, visibility, from, filter, builder)?;
                 continue;
@@ -109,12 +105,12 @@ impl State {
         if visibility == ListTenantScope::Tenant && filter.pool.is_some() {
             return ControlFlow::Continue(());
         }
-        for (cidr, id) in self.index.cross_tenant.allocations_after(tenant, after) {
+        for (cidr, id) in self.index().cross_tenant.allocations_after(tenant, after) {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            let allocation = self.tables.allocation(id);
-            let passes = allocation_pool_matches(self.tables.pool(allocation.pool), filter)
+            let allocation = self.allocation(id);
+            let passes = allocation_pool_matches(self.pool(allocation.pool), filter)
                 && self.allocation_matches_filter(tenant, allocation, filter);
             let item = passes.then(|| self.allocation_view(id));
             builder.add_examined_row(
@@ -138,31 +134,36 @@ impl State {
         builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
     ) -> ControlFlow<()> {
         let (tenant, name) = {
-            let pool = self.tables.pool(pool);
+            let pool = self.pool(pool);
             (pool.tenant, &pool.spec.name)
         };
         for trie in &self.pool_index(pool).tries {
-            trie.visit_allocations_from(&self.index.nodes, after.map(Prefix::first), &mut |id| {
-                let allocation = self.tables.allocation(id);
-                if after.is_some_and(|after| allocation.block <= after) {
-                    return ControlFlow::Continue(());
-                }
-                if builder.is_full() {
-                    return ControlFlow::Break(());
-                }
-                let listed = visibility == ListTenantScope::Tenant
-                    || self.holder_tenant(allocation) == tenant;
-                let passes = listed && self.allocation_matches_filter(tenant, allocation, filter);
-                let item = passes.then(|| self.allocation_view(id));
-                builder.add_examined_row(
-                    AllocationKey::Own {
-                        pool: name.clone(),
-                        cidr: allocation.block,
-                    },
-                    item,
-                );
-                ControlFlow::Continue(())
-            })?;
+            trie.visit_allocations_from(
+                &self.index().nodes,
+                after.map(Prefix::first),
+                &mut |id| {
+                    let allocation = self.allocation(id);
+                    if after.is_some_and(|after| allocation.block <= after) {
+                        return ControlFlow::Continue(());
+                    }
+                    if builder.is_full() {
+                        return ControlFlow::Break(());
+                    }
+                    let listed = visibility == ListTenantScope::Tenant
+                        || self.holder_tenant(allocation) == tenant;
+                    let passes =
+                        listed && self.allocation_matches_filter(tenant, allocation, filter);
+                    let item = passes.then(|| self.allocation_view(id));
+                    builder.add_examined_row(
+                        AllocationKey::Own {
+                            pool: name.clone(),
+                            cidr: allocation.block,
+                        },
+                        item,
+                    );
+                    ControlFlow::Continue(())
+                },
+            )?;
         }
         ControlFlow::Continue(())
     }
@@ -171,8 +172,8 @@ impl State {
     fn holder_tenant(&self, allocation: &Allocation) -> TenantId {
         match &allocation.holder {
             Holder::Claim(claim) => claim.tenant,
-            Holder::Child { pool } => self.tables.pool(*pool).tenant,
-            Holder::Reservation { .. } => self.tables.pool(allocation.pool).tenant,
+            Holder::Child { pool } => self.pool(*pool).tenant,
+            Holder::Reservation { .. } => self.pool(allocation.pool).tenant,
         }
     }
 
@@ -185,7 +186,7 @@ impl State {
         filter: &AllocationFilter,
     ) -> bool {
         let child = match &allocation.holder {
-            Holder::Child { pool } => Some(self.tables.pool(*pool)),
+            Holder::Child { pool } => Some(self.pool(*pool)),
             Holder::Claim(_) | Holder::Reservation { .. } => None,
         };
         let child = child
@@ -200,7 +201,7 @@ impl State {
             (None, Some(child)) => child.labels.get(key).map(|value| &**value),
             (None, None) => None,
         };
-        let pool = &self.tables.pool(allocation.pool).spec;
+        let pool = &self.pool(allocation.pool).spec;
         passes_optional_filter(filter.pool.as_ref(), |name| {
             pool.matches_name_or_alias(name, allocation.block)
         }) && passes_optional_filter(filter.purpose, |purpose| allocation.purpose() == purpose)
@@ -213,11 +214,8 @@ impl State {
             && filter.labels.matches(label)
     }
 
-    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, the innermost.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
-    pub fn allocation(
+    /// Implements [`State::allocation`](crate::State::allocation).
+    pub(crate) fn allocation_get(
         &self,
         tenant: &Name,
         space: &Name,
@@ -228,7 +226,7 @@ impl State {
             .containment_chains(id, space, cidr)
             .find_map(|(_, allocations)| {
                 let is_exact =
-                    |allocation: &AllocationId| self.tables.allocation(*allocation).block == cidr;
+                    |allocation: &AllocationId| self.allocation(*allocation).block == cidr;
                 allocations.into_iter().rev().find(is_exact)
             });
         exact

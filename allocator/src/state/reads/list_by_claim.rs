@@ -2,7 +2,7 @@
 
 use crate::ordered_index::IndexKey;
 use crate::record::{AllocationId, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::keys::grace_block_name_key;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
@@ -29,24 +29,19 @@ impl From<Name> for ListKey {
     }
 }
 
-impl State {
-    /// The most recently released claim of that name whose block is retained or in its grace period.
-    pub fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
+impl Store {
+    /// Implements [`State::released_claim`](crate::State::released_claim).
+    pub(crate) fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
         let tenant = self.tenant_find_or_reject(tenant).ok()?;
         let id = self
-            .index
+            .index()
             .lifecycle
-            .grace_block_by_claim_name(&self.tables, tenant, claim)?;
+            .grace_block_by_claim_name(self.tables(), tenant, claim)?;
         Some(self.claim_view_by_id(id))
     }
 
-    /// The blocks of the wanted claim names, by name: the active one, and then the released ones, the latest first. With
-    /// `replanned_at`, only those that a change of the plan at that revision may have put into another pool, and that have had
-    /// no event since.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn allocations_by_claim(
+    /// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
+    pub(crate) fn allocations_by_claim(
         &self,
         tenant: &Name,
         is_wanted: &dyn Fn(&Name) -> bool,
@@ -58,9 +53,9 @@ impl State {
         let last_name = after.map_or("", |key| key.name.as_str());
         let start = IndexKey::from_text(u64::from(tenant), last_name);
         let active = self
-            .index
+            .index()
             .claim_names
-            .iter_after(start, self.tables.claim_keys());
+            .iter_after(start, self.tables().claim_keys());
         let mut active = active
             .map_while(|id| Some((self.claim_name_in(tenant, id)?, 0, id)))
             .peekable();
@@ -76,19 +71,19 @@ impl State {
             if builder.is_full() {
                 return Ok(builder.into_page(true));
             }
-            let allocation = self.tables.allocation(id);
+            let allocation = self.allocation(id);
             let is_superseded = allocation.grace_period().is_some()
                 && (self.claim_find(tenant, name).is_some()
-                    || self
-                        .index
-                        .lifecycle
-                        .grace_block_by_claim_name(&self.tables, tenant, name)
-                        != Some(id));
+                    || self.index().lifecycle.grace_block_by_claim_name(
+                        self.tables(),
+                        tenant,
+                        name,
+                    ) != Some(id));
             // The previous page had the block that the name stood for at that time.
             let is_repeated = !is_superseded && name.as_str() == last_name;
             let is_affected = replanned_at.is_none_or(|revision| {
                 allocation.revision < revision
-                    && revision <= self.tables.pool(allocation.pool).replanned_revision
+                    && revision <= self.pool(allocation.pool).replanned_revision
             });
             let key = ListKey {
                 name: name.clone(),
@@ -117,16 +112,16 @@ impl State {
             tail: rank,
             ..IndexKey::from_text(u64::from(tenant), name)
         };
-        let names = &self.index.lifecycle.names;
-        let ids = names.iter_after(start, self.tables.kept_name_keys());
+        let names = &self.index().lifecycle.names;
+        let ids = names.iter_after(start, self.tables().kept_name_keys());
         ids.map_while(move |id| {
-            let rank = grace_block_name_key(self.tables.allocation(id)).tail;
+            let rank = grace_block_name_key(self.allocation(id)).tail;
             Some((self.claim_name_in(tenant, id)?, rank, id))
         })
     }
 
     fn claim_name_in(&self, tenant: TenantId, id: AllocationId) -> Option<&Name> {
-        let claim = self.tables.allocation(id).claim()?;
+        let claim = self.allocation(id).claim()?;
         (claim.tenant == tenant).then_some(&claim.name)
     }
 }

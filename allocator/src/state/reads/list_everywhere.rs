@@ -8,7 +8,7 @@
 use core::ops::ControlFlow;
 
 use crate::record::TenantId;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, ClaimFilter, ClaimView, Name, Page,
     PoolFilter, PoolView, TenantKey,
@@ -16,9 +16,9 @@ use crate::types::{
 
 use super::page::{ListPageBuilder, ListTenantScope};
 
-impl State {
-    /// Pools of all tenants, by name of the tenant and of the pool.
-    pub fn pools_everywhere(
+impl Store {
+    /// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
+    pub(crate) fn pools_everywhere(
         &self,
         filter: &PoolFilter,
         after: Option<&TenantKey<Name>>,
@@ -29,8 +29,8 @@ impl State {
         })
     }
 
-    /// Claims of all tenants, by name of the tenant and of the claim.
-    pub fn claims_everywhere(
+    /// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
+    pub(crate) fn claims_everywhere(
         &self,
         filter: &ClaimFilter,
         after: Option<&TenantKey<Name>>,
@@ -41,9 +41,8 @@ impl State {
         })
     }
 
-    /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
-    /// A pool's own reservations are listed under the pool's tenant.
-    pub fn allocations_everywhere(
+    /// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
+    pub(crate) fn allocations_everywhere(
         &self,
         filter: &AllocationFilter,
         after: Option<&TenantKey<AllocationKey>>,

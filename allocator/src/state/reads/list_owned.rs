@@ -7,8 +7,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::Store;
 use crate::types::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMatch, PoolFilter};
 
 use super::page::ListTenantScope;
@@ -28,7 +28,7 @@ fn collect_ids_unless_too_many(ids: impl Iterator<Item = u32>) -> Option<Vec<u32
     (ids.len() <= LIST_ROWS_EXAMINED_MAX).then_some(ids)
 }
 
-impl State {
+impl Store {
     /// The claims of the filter's owners, by name; `None` if there are too many or the filter has no owner.
     pub(crate) fn claims_via_owner_index(
         &self,
@@ -37,7 +37,7 @@ impl State {
     ) -> Option<Vec<AllocationId>> {
         let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
         let mut ids = collect_ids_unless_too_many(self.allocations_of_owners(tenant, &owners))?;
-        let name = |id: &AllocationId| self.tables.allocation(*id).claim().map(|claim| &claim.name);
+        let name = |id: &AllocationId| self.allocation(*id).claim().map(|claim| &claim.name);
         ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
         Some(ids)
     }
@@ -50,7 +50,7 @@ impl State {
     ) -> Option<Vec<PoolId>> {
         let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
         let mut ids = collect_ids_unless_too_many(self.child_pools_of_owners(tenant, &owners))?;
-        let name = |id: &PoolId| &self.tables.pool(*id).spec.name;
+        let name = |id: &PoolId| &self.pool(*id).spec.name;
         ids.sort_unstable_by(|one, other| name(one).cmp(name(other)));
         Some(ids)
     }
@@ -64,12 +64,12 @@ impl State {
         after: Option<&AllocationKey>,
     ) -> Option<Vec<AllocationId>> {
         let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let index = &self.index.owners;
+        let index = &self.index().owners;
         let kept = index
             .grace_blocks
-            .ids_matching_owners(&self.tables, tenant, &owners);
+            .ids_matching_owners(self.tables(), tenant, &owners);
         let carved = self.child_pools_of_owners(tenant, &owners).flat_map(|id| {
-            let carved = self.tables.pool(id).allocations_in_parent();
+            let carved = self.pool(id).allocations_in_parent();
             carved.map(|(_, allocation)| allocation)
         });
         let all = self
@@ -95,8 +95,8 @@ impl State {
         viewer: TenantId,
         id: AllocationId,
     ) -> AllocationKey {
-        let allocation = self.tables.allocation(id);
-        let pool = self.tables.pool(allocation.pool);
+        let allocation = self.allocation(id);
+        let pool = self.pool(allocation.pool);
         let cidr = allocation.block;
         if pool.tenant == viewer {
             let pool = pool.spec.name.clone();
@@ -115,9 +115,9 @@ impl State {
         tenant: TenantId,
         owners: &OwnerMatch,
     ) -> Box<dyn Iterator<Item = PoolId> + 's> {
-        let index = &self.index.owners;
+        let index = &self.index().owners;
         index
             .pools
-            .ids_matching_owners(&self.tables, tenant, owners)
+            .ids_matching_owners(self.tables(), tenant, owners)
     }
 }

@@ -3,18 +3,13 @@
 use alloc::boxed::Box;
 
 use crate::record::{PoolId, TenantId};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::store::Store;
 use crate::types::{LookupView, Name, Prefix, Rejection};
 
-impl State {
-    /// Looks up an address or block: the pools that contain it, root first, and its allocation in the innermost pool. A
-    /// child pool's own block yields that child, unless one allocation covers all of it. If no pool contains the block,
-    /// the first 2,000 root CIDRs inside it determine whether it is partly allocated.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn lookup(
+impl Store {
+    /// Implements [`State::lookup`](crate::State::lookup).
+    pub(crate) fn address_lookup(
         &self,
         tenant: &Name,
         space: &Name,
@@ -24,11 +19,12 @@ impl State {
         let (pools, allocations) = self.containment_chain(tenant, space, query);
         // If a child pool contains the block, return the allocation inside the child rather than the child's own
         // allocation, unless the query is exactly the child's block.
-        let innermost = allocations.last().copied().filter(|id| {
-            allocations.len() == pools.len() || self.tables.allocation(*id).block == query
-        });
+        let innermost = allocations
+            .last()
+            .copied()
+            .filter(|id| allocations.len() == pools.len() || self.allocation(*id).block == query);
         let claim = innermost.and_then(|id| {
-            let allocation = self.tables.allocation(id);
+            let allocation = self.allocation(id);
             allocation
                 .claim()
                 .filter(|_| allocation.grace_period().is_none())
@@ -41,9 +37,8 @@ impl State {
                 .map(|id| self.tenant_and_pool_name(*id))
                 .collect(),
             allocation: innermost.map(|id| self.allocation_view(id)),
-            by: innermost.and_then(|id| {
-                self.allocation_start_requester(self.tables.allocation(id).generation)
-            }),
+            by: innermost
+                .and_then(|id| self.allocation_start_requester(self.allocation(id).generation)),
             held_in_part: innermost.is_none()
                 && self.has_allocation_inside(tenant, space, &pools, query),
             claim,
@@ -62,14 +57,14 @@ impl State {
         let holds = |pool: PoolId, block: Prefix| {
             let trie = self.pool_index(pool).trie_containing(block);
             trie.is_some_and(|trie| {
-                trie.overlapping_allocation(&self.index.nodes, block)
+                trie.overlapping_allocation(&self.index().nodes, block)
                     .is_some()
             })
         };
         let own = match pools.last() {
             Some(innermost) => holds(*innermost, block),
             None => self
-                .index
+                .index()
                 .roots_inside(tenant, space, block)
                 .take(LIST_ROWS_EXAMINED_MAX)
                 .any(|(cidr, pool)| holds(pool, cidr)),

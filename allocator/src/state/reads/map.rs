@@ -5,10 +5,10 @@ use core::ops::ControlFlow;
 
 use crate::free::LayoutPiece;
 use crate::record::{AllocationId, Holder};
-use crate::state::State;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::layout::shortest_prefix_length;
 use crate::state::pools::constraints::check_family_matches_pool;
+use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     Address, Family, MapKind, MapRun, MapView, Name, Prefix, Rejection, address_number,
@@ -18,15 +18,9 @@ use crate::types::{
 /// By default, the largest CIDR has 2^8 cells.
 const DEFAULT_CELL_COUNT_LOG2: u8 = 8;
 
-impl State {
-    /// The layout of a pool in cells of prefix length `length`, starting at `from`. Adjacent cells of
-    /// one kind form a run. Returns at most `limit` runs and visits at most 2,000 pieces, however many
-    /// allocations the pool has. By default, the largest CIDR has 256 cells.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] for a
-    /// length that the family does not have, [`Rejection::FamilyMismatch`] for `from`.
-    pub fn map(
+impl Store {
+    /// Implements [`State::map`](crate::State::map).
+    pub(crate) fn pool_map(
         &self,
         tenant: &Name,
         pool: &Name,
@@ -35,7 +29,7 @@ impl State {
         limit: usize,
     ) -> Result<MapView, Rejection> {
         let id = self.pool_by_name_or_full_alias(tenant, pool)?;
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let bits = pool.family.bits();
         if length.is_some_and(|length| length > bits) {
             return Err(invalid_field_rejection(
@@ -58,7 +52,7 @@ impl State {
             runs.is_last_run_closed = true;
             let cidr = trie.cidr();
             let from = from.filter(|from| cidr.contains_address(*from) || *from > cidr.last());
-            let visited = trie.visit_cells(&self.index.nodes, length, from, &mut |piece| {
+            let visited = trie.visit_cells(&self.index().nodes, length, from, &mut |piece| {
                 let (block, kind) = self.layout_piece_to_map_entry(piece);
                 runs.push(block, kind)
             });
@@ -82,7 +76,7 @@ impl State {
     }
 
     fn allocation_map_kind(&self, id: AllocationId) -> MapKind {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         match &allocation.holder {
             Holder::Claim(claim) if claim.asked.reservation => MapKind::Reserved,
             Holder::Claim(_) => MapKind::Claims(allocation.phase),

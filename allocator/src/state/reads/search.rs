@@ -9,7 +9,7 @@ use core::hash::Hash;
 use crate::cow_pages::CowPages;
 use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{Labels, Name, Owner, Prefix, Rejection, ViewBytes};
 
 pub use ipam_types::search::{Found, SearchCursor};
@@ -121,24 +121,21 @@ pub struct Searched {
     pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
 }
 
-impl State {
-    /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn searched(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
+impl Store {
+    /// Implements [`State::searched`](crate::State::searched).
+    pub(crate) fn searched_snapshot(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
         Ok(Searched {
             tenant: tenant
                 .map(|tenant| self.tenant_find_or_reject(tenant))
                 .transpose()?,
-            tenants: self.tables.tenants.snapshot_pages(),
-            pools: self.tables.pools.snapshot_pages(),
-            allocations: self.tables.allocations.snapshot_pages(),
+            tenants: self.tables().tenants.snapshot_pages(),
+            pools: self.tables().pools.snapshot_pages(),
+            allocations: self.tables().allocations.snapshot_pages(),
         })
     }
 
-    /// The object that is currently at a cursor, if it belongs to that tenant and matches.
-    pub fn found(
+    /// Implements [`State::found`](crate::State::found).
+    pub(crate) fn found_objects(
         &self,
         tenant: Option<&Name>,
         place: SearchCursor,
@@ -148,7 +145,7 @@ impl State {
             Some(tenant) => Some(self.tenant_find_or_reject(tenant).ok()?),
             None => None,
         };
-        let (tables, index) = (&self.tables, place.index);
+        let (tables, index) = (self.tables(), place.index);
         match place.table {
             SEARCH_STAGE_TENANTS => {
                 let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)

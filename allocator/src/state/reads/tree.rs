@@ -3,33 +3,29 @@
 use alloc::vec::Vec;
 
 use crate::record::PoolId;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::views::pools::{pool_address_capacity, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 
 /// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
 
-impl State {
-    /// A pool with its descendants, truncated to the 1,000 pools nearest to the root. `children_total` has each pool's
-    /// full count.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
-    pub fn tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
+impl Store {
+    /// Implements [`State::tree`](crate::State::tree).
+    pub(crate) fn pool_tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
         let top = self.pool_by_name_or_full_alias(tenant, pool)?;
-        let owner = self.tables.pool(top).tenant;
+        let owner = self.pool(top).tenant;
         // Breadth first: each pool with the index of its parent, which precedes it.
         let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
         let mut index = 0_usize;
         while let Some((id, _)) = order.get(index) {
             let room = TREE_POOLS_MAX.saturating_sub(order.len());
             // The contents of another tenant's child pool are private.
-            let seen = self.tables.pool(*id).tenant == owner;
+            let seen = self.pool(*id).tenant == owner;
             let room = if seen { room } else { 0 };
             let blocks = self.pool_index(*id).usage.children.iter();
             let is_first = |(block, child): &&(Prefix, PoolId)| {
-                let first = self.tables.pool(*child).blocks.first();
+                let first = self.pool(*child).blocks.first();
                 first.is_some_and(|first| first.cidr == *block)
             };
             let children = blocks.filter(is_first).take(room);
@@ -57,7 +53,7 @@ impl State {
     }
 
     fn pool_tree_node(&self, id: PoolId) -> TreeNode {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let index = self.pool_index(id);
         let capacity = pool_address_capacity(index);
         TreeNode {

@@ -4,13 +4,13 @@ use serde::Serialize;
 
 use crate::digest::RecordHasher;
 use crate::record::{MemoryFootprint, Meta, table};
-use crate::state::State;
 
+use super::Store;
 use super::index::usage::AddOrRemove;
 
-impl State {
-    /// Hash of the state: equal on all nodes that have applied the same entries.
-    pub fn digest(&self) -> u128 {
+impl Store {
+    /// Implements [`State::digest`](crate::State::digest).
+    pub(crate) fn digest(&self) -> u128 {
         let meta = self.current_meta_record();
         self.digest_sum
             .wrapping_add(RecordHasher::default().hash_record(table::META_TABLE_ID, 0, &meta))
@@ -36,7 +36,7 @@ impl State {
     }
 
     /// Counts a record that is added, in the digest and in the memory.
-    pub(crate) fn add_to_digest_and_memory<T: Serialize + MemoryFootprint>(
+    pub(super) fn add_to_digest_and_memory<T: Serialize + MemoryFootprint>(
         &mut self,
         table: u8,
         index: u64,
@@ -49,7 +49,7 @@ impl State {
             .wrapping_add(self.hasher.hash_record(table, index, record));
     }
 
-    pub(crate) fn subtract_from_digest_and_memory<T: Serialize + MemoryFootprint>(
+    pub(super) fn subtract_from_digest_and_memory<T: Serialize + MemoryFootprint>(
         &mut self,
         table: u8,
         index: u64,

@@ -1,10 +1,11 @@
 //! Finds the event that began an allocation, by the generation that the allocation got.
 
 use crate::record::{Allocation, Event, low_32_bits};
-use crate::state::State;
 use crate::types::EventKind;
 
-impl State {
+use super::Store;
+
+impl Store {
     /// The revision at which an allocation began; `None` if that event is no longer retained.
     pub(crate) fn allocation_start_revision(&self, generation: u64) -> Option<u64> {
         Some(self.allocation_start_event(generation)?.revision)
@@ -32,7 +33,7 @@ impl State {
 
     /// The generation counter at the time of an event, which stores only the low 32 bits. The counter jumps at a
     /// restore, so the high bits of an earlier event come from the backup's last generation.
-    pub(crate) fn generation_counter_at(&self, event: &Event) -> u64 {
+    fn generation_counter_at(&self, event: &Event) -> u64 {
         let mut restores = self.meta.restores.iter();
         let next = restores.find(|restore| event.revision < restore.revision);
         let now = next.map_or(self.meta.generation, |restore| restore.backup_generation);

@@ -7,35 +7,96 @@ use crate::record::{
     table,
 };
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::types::EventKind;
 
+use super::Store;
 use super::index::usage::AddOrRemove;
 use super::interner::slot_to_string_id;
-use super::journal::{NewEvent, RequestActor, UndoEntry};
+use super::journal::{NewEvent, UndoEntry};
+use super::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     /// The id of a text that is about to be referred to.
     pub(crate) fn text_intern(&mut self, text: &str) -> InternedStringId {
         if text.is_empty() {
             return None;
         }
-        let existing = self.interner.find(&self.tables, text);
+        let existing = self.store.interner.find(&self.store.tables, text);
         if existing.is_some() {
             return existing;
         }
-        let slot = self.tables.strings.next_id();
-        self.text_insert_at(slot, Arc::from(text));
+        let slot = self.store.tables.strings.next_id();
+        self.store.text_insert_at(slot, Arc::from(text));
         slot_to_string_id(slot)
     }
 
-    pub(crate) fn text_insert_at(&mut self, slot: u32, text: Arc<str>) {
+    /// Appends an event at the current revision.
+    pub(crate) fn event_push(&mut self, new_event: NewEvent) {
+        let requester = self.actor();
+        let actor = self.text_intern(requester.actor);
+        let source = self.text_intern(requester.source);
+        let event = Event {
+            revision: self.ensure_command_revision(),
+            at_ms: self.store.meta.clock.wall_ms(),
+            now_ms: self.store.meta.clock.now_ms(),
+            generation: new_event.generation,
+            tenant: new_event.tenant,
+            pool: new_event.pool,
+            actor,
+            source,
+            ordinal: self.ordinal,
+            given: low_32_bits(self.store.meta.generation),
+            allocation: new_event.allocation,
+            kind: new_event.kind,
+            ends: new_event.ends,
+        };
+        for text in event.interned_string_ids() {
+            self.store.interner.add_reference(text);
+        }
+        self.store.interner.add_history_tenant_use(event.tenant);
+        self.ordinal = self.ordinal.saturating_add(1);
+        let number = self.store.tables.events.next_sequence_number();
+        self.store
+            .index
+            .edits
+            .update_event(number, &event, AddOrRemove::Add);
+        self.store
+            .add_to_digest_and_memory(table::EVENTS_TABLE_ID, number, &event);
+        self.store.tables.events.push(event, self.store.epoch);
+        self.store.record_undo(UndoEntry::EventPushed);
+    }
+
+    /// Interns a pool's routing domain, for a record that is about to refer to it.
+    pub(crate) fn intern_pool_space(&mut self, pool: PoolId) -> InternedStringId {
+        let space = self.store.tables.pool(pool).space.clone();
+        self.text_intern(space.as_str())
+    }
+
+    /// Appends the history record of an ended allocation.
+    pub(crate) fn push_ended_allocation(&mut self, ended: EndedAllocation) {
+        for text in ended.interned_string_ids() {
+            self.store.interner.add_reference(text);
+        }
+        self.store
+            .interner
+            .add_history_tenant_use(ended.pool_tenant);
+        let number = self.store.tables.ended.next_sequence_number();
+        self.store.index.ended.add(number, &ended);
+        self.store
+            .add_to_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, &ended);
+        self.store.tables.ended.push(ended, self.store.epoch);
+        self.store.record_undo(UndoEntry::EndedPushed);
+    }
+}
+
+impl Store {
+    pub(super) fn text_insert_at(&mut self, slot: u32, text: Arc<str>) {
         self.interner.add(&self.tables, slot, &text);
         self.add_to_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
         self.tables.strings.insert_at(slot, text, self.epoch);
     }
 
-    pub(crate) fn release_text_reference(&mut self, id: InternedStringId) {
+    pub(super) fn release_text_reference(&mut self, id: InternedStringId) {
         if !self.interner.release_reference(id) {
             return;
         }
@@ -44,39 +105,6 @@ impl State {
         self.interner.remove(slot, &text);
         self.subtract_from_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
         self.record_undo(UndoEntry::TextRemoved(slot, text));
-    }
-
-    /// Appends an event at the current revision.
-    pub(crate) fn event_push(&mut self, requester: RequestActor<'_>, new_event: NewEvent) {
-        let actor = self.text_intern(requester.actor);
-        let source = self.text_intern(requester.source);
-        let event = Event {
-            revision: self.ensure_command_revision(),
-            at_ms: self.meta.clock.wall_ms(),
-            now_ms: self.meta.clock.now_ms(),
-            generation: new_event.generation,
-            tenant: new_event.tenant,
-            pool: new_event.pool,
-            actor,
-            source,
-            ordinal: self.ordinal,
-            given: low_32_bits(self.meta.generation),
-            allocation: new_event.allocation,
-            kind: new_event.kind,
-            ends: new_event.ends,
-        };
-        for text in event.interned_string_ids() {
-            self.interner.add_reference(text);
-        }
-        self.interner.add_history_tenant_use(event.tenant);
-        self.ordinal = self.ordinal.saturating_add(1);
-        let number = self.tables.events.next_sequence_number();
-        self.index
-            .edits
-            .update_event(number, &event, AddOrRemove::Add);
-        self.add_to_digest_and_memory(table::EVENTS_TABLE_ID, number, &event);
-        self.tables.events.push(event, self.epoch);
-        self.record_undo(UndoEntry::EventPushed);
     }
 
     /// The event contents for a claim's allocation. `ends` says whether the event removes an allocation.
@@ -134,7 +162,7 @@ impl State {
     }
 
     /// Drops the oldest event if it exceeds a retention limit.
-    pub(crate) fn drop_oldest_expired_event(&mut self) -> Option<Event> {
+    fn drop_oldest_expired_event(&mut self) -> Option<Event> {
         let ring = &self.tables.events;
         let (number, count, bounds) = (ring.first_sequence_number(), ring.len(), &self.meta.bounds);
         let bytes = self.history_bytes_used();
@@ -148,7 +176,7 @@ impl State {
         Some(event)
     }
 
-    pub(crate) fn clean_up_dropped_event(&mut self, number: u64, event: &Event) {
+    pub(super) fn clean_up_dropped_event(&mut self, number: u64, event: &Event) {
         self.subtract_from_digest_and_memory(table::EVENTS_TABLE_ID, number, event);
         self.index
             .edits
@@ -159,34 +187,15 @@ impl State {
         }
     }
 
-    /// Interns a pool's routing domain, for a record that is about to refer to it.
-    pub(crate) fn intern_pool_space(&mut self, pool: PoolId) -> InternedStringId {
-        let space = self.tables.pool(pool).space.clone();
-        self.text_intern(space.as_str())
-    }
-
-    /// Appends the history record of an ended allocation.
-    pub(crate) fn push_ended_allocation(&mut self, ended: EndedAllocation) {
-        for text in ended.interned_string_ids() {
-            self.interner.add_reference(text);
-        }
-        self.interner.add_history_tenant_use(ended.pool_tenant);
-        let number = self.tables.ended.next_sequence_number();
-        self.index.ended.add(number, &ended);
-        self.add_to_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, &ended);
-        self.tables.ended.push(ended, self.epoch);
-        self.record_undo(UndoEntry::EndedPushed);
-    }
-
     /// Drops the oldest history record of an ended allocation.
-    pub(crate) fn drop_oldest_ended_allocation(&mut self) {
+    fn drop_oldest_ended_allocation(&mut self) {
         let number = self.tables.ended.first_sequence_number();
         if let Some(ended) = self.tables.ended.pop_oldest(self.epoch) {
             self.clean_up_dropped_allocation(number, &ended);
         }
     }
 
-    pub(crate) fn clean_up_dropped_allocation(&mut self, number: u64, ended: &EndedAllocation) {
+    pub(super) fn clean_up_dropped_allocation(&mut self, number: u64, ended: &EndedAllocation) {
         self.index.ended.remove(number, ended);
         self.subtract_from_digest_and_memory(table::ENDED_ALLOCATIONS_TABLE_ID, number, ended);
         self.interner.remove_history_tenant_use(ended.pool_tenant);

@@ -9,17 +9,11 @@ use crate::record::{
     Meta, Pool, PoolId, ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan, Tenant,
     TenantId,
 };
-use crate::state::State;
 use crate::types::{EventKind, Rejection, Swept};
 
+use super::Store;
 use super::tables::RecordSwap;
-
-/// Who requested a change.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RequestActor<'a> {
-    pub(crate) actor: &'a str,
-    pub(crate) source: &'a str,
-}
+use super::txn::Txn;
 
 /// The contents of an event, without its time and actor.
 #[derive(Debug, Clone, Copy)]
@@ -99,57 +93,60 @@ pub(crate) enum SuspectUndo {
     Replaced(SuspectId, SuspectedOrphan),
 }
 
-impl State {
-    pub(crate) fn record_undo(&mut self, undo: UndoEntry) {
-        if self.is_journaling {
-            self.journal.push(undo);
-        }
+impl Txn<'_> {
+    /// How to undo the writes since the outermost savepoint, oldest first.
+    pub(crate) fn journal(&self) -> &[UndoEntry] {
+        &self.store.journal
+    }
+
+    pub(crate) fn has_open_savepoint(&self) -> bool {
+        self.store.is_journaling
     }
 
     /// Opens a savepoint: later writes can be rolled back.
     pub(crate) fn savepoint(&mut self) -> Savepoint {
-        let outer_journal_len = self.is_journaling.then_some(self.journal.len());
+        let outer_journal_len = self.store.is_journaling.then_some(self.store.journal.len());
         let savepoint = Savepoint {
-            digest: self.digest(),
-            meta: self.meta.clone(),
+            digest: self.store.digest(),
+            meta: self.store.meta.clone(),
             has_new_revision: self.has_new_revision,
             ordinal: self.ordinal,
             swept: self.swept,
             outer_journal_len,
         };
-        self.is_journaling = true;
+        self.store.is_journaling = true;
         savepoint
     }
 
     /// Keeps the writes since the savepoint. An enclosing savepoint can still roll them back.
     pub(crate) fn savepoint_commit(&mut self, savepoint: &Savepoint) {
-        self.is_journaling = savepoint.outer_journal_len.is_some();
-        if !self.is_journaling {
-            self.journal = Vec::new();
+        self.store.is_journaling = savepoint.outer_journal_len.is_some();
+        if !self.store.is_journaling {
+            self.store.journal = Vec::new();
         }
     }
 
     /// Rolls back the writes since the savepoint, in reverse order.
     pub(crate) fn savepoint_rollback(&mut self, savepoint: &Savepoint) {
-        self.is_journaling = false;
-        self.is_rolling_back = true;
-        let mut journal = take(&mut self.journal);
+        self.store.is_journaling = false;
+        self.store.is_rolling_back = true;
+        let mut journal = take(&mut self.store.journal);
         let keep = savepoint.outer_journal_len.unwrap_or(0);
         while journal.len() > keep
             && let Some(undo) = journal.pop()
         {
             self.undo_write(undo);
         }
-        self.is_rolling_back = false;
-        self.meta.clone_from(&savepoint.meta);
+        self.store.is_rolling_back = false;
+        self.store.meta.clone_from(&savepoint.meta);
         self.has_new_revision = savepoint.has_new_revision;
         self.ordinal = savepoint.ordinal;
         self.swept = savepoint.swept;
-        self.journal = journal;
-        self.index.gateways.dirty_addresses.clear();
+        self.store.journal = journal;
+        self.store.index.gateways.dirty_addresses.clear();
         self.savepoint_commit(savepoint);
         assert!(
-            self.digest() == savepoint.digest,
+            self.store.digest() == savepoint.digest,
             "a rollback restores the state"
         );
     }
@@ -172,26 +169,30 @@ impl State {
     fn undo_write(&mut self, undo: UndoEntry) {
         match undo {
             UndoEntry::TenantInserted(id) => self.tenant_remove(id),
-            UndoEntry::TenantRemoved(id, tenant) => self.tenant_insert_at(id, tenant),
+            UndoEntry::TenantRemoved(id, tenant) => self.store.tenant_insert_at(id, tenant),
             UndoEntry::PoolInserted(id) => self.pool_remove(id),
-            UndoEntry::PoolRemoved(id, pool) => self.pool_insert_at(id, pool),
+            UndoEntry::PoolRemoved(id, pool) => self.store.pool_insert_at(id, pool),
             UndoEntry::PoolReplaced(id, pool) => self.pool_replace(id, pool),
             UndoEntry::TenantReplaced(id, tenant) => self.tenant_replace(id, tenant),
             UndoEntry::PoolContentSet(pool, content) => {
-                self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), content);
+                self.store.set_pool_status(
+                    pool,
+                    self.store.tables.pool_statuses.get(pool).copied(),
+                    content,
+                );
             }
             UndoEntry::AllocationInserted(id) => self.allocation_remove(id),
             UndoEntry::AllocationRemoved(id, allocation) => {
-                self.allocation_insert_at(id, allocation);
+                self.store.allocation_insert_at(id, allocation);
             }
             UndoEntry::AllocationReplaced(id, allocation) => {
                 self.allocation_replace(id, allocation);
             }
-            UndoEntry::TextRemoved(place, text) => self.text_insert_at(place, text),
+            UndoEntry::TextRemoved(place, text) => self.store.text_insert_at(place, text),
             UndoEntry::Suspects(undo) => self.undo_suspect_write(undo),
             UndoEntry::CredentialInserted(id) => self.credential_remove(id),
             UndoEntry::CredentialRemoved(id, credential) => {
-                self.credential_insert_at(id, credential);
+                self.store.credential_insert_at(id, credential);
             }
             UndoEntry::CredentialReplaced(id, credential) => {
                 self.credential_replace(id, credential);
@@ -201,26 +202,40 @@ impl State {
             UndoEntry::ClassRemoved(id, class) => self.class_insert_at(id, class),
             UndoEntry::EventPushed => {
                 let event = self
+                    .store
                     .tables
                     .events
-                    .pop_newest(self.epoch)
+                    .pop_newest(self.store.epoch)
                     .expect("the pushed event exists");
-                self.clean_up_dropped_event(self.tables.events.next_sequence_number(), &event);
+                self.store.clean_up_dropped_event(
+                    self.store.tables.events.next_sequence_number(),
+                    &event,
+                );
             }
             UndoEntry::ReplacedPushed => {
-                let replaced = self.tables.replaced.pop_newest(self.epoch);
-                let number = self.tables.replaced.next_sequence_number();
-                self.clean_up_replaced_record(number, &replaced.expect("the pushed record exists"));
+                let replaced = self.store.tables.replaced.pop_newest(self.store.epoch);
+                let number = self.store.tables.replaced.next_sequence_number();
+                self.store
+                    .clean_up_replaced_record(number, &replaced.expect("the pushed record exists"));
             }
             UndoEntry::EndedPushed => {
                 let ended = self
+                    .store
                     .tables
                     .ended
-                    .pop_newest(self.epoch)
+                    .pop_newest(self.store.epoch)
                     .expect("the pushed record exists");
-                let number = self.tables.ended.next_sequence_number();
-                self.clean_up_dropped_allocation(number, &ended);
+                let number = self.store.tables.ended.next_sequence_number();
+                self.store.clean_up_dropped_allocation(number, &ended);
             }
+        }
+    }
+}
+
+impl Store {
+    pub(super) fn record_undo(&mut self, undo: UndoEntry) {
+        if self.is_journaling {
+            self.journal.push(undo);
         }
     }
 }

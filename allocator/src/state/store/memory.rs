@@ -1,9 +1,9 @@
 //! Running totals of the estimated memory of all records, updated with each write.
 
 use crate::record::{MemoryFootprint, table};
-use crate::state::State;
 use crate::types::{MemoryBudget, MemoryUse};
 
+use super::Store;
 use super::index::usage::AddOrRemove;
 use super::tables::Tables;
 
@@ -79,19 +79,19 @@ pub(crate) struct MemoryAlarm {
     pub(crate) limit_bytes: u64,
 }
 
-impl State {
-    /// The memory that the state takes.
-    pub fn memory_use(&self) -> MemoryUse {
+impl Store {
+    /// Implements [`State::memory_use`](crate::State::memory_use).
+    pub(crate) fn memory_use(&self) -> MemoryUse {
         self.memory.to_memory_use()
     }
 
-    /// The budgets that voters have reported, by node.
-    pub fn memory_budgets(&self) -> &[MemoryBudget] {
+    /// Implements [`State::memory_budgets`](crate::State::memory_budgets).
+    pub(crate) fn memory_budgets(&self) -> &[MemoryBudget] {
         &self.meta.memory_budgets
     }
 
-    /// The budget that applies: the smallest.
-    pub fn memory_budget(&self) -> Option<MemoryBudget> {
+    /// Implements [`State::memory_budget`](crate::State::memory_budget).
+    pub(crate) fn memory_budget(&self) -> Option<MemoryBudget> {
         let budgets = self.memory_budgets().iter().copied();
         budgets.min_by_key(|budget| budget.bytes)
     }

@@ -1,6 +1,8 @@
-//! The write layer of the state; all changes go through it.
+//! The store: the records of the state, their indexes, and the only code that can change them.
 //!
-//! Each write changes one record, updates the digest and the indexes, and adds an entry to the undo journal.
+//! The fields of [`Store`] are private to this module, and the rest of the state machine gets only shared references to them. A
+//! command writes through its [`txn::Txn`]. Each write changes one record, updates the digest, the memory counters and the indexes,
+//! and adds an entry to the undo journal. The store therefore keeps invariants 7 to 12 and 18 of [`crate::state`] by itself.
 
 mod classes;
 pub(super) mod credentials;
@@ -12,185 +14,119 @@ pub(super) mod interner;
 pub(super) mod journal;
 pub(super) mod keys;
 pub(super) mod memory;
+mod meta;
 pub(super) mod persistence;
 pub(super) mod pool_limit;
+mod records;
 mod redate;
 mod replaced;
 mod status;
 pub(super) mod suspects;
 mod swap;
 pub(super) mod tables;
+pub(super) mod txn;
 
-use crate::record::{Allocation, AllocationId, Pool, PoolId, Tenant, TenantId, table};
+use alloc::vec::Vec;
+
+use crate::clock::Clock;
+use crate::cow_pages::LOADED;
+use crate::digest::RecordHasher;
+use crate::record::{Allocation, AllocationId, Meta, Pool, PoolId, Tenant, TenantId};
 use crate::rules::VersionedRule;
-use crate::types::{Answer, Outcome, Rejection, Swept};
 
-use super::State;
+use index::StateIndexes;
 use index::pool::PoolIndex;
+use interner::StringInterner;
+use journal::UndoEntry;
+use memory::MemoryCounts;
+use tables::Tables;
 
-pub(super) use journal::{NewEvent, RequestActor, UndoEntry};
+/// The records of the state, and everything that is derived from them.
+#[derive(Debug)]
+pub(crate) struct Store {
+    meta: Meta,
+    tables: Tables,
+    index: StateIndexes,
+    interner: StringInterner,
+    /// The digest, excluding the metadata record.
+    digest_sum: u128,
+    hasher: RecordHasher,
+    memory: MemoryCounts,
+    /// The epoch that is stamped on changed pages.
+    epoch: u64,
+    /// Whether a savepoint is open, so that writes are journaled.
+    is_journaling: bool,
+    /// Whether the current writes undo other writes, and so add nothing to the history.
+    is_rolling_back: bool,
+    /// How to undo the writes since the outermost savepoint, oldest first.
+    journal: Vec<UndoEntry>,
+    /// The number of credentials and tenants deleted since this state was loaded.
+    access_lost: u64,
+}
 
-impl State {
-    /// The current command's revision, which its first write creates.
-    pub(crate) fn ensure_command_revision(&mut self) -> u64 {
-        if !self.has_new_revision {
-            self.has_new_revision = true;
-            self.ordinal = 0;
-            self.meta.revision = self.meta.revision.saturating_add(1);
-            assert!(
-                self.meta.revision < 1 << 53_u32,
-                "revisions stay below 2^53"
-            );
-        }
-        self.meta.revision
-    }
-
-    /// Issues a new generation.
-    pub(crate) fn issue_generation(&mut self) -> u64 {
-        self.meta.generation = self.meta.generation.saturating_add(1);
-        assert!(
-            self.meta.generation < 1 << 53_u32,
-            "generations stay below 2^53"
-        );
-        self.meta.generation
-    }
-
-    pub(crate) fn tenant_insert(&mut self, tenant: Tenant) -> TenantId {
-        let id = self.tables.tenants.next_id();
-        self.tenant_insert_at(id, tenant);
-        self.record_undo(UndoEntry::TenantInserted(id));
-        id
-    }
-
-    fn tenant_insert_at(&mut self, id: TenantId, tenant: Tenant) {
-        self.interner.add_reference(tenant.text);
-        self.index
-            .tenant_add(&self.tables, id, &tenant)
-            .expect("the change was validated");
-        self.add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
-        self.tables.tenants.insert_at(id, tenant, self.epoch);
-    }
-
-    pub(crate) fn tenant_remove(&mut self, id: TenantId) {
-        self.access_lost = self.access_lost.saturating_add(1);
-        let tenant = self.tables.tenants.remove(id, self.epoch);
-        self.index.tenant_remove(id, &tenant);
-        self.subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
-        let text = tenant.text;
-        self.record_undo(UndoEntry::TenantRemoved(id, tenant));
-        self.release_text_reference(text);
-    }
-
-    pub(crate) fn pool_insert(&mut self, pool: Pool) -> PoolId {
-        let id = self.tables.pools.next_id();
-        self.pool_insert_at(id, pool);
-        self.record_undo(UndoEntry::PoolInserted(id));
-        id
-    }
-
-    fn pool_insert_at(&mut self, id: PoolId, pool: Pool) {
-        self.interner.add_reference(pool.text);
-        self.index
-            .pool_add(&self.tables, id, &pool)
-            .expect("the change was validated");
-        self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
-        self.tables.pools.insert_at(id, pool, self.epoch);
-    }
-
-    pub(crate) fn pool_remove(&mut self, id: PoolId) {
-        self.remove_pool_status(id);
-        let pool = self.tables.pools.remove(id, self.epoch);
-        self.index.pool_remove(&self.tables, id, &pool);
-        self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
-        let text = pool.text;
-        self.keep_replaced_pool(id, &pool);
-        self.record_undo(UndoEntry::PoolRemoved(id, pool));
-        self.release_text_reference(text);
-    }
-
-    /// Replaces a pool with its edited version, which has the same tenant and name.
-    pub(crate) fn pool_replace(&mut self, id: PoolId, pool: Pool) {
-        let content = self.tables.pool_statuses.get(id);
-        let step = (
-            self.tables.pool(id).delete_at_ms(content),
-            pool.delete_at_ms(content),
-        );
-        self.index.update_empty_pool_deadline(id, step);
-        self.index
-            .reindex_edited_pool(&self.tables, id, self.tables.pool(id), &pool);
-        self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
-        let before = self.tables.pools.replace(id, pool, self.epoch);
-        self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &before);
-        self.keep_replaced_pool(id, &before);
-        self.record_undo(UndoEntry::PoolReplaced(id, before));
-    }
-
-    /// Replaces a tenant with its edited version, which has the same name.
-    pub(crate) fn tenant_replace(&mut self, id: TenantId, tenant: Tenant) {
-        self.add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
-        let before = self.tables.tenants.replace(id, tenant, self.epoch);
-        self.subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &before);
-        self.record_undo(UndoEntry::TenantReplaced(id, before));
-    }
-
-    pub(crate) fn allocation_insert(&mut self, allocation: Allocation) -> AllocationId {
-        let id = self.tables.allocations.next_id();
-        self.allocation_insert_at(id, allocation);
-        self.record_undo(UndoEntry::AllocationInserted(id));
-        id
-    }
-
-    fn allocation_insert_at(&mut self, id: AllocationId, allocation: Allocation) {
-        self.index
-            .allocation_add(&self.tables, id, &allocation)
-            .expect("the block was checked to be free");
-        self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &allocation);
-        self.tables
-            .allocations
-            .insert_at(id, allocation, self.epoch);
-    }
-
-    pub(crate) fn allocation_remove(&mut self, id: AllocationId) {
-        let allocation = self.tables.allocations.remove(id, self.epoch);
-        self.index.allocation_remove(&self.tables, id, &allocation);
-        self.subtract_from_digest_and_memory(
-            table::ALLOCATIONS_TABLE_ID,
-            u64::from(id),
-            &allocation,
-        );
-        if allocation.is_pool_reservation() {
-            self.keep_removed_reservation(&allocation);
-        }
-        if self.is_journaling {
-            self.record_undo(UndoEntry::AllocationRemoved(id, allocation));
+impl Store {
+    /// The store before the first entry.
+    pub(crate) fn new() -> Self {
+        Self {
+            meta: Meta::new(),
+            tables: Tables::default(),
+            index: StateIndexes::default(),
+            interner: StringInterner::default(),
+            digest_sum: 0,
+            hasher: RecordHasher::default(),
+            memory: MemoryCounts::default(),
+            epoch: LOADED.saturating_add(1),
+            is_journaling: false,
+            is_rolling_back: false,
+            journal: Vec::new(),
+            access_lost: 0,
         }
     }
 
-    /// Replaces a claim's allocation with its next state. The block and pool must not change.
-    pub(crate) fn allocation_replace(&mut self, id: AllocationId, allocation: Allocation) {
-        let before = self.tables.allocation(id);
-        let same = (before.block, before.pool) == (allocation.block, allocation.pool);
-        assert!(same, "an allocation keeps its block and pool");
-        self.index.allocation_change_begin(id, before);
-        self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &allocation);
-        let before = self.tables.allocations.replace(id, allocation, self.epoch);
-        self.subtract_from_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &before);
-        self.index.allocation_change_end(&self.tables, id, &before);
-        self.keep_edited_claim(&before, id);
-        self.record_undo(UndoEntry::AllocationReplaced(id, before));
+    pub(crate) fn meta(&self) -> &Meta {
+        &self.meta
     }
 
-    /// A result at the current revision.
-    pub(crate) fn answer_at_current_revision(&self, result: Result<Outcome, Rejection>) -> Answer {
-        Answer {
-            revision: self.meta.revision,
-            swept: if result.is_ok() {
-                self.swept
-            } else {
-                Swept::default()
-            },
-            result,
-        }
+    pub(crate) fn tables(&self) -> &Tables {
+        &self.tables
+    }
+
+    pub(crate) fn index(&self) -> &StateIndexes {
+        &self.index
+    }
+
+    pub(crate) fn interner(&self) -> &StringInterner {
+        &self.interner
+    }
+
+    pub(crate) fn memory_counts(&self) -> MemoryCounts {
+        self.memory
+    }
+
+    /// The digest, excluding the metadata record.
+    pub(crate) fn records_digest(&self) -> u128 {
+        self.digest_sum
+    }
+
+    /// The number of credentials and tenants deleted since this state was loaded.
+    pub(crate) fn access_lost_count(&self) -> u64 {
+        self.access_lost
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.meta.clock
+    }
+
+    pub(crate) fn tenant(&self, id: TenantId) -> &Tenant {
+        self.tables.tenant(id)
+    }
+
+    pub(crate) fn pool(&self, id: PoolId) -> &Pool {
+        self.tables.pool(id)
+    }
+
+    pub(crate) fn allocation(&self, id: AllocationId) -> &Allocation {
+        self.tables.allocation(id)
     }
 
     pub(crate) fn pool_index(&self, id: PoolId) -> &PoolIndex {

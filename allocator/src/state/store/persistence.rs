@@ -9,19 +9,18 @@ use crate::ordered_index::IndexKey;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Holder, InternedStringId, Meta, table};
 use crate::snapshot::{Body, LoadError, Page, PageKey, Snapshot};
-use crate::state::State;
-use crate::state::store::index::ended::EndedAllocationIndex;
 
+use super::Store;
 use super::index::StateIndexes;
 use super::index::edits::EditIndex;
+use super::index::ended::EndedAllocationIndex;
 use super::interner::{StringInterner, slot_to_string_id};
 use super::memory::MemoryCounts;
 use super::tables::{InconsistencyReason, Tables};
 
-impl State {
-    /// Takes a snapshot between two entries, in microseconds at any size. While the snapshot exists, pages are copied
-    /// before they change.
-    pub fn snapshot(&mut self) -> Snapshot {
+impl Store {
+    /// Implements [`State::snapshot`](crate::State::snapshot).
+    pub(crate) fn snapshot(&mut self) -> Snapshot {
         let snapshot = self.current_snapshot();
         self.epoch = self.epoch.saturating_add(1);
         snapshot
@@ -47,12 +46,11 @@ impl State {
         }
     }
 
-    /// Builds a state from the pages of one snapshot, in any order. Rebuilds the indexes and verifies the digest.
-    ///
-    /// # Errors
-    /// [`LoadError`]: a page is missing, duplicated or corrupt.
-    pub fn from_pages(pages: impl IntoIterator<Item = (PageKey, Page)>) -> Result<Self, LoadError> {
-        let mut state = Self::new();
+    /// Implements [`State::from_pages`](crate::State::from_pages).
+    pub(crate) fn from_pages(
+        pages: impl IntoIterator<Item = (PageKey, Page)>,
+    ) -> Result<Self, LoadError> {
+        let mut store = Self::new();
         let mut counters = None;
         for (key, page) in pages {
             let placed = match page.0 {
@@ -66,26 +64,26 @@ impl State {
                             })
                     .then_some(())
                 }
-                body => state.insert_loaded_page(key, body),
+                body => store.insert_loaded_page(key, body),
             };
             placed.ok_or(LoadError::PageMisplaced(key))?;
         }
         let (meta, written) = counters.ok_or(LoadError::MetaMissing)?;
-        state.restore_history_sequence_range(&meta)?;
-        state.meta = meta;
-        state.digest_sum = state.current_snapshot().records_digest();
-        state.memory = MemoryCounts::from_tables(&state.tables);
-        let found = state.digest();
+        store.restore_history_sequence_range(&meta)?;
+        store.meta = meta;
+        store.digest_sum = store.current_snapshot().records_digest();
+        store.memory = MemoryCounts::from_tables(&store.tables);
+        let found = store.digest();
         if found != written {
             return Err(LoadError::DigestMismatch { written, found });
         }
-        state
+        store
             .rebuild_all_indexes()
             .map_err(|what| LoadError::Inconsistent(String::from(what)))?;
         if planted(Bug::LeaseForgotten) {
-            state.inject_lease_forgotten_bug();
+            store.inject_lease_forgotten_bug();
         }
-        Ok(state)
+        Ok(store)
     }
 
     /// The planted bug `LeaseForgotten`.

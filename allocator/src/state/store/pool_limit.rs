@@ -5,8 +5,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::iter;
 
 use crate::record::{Pool, PoolId};
-use crate::state::State;
 use crate::types::{Name, Permission, PoolLimitCause, PoolLimitRefusal, Rejection};
+
+use super::Store;
 
 /// Maximum number of a role's pools that a refusal names.
 const REFUSAL_POOLS_MAX: usize = 8;
@@ -48,19 +49,17 @@ impl PoolLimit {
     }
 }
 
-impl State {
-    /// Whether the current command may write in a pool.
-    pub(crate) fn is_within_pool_limit(&self, id: PoolId) -> bool {
-        let limit = self.pool_limit.as_ref();
-        limit.is_none_or(|limit| limit.contains(id, |id| self.tables.pools.get(id)))
-    }
+/// Whether a command with this limit may write in a pool.
+pub(crate) fn is_within_pool_limit(store: &Store, limit: Option<&PoolLimit>, id: PoolId) -> bool {
+    limit.is_none_or(|limit| limit.contains(id, |id| store.tables.pools.get(id)))
+}
 
-    /// Fails if the current command has a pool limit.
-    pub(crate) fn refuse_limited_role(&self, cause: PoolLimitCause) -> Result<(), Rejection> {
-        self.pool_limit
-            .as_ref()
-            .map_or(Ok(()), |it| Err(it.refuse(cause)))
-    }
+/// Refuses a command that has a pool limit.
+pub(crate) fn refuse_limited_role(
+    limit: Option<&PoolLimit>,
+    cause: PoolLimitCause,
+) -> Result<(), Rejection> {
+    limit.map_or(Ok(()), |limit| Err(limit.refuse(cause)))
 }
 
 /// A pool and its ancestors.

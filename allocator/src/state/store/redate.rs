@@ -10,18 +10,23 @@ use crate::record::{
     Allocation, Class, Closure, Content, Credential, EndedAllocation, EndedHolder, Event, Holder,
     Lifecycle, Pool, Replaced, ReplacedRecord, Tenant, table,
 };
-use crate::state::State;
+
+use super::Store;
+use super::txn::Txn;
+
+/// Maximum number of corrections that the state lists.
+const CORRECTIONS_MAX: usize = 16;
 
 /// Corrects the timestamps in records, after the events have been corrected.
 struct TimestampCorrector<'a> {
-    state: &'a State,
+    store: &'a Store,
     correction: &'a Correction,
 }
 
 /// Replaces the records of a table that `Dates::$redated` changes.
 macro_rules! rewrite {
-    ($state:ident, $correction:ident, $table:ident, $id:ident, $redated:ident) => {
-        let places: Vec<_> = $state
+    ($store:ident, $correction:ident, $table:ident, $id:ident, $redated:ident) => {
+        let places: Vec<_> = $store
             .tables
             .$table
             .iter()
@@ -29,23 +34,35 @@ macro_rules! rewrite {
             .collect();
         for place in places {
             let dates = TimestampCorrector {
-                state: $state,
+                store: $store,
                 correction: $correction,
             };
-            let existing = $state.tables.$table.get(place);
+            let existing = $store.tables.$table.get(place);
             let record = existing.map(|existing| dates.$redated(existing.clone()));
             if let Some(record) = record.filter(|record| Some(record) != existing) {
-                $state.add_to_digest_and_memory(table::$id, u64::from(place), &record);
-                let before = $state.tables.$table.replace(place, record, $state.epoch);
-                $state.subtract_from_digest_and_memory(table::$id, u64::from(place), &before);
+                $store.add_to_digest_and_memory(table::$id, u64::from(place), &record);
+                let before = $store.tables.$table.replace(place, record, $store.epoch);
+                $store.subtract_from_digest_and_memory(table::$id, u64::from(place), &before);
             }
         }
     };
 }
 
-impl State {
+impl Txn<'_> {
+    /// Sets the wall time back to the last stamp, and redates the records. The journal cannot undo this write.
+    pub(crate) fn apply_time_correction(&mut self, correction: Correction, first: u64) {
+        self.store.meta.clock.reset_wall_time_to_stamp();
+        self.store.correct_timestamps(&correction, first);
+        if self.store.meta.corrections.len() >= CORRECTIONS_MAX {
+            self.store.meta.corrections.remove(0);
+        }
+        self.store.meta.corrections.push(correction);
+    }
+}
+
+impl Store {
     /// Redates the events from number `first` on, and every wall time in the other records that is wrong.
-    pub(crate) fn correct_timestamps(&mut self, correction: &Correction, first: u64) {
+    fn correct_timestamps(&mut self, correction: &Correction, first: u64) {
         for number in first..self.tables.events.next_sequence_number() {
             let Some(event) = self.tables.events.get(number) else {
                 break;
@@ -98,7 +115,7 @@ impl State {
         );
 
         let dates = TimestampCorrector {
-            state: self,
+            store: self,
             correction,
         };
         let mut meta = self.meta.clone();
@@ -119,7 +136,7 @@ impl State {
 impl TimestampCorrector<'_> {
     /// The corrected value of a time that was read from the state's clock at a revision.
     fn correct_time_at_revision(&self, at_ms: u64, revision: Option<u64>) -> u64 {
-        let ring = &self.state.tables.events;
+        let ring = &self.store.tables.events;
         let oldest_ms = ring
             .get(ring.first_sequence_number())
             .map(|event| event.at_ms);
@@ -147,7 +164,7 @@ impl TimestampCorrector<'_> {
         self.correct_time_at_revision(
             at_ms,
             Some(
-                self.state
+                self.store
                     .allocation_start_revision(generation)
                     .unwrap_or(0),
             ),

@@ -10,16 +10,17 @@ use alloc::boxed::Box;
 use crate::record::{
     Allocation, AllocationId, Pool, PoolId, Replaced, ReplacedRecord, TenantId, table,
 };
-use crate::state::State;
 
+use super::Store;
 use super::index::edits::ReplacedKey;
 use super::index::usage::AddOrRemove;
 use super::journal::UndoEntry;
+use super::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     /// Keeps a claim's allocation that was just replaced with the one at `id`.
     pub(super) fn keep_edited_claim(&mut self, before: &Allocation, id: AllocationId) {
-        let after = self.tables.allocation(id);
+        let after = self.store.tables.allocation(id);
         let (Some(old), Some(new)) = (before.claim(), after.claim()) else {
             return;
         };
@@ -54,7 +55,7 @@ impl State {
                     ..after.clone()
                 }
         };
-        if !self.tables.pools.get(id).is_some_and(is_same) {
+        if !self.store.tables.pools.get(id).is_some_and(is_same) {
             let record = || ReplacedRecord::Pool(id, Box::new(before.clone()));
             self.keep(
                 before.tenant,
@@ -67,7 +68,7 @@ impl State {
 
     /// Keeps a pool's own reservation that was just removed.
     pub(super) fn keep_removed_reservation(&mut self, before: &Allocation) {
-        let pool = self.tables.pool(before.pool);
+        let pool = self.store.tables.pool(before.pool);
         let record = ReplacedRecord::Reservation(
             pool.spec.tenant.clone(),
             pool.space.clone(),
@@ -83,14 +84,15 @@ impl State {
         key: Option<ReplacedKey>,
         record: impl FnOnce() -> ReplacedRecord,
     ) {
-        if self.meta.keeps_replaced_after.is_none() || self.is_rolling_back {
+        if self.store.meta.keeps_replaced_after.is_none() || self.store.is_rolling_back {
             return;
         }
         let revision = self.ensure_command_revision();
         let kept = key.and_then(|key| {
-            self.index
+            self.store
+                .index
                 .edits
-                .replaced_after(&self.tables, key, revision.saturating_sub(1))
+                .replaced_after(&self.store.tables, key, revision.saturating_sub(1))
                 .next()
         });
         if created_revision == revision || kept.is_some() {
@@ -98,18 +100,22 @@ impl State {
         }
         let replaced = Replaced {
             revision,
-            tenant_serial: self.tables.tenant(tenant).serial,
+            tenant_serial: self.store.tables.tenant(tenant).serial,
             record: record(),
         };
-        let number = self.tables.replaced.next_sequence_number();
-        self.index
+        let number = self.store.tables.replaced.next_sequence_number();
+        self.store
+            .index
             .edits
             .update_replaced(number, &replaced, AddOrRemove::Add);
-        self.add_to_digest_and_memory(table::REPLACED_TABLE_ID, number, &replaced);
-        self.tables.replaced.push(replaced, self.epoch);
-        self.record_undo(UndoEntry::ReplacedPushed);
+        self.store
+            .add_to_digest_and_memory(table::REPLACED_TABLE_ID, number, &replaced);
+        self.store.tables.replaced.push(replaced, self.store.epoch);
+        self.store.record_undo(UndoEntry::ReplacedPushed);
     }
+}
 
+impl Store {
     /// Drops the records that were replaced up to a revision.
     pub(super) fn drop_replaced_records(&mut self, revision: u64) {
         while let number = self.tables.replaced.first_sequence_number()

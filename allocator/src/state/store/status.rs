@@ -4,14 +4,15 @@
 
 use crate::record::{Content, Pool, PoolBlock, PoolId, table};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::unusable_addresses;
 use crate::types::{Address, Count, DNS_ENTRIES_MAX, Family, Prefix, Strategy, len_to_u64};
 
+use super::Store;
 use super::index::gateways::pool_and_ancestors;
 use super::journal::UndoEntry;
+use super::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     /// Records that the pool's allocations changed at the current revision.
     pub(crate) fn mark_allocations_changed(&mut self, pool: PoolId) {
         self.refresh_pool_status(pool, None);
@@ -22,20 +23,14 @@ impl State {
         self.refresh_pool_status(pool, Some(block));
     }
 
-    pub(crate) fn is_exhausted(&self, pool: PoolId) -> bool {
-        !self
-            .pool_index(pool)
-            .has_free_default_block(self.tables.pool(pool))
-            || self.are_all_free_addresses_skipped(pool)
-    }
-
-    pub(crate) fn refresh_pool_status(&mut self, pool: PoolId, chosen: Option<Prefix>) {
+    fn refresh_pool_status(&mut self, pool: PoolId, chosen: Option<Prefix>) {
         let revision = self.ensure_command_revision();
-        let before = self.tables.pool_statuses.get(pool).copied();
-        let wall_ms = self.meta.clock.wall_ms();
-        let (record, index) = (self.tables.pool(pool), self.pool_index(pool));
+        let before = self.store.tables.pool_statuses.get(pool).copied();
+        let wall_ms = self.store.meta.clock.wall_ms();
+        let (record, index) = (self.store.tables.pool(pool), self.store.pool_index(pool));
         let was_exhausted_ms = before.and_then(|content| content.exhausted_since_ms);
         let exhausted_since_ms = self
+            .store
             .is_exhausted(pool)
             .then(|| was_exhausted_ms.unwrap_or(wall_ms));
         let out_of_policy_since_ms = if index.policy_violation_count(record) == 0 {
@@ -59,32 +54,46 @@ impl State {
             out_of_policy_since_ms,
             cursor,
             empty_since_ms: is_due_for_deletion
-                .then(|| since_ms.unwrap_or(self.meta.clock.now_ms())),
+                .then(|| since_ms.unwrap_or(self.store.meta.clock.now_ms())),
             changed_at_ms: self
+                .store
                 .is_rule_active(VersionedRule::PoolContentIsDated)
                 .then_some(wall_ms),
         };
         if before != Some(content) {
-            self.set_pool_status(pool, before, Some(content));
+            self.store.set_pool_status(pool, before, Some(content));
         }
     }
 
     /// Delays the deletion of a pool that is deleted when it stays empty.
     pub(crate) fn postpone_empty_pool_deletion(&mut self, pool: PoolId, by_ms: u64) {
-        let before = self.tables.pool_statuses.get(pool).copied();
+        let before = self.store.tables.pool_statuses.get(pool).copied();
         let after = before.map(|content| Content {
             empty_since_ms: content.empty_since_ms.map(|it| it.saturating_add(by_ms)),
             ..content
         });
-        self.set_pool_status(pool, before, after);
+        self.store.set_pool_status(pool, before, after);
     }
 
     /// Removes the status record of a pool that is about to go.
     pub(crate) fn remove_pool_status(&mut self, pool: PoolId) {
-        self.set_pool_status(pool, self.tables.pool_statuses.get(pool).copied(), None);
+        self.store.set_pool_status(
+            pool,
+            self.store.tables.pool_statuses.get(pool).copied(),
+            None,
+        );
+    }
+}
+
+impl Store {
+    pub(crate) fn is_exhausted(&self, pool: PoolId) -> bool {
+        !self
+            .pool_index(pool)
+            .has_free_default_block(self.tables.pool(pool))
+            || self.are_all_free_addresses_skipped(pool)
     }
 
-    pub(crate) fn set_pool_status(
+    pub(super) fn set_pool_status(
         &mut self,
         pool: PoolId,
         before: Option<Content>,

@@ -7,18 +7,113 @@ use alloc::vec::Vec;
 use crate::record::{
     ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan, TenantId, table,
 };
-use crate::state::State;
 
+use super::Store;
 use super::journal::{SuspectUndo, UndoEntry};
+use super::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     pub(crate) fn scope_insert(&mut self, scope: ReconcileScopeRecord) -> ReconcileScopeId {
-        let id = self.tables.scopes.next_id();
-        self.scope_insert_at(id, scope);
-        self.record_undo(UndoEntry::Suspects(SuspectUndo::ScopeInserted(id)));
+        let id = self.store.tables.scopes.next_id();
+        self.store.scope_insert_at(id, scope);
+        self.store
+            .record_undo(UndoEntry::Suspects(SuspectUndo::ScopeInserted(id)));
         id
     }
 
+    /// Records a call for a scope, which keeps its id.
+    pub(crate) fn mark_scope_reconciled(&mut self, id: ReconcileScopeId, epoch: u64) {
+        let scope = self.store.scope_remove(id);
+        let seen = ReconcileScopeRecord {
+            epoch,
+            seen_ms: self.store.meta.clock.now_ms(),
+            ..scope
+        };
+        self.store.scope_insert_at(id, seen);
+        self.store
+            .record_undo(UndoEntry::Suspects(SuspectUndo::ScopeInserted(id)));
+    }
+
+    pub(crate) fn suspect_insert(&mut self, suspect: SuspectedOrphan) {
+        let id = self.store.tables.suspects.next_id();
+        self.store.suspect_insert_at(id, suspect);
+        self.store
+            .record_undo(UndoEntry::Suspects(SuspectUndo::Inserted(id)));
+    }
+
+    pub(crate) fn suspect_remove(&mut self, id: SuspectId) {
+        let suspect = self.store.tables.suspects.remove(id, self.store.epoch);
+        self.store
+            .index
+            .suspects
+            .suspect_remove(&self.store.tables, id, &suspect);
+        self.store.subtract_from_digest_and_memory(
+            table::SUSPECTS_TABLE_ID,
+            u64::from(id),
+            &suspect,
+        );
+        self.store
+            .record_undo(UndoEntry::Suspects(SuspectUndo::Removed(id, suspect)));
+    }
+
+    /// Replaces a suspect with its next state, which has the same scope and holder.
+    pub(crate) fn suspect_replace(&mut self, id: SuspectId, suspect: SuspectedOrphan) {
+        let same = {
+            let before = self.store.tables.suspect(id);
+            (before.scope, &before.holder) == (suspect.scope, &suspect.holder)
+        };
+        assert!(same, "a suspect keeps its scope and holder");
+        self.store
+            .add_to_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
+        let before = self
+            .store
+            .tables
+            .suspects
+            .replace(id, suspect, self.store.epoch);
+        self.store.subtract_from_digest_and_memory(
+            table::SUSPECTS_TABLE_ID,
+            u64::from(id),
+            &before,
+        );
+        self.store
+            .record_undo(UndoEntry::Suspects(SuspectUndo::Replaced(id, before)));
+    }
+
+    /// Undoes one write. Journaling is off here, so this is not recorded.
+    pub(super) fn undo_suspect_write(&mut self, undo: SuspectUndo) {
+        match undo {
+            SuspectUndo::ScopeInserted(id) => {
+                self.store.scope_remove(id);
+            }
+            SuspectUndo::ScopeRemoved(id, scope) => self.store.scope_insert_at(id, scope),
+            SuspectUndo::Inserted(id) => self.suspect_remove(id),
+            SuspectUndo::Removed(id, suspect) => self.store.suspect_insert_at(id, suspect),
+            SuspectUndo::Replaced(id, suspect) => self.suspect_replace(id, suspect),
+        }
+    }
+
+    /// Removes a scope with its suspects.
+    pub(crate) fn remove_scope_with_suspects(&mut self, id: ReconcileScopeId) {
+        let index = &self.store.index.suspects;
+        let suspects: Vec<SuspectId> = index.suspects_of_scope(&self.store.tables, id).collect();
+        for suspect in suspects {
+            self.suspect_remove(suspect);
+        }
+        self.store.scope_remove(id);
+    }
+
+    /// Removes the scopes of a tenant that is being deleted.
+    pub(crate) fn remove_tenant_scopes(&mut self, tenant: TenantId) {
+        let index = &self.store.index.suspects;
+        let scopes: Vec<ReconcileScopeId> =
+            index.scopes_of_tenant(&self.store.tables, tenant).collect();
+        for scope in scopes {
+            self.remove_scope_with_suspects(scope);
+        }
+    }
+}
+
+impl Store {
     fn scope_insert_at(&mut self, id: ReconcileScopeId, scope: ReconcileScopeRecord) {
         self.index
             .suspects
@@ -28,7 +123,7 @@ impl State {
         self.tables.scopes.insert_at(id, scope, self.epoch);
     }
 
-    pub(crate) fn scope_remove(&mut self, id: ReconcileScopeId) -> ReconcileScopeRecord {
+    fn scope_remove(&mut self, id: ReconcileScopeId) -> ReconcileScopeRecord {
         let scope = self.tables.scopes.remove(id, self.epoch);
         self.index.suspects.scope_remove(id, &scope);
         self.subtract_from_digest_and_memory(table::SCOPES_TABLE_ID, u64::from(id), &scope);
@@ -39,24 +134,6 @@ impl State {
         scope
     }
 
-    /// Records a call for a scope, which keeps its id.
-    pub(crate) fn mark_scope_reconciled(&mut self, id: ReconcileScopeId, epoch: u64) {
-        let scope = self.scope_remove(id);
-        let seen = ReconcileScopeRecord {
-            epoch,
-            seen_ms: self.meta.clock.now_ms(),
-            ..scope
-        };
-        self.scope_insert_at(id, seen);
-        self.record_undo(UndoEntry::Suspects(SuspectUndo::ScopeInserted(id)));
-    }
-
-    pub(crate) fn suspect_insert(&mut self, suspect: SuspectedOrphan) {
-        let id = self.tables.suspects.next_id();
-        self.suspect_insert_at(id, suspect);
-        self.record_undo(UndoEntry::Suspects(SuspectUndo::Inserted(id)));
-    }
-
     fn suspect_insert_at(&mut self, id: SuspectId, suspect: SuspectedOrphan) {
         self.index
             .suspects
@@ -64,59 +141,5 @@ impl State {
             .expect("the change was validated");
         self.add_to_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
         self.tables.suspects.insert_at(id, suspect, self.epoch);
-    }
-
-    pub(crate) fn suspect_remove(&mut self, id: SuspectId) {
-        let suspect = self.tables.suspects.remove(id, self.epoch);
-        self.index
-            .suspects
-            .suspect_remove(&self.tables, id, &suspect);
-        self.subtract_from_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
-        self.record_undo(UndoEntry::Suspects(SuspectUndo::Removed(id, suspect)));
-    }
-
-    /// Replaces a suspect with its next state, which has the same scope and holder.
-    pub(crate) fn suspect_replace(&mut self, id: SuspectId, suspect: SuspectedOrphan) {
-        let same = {
-            let before = self.tables.suspect(id);
-            (before.scope, &before.holder) == (suspect.scope, &suspect.holder)
-        };
-        assert!(same, "a suspect keeps its scope and holder");
-        self.add_to_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
-        let before = self.tables.suspects.replace(id, suspect, self.epoch);
-        self.subtract_from_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &before);
-        self.record_undo(UndoEntry::Suspects(SuspectUndo::Replaced(id, before)));
-    }
-
-    /// Undoes one write. Journaling is off here, so this is not recorded.
-    pub(crate) fn undo_suspect_write(&mut self, undo: SuspectUndo) {
-        match undo {
-            SuspectUndo::ScopeInserted(id) => {
-                self.scope_remove(id);
-            }
-            SuspectUndo::ScopeRemoved(id, scope) => self.scope_insert_at(id, scope),
-            SuspectUndo::Inserted(id) => self.suspect_remove(id),
-            SuspectUndo::Removed(id, suspect) => self.suspect_insert_at(id, suspect),
-            SuspectUndo::Replaced(id, suspect) => self.suspect_replace(id, suspect),
-        }
-    }
-
-    /// Removes a scope with its suspects.
-    pub(crate) fn remove_scope_with_suspects(&mut self, id: ReconcileScopeId) {
-        let index = &self.index.suspects;
-        let suspects: Vec<SuspectId> = index.suspects_of_scope(&self.tables, id).collect();
-        for suspect in suspects {
-            self.suspect_remove(suspect);
-        }
-        self.scope_remove(id);
-    }
-
-    /// Removes the scopes of a tenant that is being deleted.
-    pub(crate) fn remove_tenant_scopes(&mut self, tenant: TenantId) {
-        let index = &self.index.suspects;
-        let scopes: Vec<ReconcileScopeId> = index.scopes_of_tenant(&self.tables, tenant).collect();
-        for scope in scopes {
-            self.remove_scope_with_suspects(scope);
-        }
     }
 }

@@ -7,49 +7,64 @@
 use alloc::vec::Vec;
 
 use crate::record::{InternedStringId, table};
-use crate::state::State;
 
 use super::journal::UndoEntry;
 use super::tables::RecordSwap;
+use super::txn::Txn;
 
-impl State {
+impl Txn<'_> {
     /// Exchanges the records. The result must satisfy invariants 1 to 3.
     pub(crate) fn swap_records(&mut self, mut swap: RecordSwap) {
-        let lifted = self.index.record_swap_begin(&self.tables, &swap);
+        let lifted = self
+            .store
+            .index
+            .record_swap_begin(&self.store.tables, &swap);
         let mut unused: Vec<InternedStringId> = Vec::new();
         for (id, pool) in &mut swap.pools {
             if let Some(after) = pool {
-                self.interner.add_reference(after.text);
-                self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), after);
+                self.store.interner.add_reference(after.text);
+                self.store
+                    .add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), after);
             }
             *pool = self
+                .store
                 .tables
                 .pools
-                .set_or_vacate(*id, pool.take(), self.epoch);
+                .set_or_vacate(*id, pool.take(), self.store.epoch);
             if let Some(before) = pool {
-                self.subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), before);
+                self.store.subtract_from_digest_and_memory(
+                    table::POOLS_TABLE_ID,
+                    u64::from(*id),
+                    before,
+                );
                 self.keep_replaced_pool(*id, before);
                 unused.push(before.text);
             }
         }
         for (id, allocation) in &mut swap.allocations {
             if let Some(after) = allocation {
-                self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(*id), after);
+                self.store.add_to_digest_and_memory(
+                    table::ALLOCATIONS_TABLE_ID,
+                    u64::from(*id),
+                    after,
+                );
             }
-            let allocations = &mut self.tables.allocations;
-            *allocation = allocations.set_or_vacate(*id, allocation.take(), self.epoch);
+            let allocations = &mut self.store.tables.allocations;
+            *allocation = allocations.set_or_vacate(*id, allocation.take(), self.store.epoch);
             if let Some(before) = allocation {
-                self.subtract_from_digest_and_memory(
+                self.store.subtract_from_digest_and_memory(
                     table::ALLOCATIONS_TABLE_ID,
                     u64::from(*id),
                     before,
                 );
             }
         }
-        self.index.record_swap_end(&self.tables, &swap, &lifted);
-        self.record_undo(UndoEntry::RecordsSwapped(swap));
+        self.store
+            .index
+            .record_swap_end(&self.store.tables, &swap, &lifted);
+        self.store.record_undo(UndoEntry::RecordsSwapped(swap));
         for text in unused {
-            self.release_text_reference(text);
+            self.store.release_text_reference(text);
         }
     }
 }

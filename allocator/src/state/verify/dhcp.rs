@@ -4,17 +4,17 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 
-use crate::state::State;
 use crate::state::pools::dhcp::check_dhcp_ranges;
+use crate::state::store::Store;
 
 use super::{VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 23, and 7 for the deadlines of former ranges.
     pub(crate) fn verify_dhcp_ranges(&self) -> Result<(), VerifyFailure> {
         let mut deadlines = BTreeSet::new();
-        for (id, pool) in self.tables.pools.iter() {
-            let parent = pool.parent_id().map(|parent| self.tables.pool(parent));
+        for (id, pool) in self.tables().pools.iter() {
+            let parent = pool.parent_id().map(|parent| self.pool(parent));
             let is_leased_in_parent = pool.blocks.iter().any(|block| {
                 parent.is_some_and(|it| it.leased_range_overlapping(block.cidr).is_some())
             });
@@ -25,7 +25,7 @@ impl State {
             )?;
             deadlines.extend(pool.next_reclaim_ms().map(|due_ms| (due_ms, id)));
         }
-        check_invariant(deadlines == self.index.dhcp_deadlines, 7, || {
+        check_invariant(deadlines == self.index().dhcp_deadlines, 7, || {
             String::from("the former DHCP ranges by deadline")
         })
     }

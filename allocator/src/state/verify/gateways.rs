@@ -7,18 +7,17 @@ use alloc::vec::Vec;
 
 use crate::record::{GatewayRole, GatewayRolesByAddress, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
-
+use crate::state::store::Store;
 use crate::state::store::index::gateways::{GatewayIndex, pool_and_ancestors, root_pool_tenant};
 use crate::state::store::index::usage::AddOrRemove;
 use crate::types::Prefix;
 
 use super::{VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 22: each pool has the next hops of its effective routes.
     pub(crate) fn verify_next_hops(&self) -> Result<(), VerifyFailure> {
-        self.tables.pools.iter().try_for_each(|(_, pool)| {
+        self.tables().pools.iter().try_for_each(|(_, pool)| {
             check_invariant(pool.next_hops == self.effective_next_hops(pool), 22, || {
                 format!("the next hops of pool {}", pool.spec.name)
             })
@@ -29,11 +28,11 @@ impl State {
     pub(crate) fn verify_gateways(&self) -> Result<(), VerifyFailure> {
         let mut index = GatewayIndex::default();
         let mut children: BTreeMap<(PoolId, Prefix), PoolId> = BTreeMap::new();
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             index.add_or_remove_pool(
-                &self.tables,
+                self.tables(),
                 (id, pool),
-                root_pool_tenant(&self.tables, pool),
+                root_pool_tenant(self.tables(), pool),
                 AddOrRemove::Add,
             );
             if let Some(parent) = pool.parent_id() {
@@ -41,17 +40,17 @@ impl State {
             }
         }
         check_invariant(
-            index.pools_by_gateway == self.index.gateways.pools_by_gateway,
+            index.pools_by_gateway == self.index().gateways.pools_by_gateway,
             7,
             || String::from("the index of gateways"),
         )?;
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             let mut expected = GatewayRolesByAddress::new();
             let blocks = pool
                 .blocks
                 .iter()
                 .filter(|_| self.is_rule_active(VersionedRule::GatewaysAreReserved));
-            let tenants: Vec<_> = pool_and_ancestors(&self.tables, pool)
+            let tenants: Vec<_> = pool_and_ancestors(self.tables(), pool)
                 .map(|it| it.tenant)
                 .collect();
             for (block, tenant) in
@@ -75,7 +74,7 @@ impl State {
                     } else if !is_own
                         && !is_in_child
                         && (*user != id || pool.next_hops.contains(address))
-                        && self.must_respect_gateway(self.tables.pool(*user), *address, pool)
+                        && self.must_respect_gateway(self.pool(*user), *address, pool)
                     {
                         let known = expected.entry(*address).or_insert(*role);
                         *known = (*role).min(*known);

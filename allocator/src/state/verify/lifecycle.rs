@@ -5,15 +5,15 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::{Allocation, AllocationId};
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{Phase, len_to_u64};
 
 use super::{VerifyFailure, check_invariant, verify_index};
 
-impl State {
+impl Store {
     /// Invariant 13, and 7 for the indexes of grace periods and deadlines.
     pub(crate) fn verify_lifecycle(&self) -> Result<(), VerifyFailure> {
-        let (lifecycle, tables) = (&self.index.lifecycle, &self.tables);
+        let (lifecycle, tables) = (&self.index().lifecycle, self.tables());
         for (_, allocation) in tables.allocations.iter() {
             let kept = allocation.grace_period();
             let is_valid = (allocation.phase == Phase::Released) == kept.is_some()
@@ -68,7 +68,7 @@ impl State {
     }
 
     fn allocations_where(&self, test: impl Fn(&Allocation) -> bool) -> BTreeSet<AllocationId> {
-        let allocations = self.tables.allocations.iter();
+        let allocations = self.tables().allocations.iter();
         allocations
             .filter(|(_, allocation)| test(allocation))
             .map(|(id, _)| id)

@@ -4,12 +4,12 @@ use alloc::format;
 
 use crate::legacy;
 use crate::rules::VersionedRule;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::types::{Exclusion, ExclusionKind, FormerUse};
 
 use super::{VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 24.
     pub(crate) fn verify_marks(&self) -> Result<(), VerifyFailure> {
         if !self.is_rule_active(VersionedRule::MarksAreTyped) {
@@ -20,7 +20,7 @@ impl State {
             ExclusionKind::Former(was) => was != FormerUse::DhcpRange && one.first == one.last,
             ExclusionKind::Untyped | ExclusionKind::CidrEnd => false,
         };
-        for (_, pool) in self.tables.pools.iter() {
+        for (_, pool) in self.tables().pools.iter() {
             let spec = &pool.spec;
             let declared = legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations);
             let is_valid = declared.is_none_or(|it| spec.manager == Some(it))
@@ -29,7 +29,7 @@ impl State {
             check_invariant(is_valid, 24, || format!("the marks of pool {}", spec.name))?;
         }
         let mut claims = self
-            .tables
+            .tables()
             .allocations
             .iter()
             .filter_map(|(_, it)| it.claim());

@@ -19,17 +19,17 @@ use core::fmt;
 use crate::ordered_index::{IndexKey, OrderedIndex};
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::snapshot::{LoadError, Snapshot};
-use crate::state::store::index::credentials::CredentialIndex;
-use crate::state::store::index::edits::EditIndex;
-use crate::state::store::index::ended::EndedAllocationIndex;
-use crate::state::store::index::update_tenant_usage;
-use crate::state::store::index::usage::{AddOrRemove, PoolUsage};
-use crate::state::store::interner::{StringInterner, slot_to_string_id};
-use crate::state::store::memory::MemoryCounts;
-use crate::state::store::persistence::build_history_indexes;
 use crate::types::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, add_counts, len_to_u64};
 
-use super::State;
+use super::store::Store;
+use super::store::index::credentials::CredentialIndex;
+use super::store::index::edits::EditIndex;
+use super::store::index::ended::EndedAllocationIndex;
+use super::store::index::update_tenant_usage;
+use super::store::index::usage::{AddOrRemove, PoolUsage};
+use super::store::interner::{StringInterner, slot_to_string_id};
+use super::store::memory::MemoryCounts;
+use super::store::persistence::build_history_indexes;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,13 +71,21 @@ pub(crate) fn check_invariant(
 /// The allocations of each pool.
 pub(crate) type AllocationsByPool<'a> = BTreeMap<PoolId, Vec<(AllocationId, &'a Allocation)>>;
 
-impl State {
-    /// Recomputes all derived data from the records and compares it. This costs far more than any command, so use it
-    /// only in tests or on a state built from a snapshot.
-    ///
-    /// # Errors
-    /// The first invariant that does not hold.
-    pub fn verify(&self) -> Result<(), VerifyFailure> {
+/// Implements [`State::verify_snapshot`](crate::State::verify_snapshot).
+pub(super) fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
+    let loaded = Store::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
+        invariant: 12,
+        detail: format!("{error}"),
+    })?;
+    check_invariant(loaded.digest() == snapshot.digest(), 12, || {
+        String::from("the snapshot's pages load into a different state")
+    })?;
+    loaded.verify_store()
+}
+
+impl Store {
+    /// Implements [`State::verify`](crate::State::verify).
+    pub(crate) fn verify_store(&self) -> Result<(), VerifyFailure> {
         let allocations = self.verify_allocations()?;
         self.verify_roots_disjoint()?;
         self.verify_child_pools()?;
@@ -102,46 +110,30 @@ impl State {
         self.verify_events()?;
         self.verify_interned_strings()?;
         check_invariant(
-            self.memory == MemoryCounts::from_tables(&self.tables),
+            self.memory_counts() == MemoryCounts::from_tables(self.tables()),
             18,
             || String::from("the memory counts are not the sums over the records"),
         )?;
         let sum = self.current_snapshot().records_digest();
-        check_invariant(self.digest_sum == sum, 11, || {
+        check_invariant(self.records_digest() == sum, 11, || {
             String::from("the digest is not the sum over the records")
         })
-    }
-
-    /// Checks that a snapshot's pages load into the same state, and verifies that state.
-    ///
-    /// # Errors
-    /// The first invariant that does not hold.
-    pub fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
-        let loaded =
-            Self::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
-                invariant: 12,
-                detail: format!("{error}"),
-            })?;
-        check_invariant(loaded.digest() == snapshot.digest(), 12, || {
-            String::from("the snapshot's pages load into a different state")
-        })?;
-        loaded.verify()
     }
 
     /// Invariants 1, 5 and 8. Returns the allocations of each pool, by address.
     fn verify_allocations(&self) -> Result<AllocationsByPool<'_>, VerifyFailure> {
         let mut pools = AllocationsByPool::new();
         let mut generations = BTreeSet::new();
-        for (id, allocation) in self.tables.allocations.iter() {
+        for (id, allocation) in self.tables().allocations.iter() {
             let unique = generations.insert(allocation.generation)
-                && allocation.generation <= self.meta.generation;
+                && allocation.generation <= self.meta().generation;
             check_invariant(unique, 8, || {
                 format!(
                     "{} has generation {}",
                     allocation.block, allocation.generation
                 )
             })?;
-            check_invariant(allocation.revision <= self.meta.revision, 8, || {
+            check_invariant(allocation.revision <= self.meta().revision, 8, || {
                 format!(
                     "{} is of revision {}",
                     allocation.block, allocation.revision
@@ -154,7 +146,7 @@ impl State {
         }
         for (pool, allocations) in &mut pools {
             allocations.sort_by_key(|(_, allocation)| allocation.block);
-            let record = self.tables.pools.get(*pool);
+            let record = self.tables().pools.get(*pool);
             for (_, allocation) in allocations.iter() {
                 let inside = record
                     .is_some_and(|record| record.block_containing(allocation.block).is_some());
@@ -168,14 +160,14 @@ impl State {
                 })?;
             }
         }
-        for (id, pool) in self.tables.pools.iter() {
-            let index = self.index.pool(id);
+        for (id, pool) in self.tables().pools.iter() {
+            let index = self.index().pool(id);
             let tries = index.map_or(&[][..], |index| &index.tries);
             check_invariant(tries.len() == pool.blocks.len(), 5, || {
                 format!("pool {id} has {} tries", tries.len())
             })?;
             for trie in tries {
-                trie.verify(&self.index.nodes)
+                trie.verify(&self.index().nodes)
                     .map_err(|broken| VerifyFailure {
                         invariant: 5,
                         detail: format!("{}: trie invariant {broken}", trie.cidr()),
@@ -185,7 +177,7 @@ impl State {
                 let found = index.and_then(|index| {
                     index
                         .trie_containing(allocation.block)?
-                        .covering_allocation(&self.index.nodes, allocation.block)
+                        .covering_allocation(&self.index().nodes, allocation.block)
                 });
                 check_invariant(found == Some(*allocation_id), 5, || {
                     format!("the trie does not lead to {}", allocation.block)
@@ -200,7 +192,7 @@ impl State {
         let mut roots: BTreeMap<(TenantId, &Name), Vec<(Prefix, PoolId)>> = BTreeMap::new();
         let mut blocks = 0_usize;
         for (id, pool) in self
-            .tables
+            .tables()
             .pools
             .iter()
             .filter(|(_, pool)| pool.parent.is_none())
@@ -218,33 +210,33 @@ impl State {
             }
             for (cidr, id) in domain.iter() {
                 let key = (*tenant, (*space).clone(), *cidr);
-                check_invariant(self.index.roots.get(&key) == Some(id), 7, || {
+                check_invariant(self.index().roots.get(&key) == Some(id), 7, || {
                     format!("root {cidr} is not indexed")
                 })?;
             }
         }
-        check_invariant(self.index.roots.len() == blocks, 7, || {
+        check_invariant(self.index().roots.len() == blocks, 7, || {
             String::from("more roots are indexed than there are")
         })
     }
 
     /// Invariant 3.
     fn verify_child_pools(&self) -> Result<(), VerifyFailure> {
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             let is_valid = match pool.parent {
                 None => pool.depth == 1 && pool.further.is_empty(),
                 Some((parent, _)) => self.is_child_pool_consistent(id, pool, parent),
             };
             check_invariant(is_valid, 3, || format!("pool {}", pool.spec.name))?;
             let revisions = pool.created_revision.max(pool.replanned_revision) <= pool.revision
-                && pool.revision <= self.meta.revision;
+                && pool.revision <= self.meta().revision;
             check_invariant(revisions, 8, || {
                 format!("revision of pool {}", pool.spec.name)
             })?;
         }
-        for (id, allocation) in self.tables.allocations.iter() {
+        for (id, allocation) in self.tables().allocations.iter() {
             if let Holder::Child { pool } = allocation.holder {
-                let child = self.tables.pools.get(pool);
+                let child = self.tables().pools.get(pool);
                 check_invariant(
                     child.is_some_and(|child| {
                         child
@@ -260,11 +252,11 @@ impl State {
     }
 
     fn is_child_pool_consistent(&self, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
-        let Some(parent) = self.tables.pools.get(parent_id) else {
+        let Some(parent) = self.tables().pools.get(parent_id) else {
             return false;
         };
         let is_carved = |(block, allocation): (Prefix, AllocationId)| {
-            self.tables.allocations.get(allocation).is_some_and(|it| {
+            self.tables().allocations.get(allocation).is_some_and(|it| {
                 it.holder == Holder::Child { pool: id } && (it.pool, it.block) == (parent_id, block)
             })
         };
@@ -286,17 +278,17 @@ impl State {
             while let Some(id) = next {
                 AddOrRemove::Add
                     .apply_to_address_count(below.entry(id).or_default(), allocation.block.size());
-                let above = self.tables.pools.get(id).and_then(|pool| pool.parent);
+                let above = self.tables().pools.get(id).and_then(|pool| pool.parent);
                 next = above.map(|(parent, _)| parent);
             }
         }
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             let mut held = PoolUsage::default();
             for (_, allocation) in allocations.get(&id).into_iter().flatten() {
                 held.add_or_remove_allocation(allocation, AddOrRemove::Add);
             }
             let sizes = pool.blocks.iter().map(|block| block.cidr.size());
-            let same = self.index.pool(id).is_some_and(|index| {
+            let same = self.index().pool(id).is_some_and(|index| {
                 index.usage == held
                     && index.subtree_allocated == below.get(&id).copied().unwrap_or_default()
                     && index.total == sizes.fold(Count::ZERO, add_counts)
@@ -311,17 +303,17 @@ impl State {
     /// Invariant 6.
     fn verify_tenant_usage(&self) -> Result<(), VerifyFailure> {
         let mut usages: BTreeMap<TenantId, Usage> = self
-            .tables
+            .tables()
             .tenants
             .iter()
             .map(|(id, _)| (id, Usage::default()))
             .collect();
-        for (_, pool) in self.tables.pools.iter() {
+        for (_, pool) in self.tables().pools.iter() {
             if let Some(usage) = usages.get_mut(&pool.tenant) {
                 usage.pools = usage.pools.saturating_add(1);
             }
         }
-        for (_, allocation) in self.tables.allocations.iter() {
+        for (_, allocation) in self.tables().allocations.iter() {
             let usage = allocation
                 .claim()
                 .filter(|claim| !claim.holds_carved_pool())
@@ -331,7 +323,7 @@ impl State {
             }
         }
         for (id, usage) in &usages {
-            check_invariant(self.index.tenant_usage(*id) == Some(usage), 6, || {
+            check_invariant(self.index().tenant_usage(*id) == Some(usage), 6, || {
                 format!("usage of tenant {id}")
             })?;
         }
@@ -340,7 +332,7 @@ impl State {
 
     /// Invariant 7: each index is sorted and has exactly one entry per record.
     fn verify_indexes(&self) -> Result<(), VerifyFailure> {
-        let (index, tables) = (&self.index, &self.tables);
+        let (index, tables) = (self.index(), self.tables());
         let of_claims = tables
             .allocations
             .iter()
@@ -382,11 +374,11 @@ impl State {
 
     /// Invariant 9.
     fn verify_events(&self) -> Result<(), VerifyFailure> {
-        let mut before: Option<EventId> = self.meta.dropped;
-        let mut ended = self.tables.ended.iter();
-        for (number, event) in self.tables.events.iter() {
+        let mut before: Option<EventId> = self.meta().dropped;
+        let mut ended = self.tables().ended.iter();
+        for (number, event) in self.tables().events.iter() {
             let ordered = before.is_none_or(|before| before < event.id())
-                && event.revision <= self.meta.revision;
+                && event.revision <= self.meta().revision;
             check_invariant(ordered, 9, || format!("event {number} is out of order"))?;
             before = Some(event.id());
             if event.ends {
@@ -401,19 +393,19 @@ impl State {
             }
         }
         let mut revisions = self
-            .tables
+            .tables()
             .events
             .iter()
             .map(|(_, it)| it.revision)
             .peekable();
-        for (number, replaced) in self.tables.replaced.iter() {
+        for (number, replaced) in self.tables().replaced.iter() {
             while revisions.next_if(|it| *it < replaced.revision).is_some() {}
             check_invariant(revisions.peek() == Some(&replaced.revision), 9, || {
                 format!("replaced record {number} has no event")
             })?;
         }
         check_invariant(
-            self.index.edits == EditIndex::from_tables(&self.tables),
+            self.index().edits == EditIndex::from_tables(self.tables()),
             7,
             || String::from("the edits"),
         )?;
@@ -426,16 +418,16 @@ impl State {
     fn verify_interned_strings(&self) -> Result<(), VerifyFailure> {
         let (mut interner, mut ended) =
             (StringInterner::default(), EndedAllocationIndex::default());
-        build_history_indexes(&self.tables, &mut interner, &mut ended).map_err(|what| {
+        build_history_indexes(self.tables(), &mut interner, &mut ended).map_err(|what| {
             VerifyFailure {
                 invariant: 10,
                 detail: String::from(what),
             }
         })?;
-        check_invariant(ended == self.index.ended, 7, || {
+        check_invariant(ended == self.index().ended, 7, || {
             String::from("what has ended")
         })?;
-        for (slot, text) in self.tables.strings.iter() {
+        for (slot, text) in self.tables().strings.iter() {
             let id = slot_to_string_id(slot);
             let counts = |interner: &StringInterner| {
                 (
@@ -443,10 +435,10 @@ impl State {
                     interner.history_tenant_use_count(id),
                 )
             };
-            check_invariant(counts(&self.interner) == counts(&interner), 10, || {
+            check_invariant(counts(self.interner()) == counts(&interner), 10, || {
                 format!("what refers to {text:?}")
             })?;
-            check_invariant(self.interner.find(&self.tables, text) == id, 10, || {
+            check_invariant(self.interner().find(self.tables(), text) == id, 10, || {
                 format!("{text:?} is not interned once")
             })?;
         }

@@ -5,14 +5,14 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::{Allocation, Claim, TenantId};
-use crate::state::State;
+use crate::state::store::Store;
 
 use super::{VerifyFailure, check_invariant, verify_index};
 
-impl State {
+impl Store {
     /// Invariant 7 for the index of owners.
     pub(crate) fn verify_owners(&self) -> Result<(), VerifyFailure> {
-        let (index, tables) = (&self.index.owners, &self.tables);
+        let (index, tables) = (&self.index().owners, self.tables());
         let is_owned =
             |allocation: &Allocation| allocation.claim().and_then(Claim::owner).is_some();
         let holds = |kept: bool| {
@@ -45,8 +45,8 @@ impl State {
 
     /// Invariant 16, and 7 for the indexes of scopes and suspects.
     pub(crate) fn verify_suspects(&self) -> Result<(), VerifyFailure> {
-        let (index, tables) = (&self.index.suspects, &self.tables);
-        let (now_ms, revision) = (self.meta.clock.now_ms(), self.meta.revision);
+        let (index, tables) = (&self.index().suspects, self.tables());
+        let (now_ms, revision) = (self.clock().now_ms(), self.meta().revision);
         for (id, scope) in tables.scopes.iter() {
             let is_valid = tables.tenants.get(scope.tenant).is_some() && scope.seen_ms <= now_ms;
             check_invariant(is_valid, 16, || format!("scope {}", scope.key))?;

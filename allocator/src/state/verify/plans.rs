@@ -4,19 +4,20 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use ipam_types::prefix_set::intersect_blocks;
+
 use crate::record::Pool;
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::aliases::AliasIndex;
 use crate::state::store::index::usage::AddOrRemove;
 use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_DEFAULT};
-use ipam_types::prefix_set::intersect_blocks;
 
 use super::{VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 19.
     pub(crate) fn verify_pool_sources(&self) -> Result<(), VerifyFailure> {
-        for (_, pool) in self.tables.pools.iter() {
+        for (_, pool) in self.tables().pools.iter() {
             check_invariant(self.pool_source_is_consistent(pool), 19, || {
                 format!("the source of pool {}", pool.spec.name)
             })?;
@@ -54,7 +55,7 @@ impl State {
     /// Invariant 20, and 7 for the index of aliases.
     pub(crate) fn verify_aliases(&self) -> Result<(), VerifyFailure> {
         let mut index = AliasIndex::default();
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             index.add_or_remove_pool(id, pool, AddOrRemove::Add);
             let aliases = &pool.spec.aliases;
             let is_valid_alias = |alias: &Alias| {
@@ -68,7 +69,7 @@ impl State {
                 format!("aliases of pool {}", pool.spec.name)
             })?;
         }
-        check_invariant(index == self.index.aliases, 7, || {
+        check_invariant(index == self.index().aliases, 7, || {
             String::from("the pools by alias")
         })
     }

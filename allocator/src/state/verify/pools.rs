@@ -5,25 +5,26 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::Holder;
+use crate::state::layout;
 use crate::state::pools::network_config::check_network_config;
+use crate::state::store::Store;
 use crate::state::store::index::children::ChildBlockIndex;
 use crate::state::store::index::cross_tenant::CrossTenantIndex;
 use crate::state::store::index::policy::PolicyViolationIndex;
 use crate::state::store::index::selectors::SelectorIndex;
 use crate::state::store::index::usage::AddOrRemove;
 use crate::state::store::index::utilization::CidrsByUtilization;
-use crate::state::{State, layout};
 use crate::types::{Count, Family, Strategy, add_counts};
 
 use super::{AllocationsByPool, VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 15.
     pub(crate) fn verify_excluded_reservations(
         &self,
         allocations: &AllocationsByPool<'_>,
     ) -> Result<(), VerifyFailure> {
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             let name = &pool.spec.name;
             let index = self.pool_index(id);
             let excluded_blocks = layout::pool_reserved_blocks(pool);
@@ -69,7 +70,7 @@ impl State {
 
     /// Invariant 17.
     pub(crate) fn verify_network_configs(&self) -> Result<(), VerifyFailure> {
-        for (_, pool) in self.tables.pools.iter() {
+        for (_, pool) in self.tables().pools.iter() {
             let is_valid = check_network_config(&pool.spec.network_config, pool.family).is_ok();
             check_invariant(is_valid, 17, || {
                 format!("the network configuration of pool {}", pool.spec.name)
@@ -81,11 +82,11 @@ impl State {
     /// Invariant 7 for the indexes of cross-tenant allocations, of child blocks and of selectors.
     pub(crate) fn verify_cross_pool_indexes(&self) -> Result<(), VerifyFailure> {
         let mut foreign = CrossTenantIndex::default();
-        for (id, allocation) in self.tables.allocations.iter() {
+        for (id, allocation) in self.tables().allocations.iter() {
             if let Holder::Claim(claim) = &allocation.holder {
                 let key = (claim.tenant, allocation.block, id);
                 foreign.add_or_remove_allocation(
-                    &self.tables,
+                    self.tables(),
                     allocation.pool,
                     key,
                     AddOrRemove::Add,
@@ -93,19 +94,19 @@ impl State {
             }
         }
         let mut children = ChildBlockIndex::default();
-        for (_, pool) in self.tables.pools.iter() {
-            foreign.add_or_remove_child_pool(&self.tables, pool, AddOrRemove::Add);
+        for (_, pool) in self.tables().pools.iter() {
+            foreign.add_or_remove_child_pool(self.tables(), pool, AddOrRemove::Add);
             children.add_or_remove_pool(pool, AddOrRemove::Add);
         }
-        check_invariant(children == self.index.child_blocks, 7, || {
+        check_invariant(children == self.index().child_blocks, 7, || {
             String::from("the blocks of child pools by length")
         })?;
-        check_invariant(foreign == self.index.cross_tenant, 7, || {
+        check_invariant(foreign == self.index().cross_tenant, 7, || {
             String::from("the allocations in other tenants' pools")
         })?;
         let mut empty = BTreeSet::new();
-        for (id, pool) in self.tables.pools.iter() {
-            let content = self.tables.pool_statuses.get(id);
+        for (id, pool) in self.tables().pools.iter() {
+            let content = self.tables().pool_statuses.get(id);
             let is_due_for_deletion =
                 pool.spec.keep_empty_seconds.is_some() && self.pool_index(id).is_unused();
             let since_ms = content.and_then(|content| content.empty_since_ms);
@@ -114,14 +115,14 @@ impl State {
             })?;
             empty.extend(pool.delete_at_ms(content).map(|due_ms| (due_ms, id)));
         }
-        check_invariant(empty == self.index.empty_pools, 7, || {
+        check_invariant(empty == self.index().empty_pools, 7, || {
             String::from("the empty pools by deletion time")
         })?;
         let mut selectors = SelectorIndex::default();
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             selectors.add(id, pool);
         }
-        check_invariant(selectors == self.index.selectors, 7, || {
+        check_invariant(selectors == self.index().selectors, 7, || {
             String::from("the pools by label and priority")
         })
     }
@@ -131,9 +132,13 @@ impl State {
         &self,
         allocations: &AllocationsByPool<'_>,
     ) -> Result<(), VerifyFailure> {
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             let name = &pool.spec.name;
-            let cursor = self.tables.pool_statuses.get(id).and_then(|one| one.cursor);
+            let cursor = self
+                .tables()
+                .pool_statuses
+                .get(id)
+                .and_then(|one| one.cursor);
             let is_valid = cursor.is_none_or(|cursor| {
                 pool.spec.strategy == Strategy::NextFit && Family::of(cursor) == pool.family
             });

@@ -3,18 +3,18 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::state::State;
+use crate::state::store::Store;
 use crate::state::store::index::usage::AddOrRemove;
 use crate::state::store::index::vlans::VlanIndex;
 use crate::types::{VlanChoice, vlan_id_in_text};
 
 use super::{VerifyFailure, check_invariant};
 
-impl State {
+impl Store {
     /// Invariant 25, and 7 for the index of VLANs.
     pub(crate) fn verify_vlans(&self) -> Result<(), VerifyFailure> {
         let mut index = VlanIndex::default();
-        for (id, pool) in self.tables.pools.iter() {
+        for (id, pool) in self.tables().pools.iter() {
             index.add_or_remove_pool(id, pool, AddOrRemove::Add);
             let spec = &pool.spec;
             let copies = [spec.own_vlan(), spec.vlan_label().and_then(vlan_id_in_text)];
@@ -25,7 +25,7 @@ impl State {
                 format!("the VLAN of pool {}", spec.name)
             })?;
         }
-        check_invariant(index == self.index.vlans, 7, || {
+        check_invariant(index == self.index().vlans, 7, || {
             String::from("the index of VLANs")
         })
     }

@@ -7,8 +7,8 @@ use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, Extras, RequestedClaimFields, TenantId,
 };
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::holder_subnet_and_gateway;
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::types::{
     Address, ClaimFrom, ClaimLifecycle, ClaimSpec, ClaimView, ExportedMarks, Labels, Name,
@@ -23,9 +23,9 @@ pub(crate) struct ClaimAndPoolNames<'a> {
     pub(crate) pool: &'a Name,
 }
 
-impl State {
+impl Store {
     pub(crate) fn claim_view_by_id(&self, id: AllocationId) -> ClaimView {
-        let allocation = self.tables.allocation(id);
+        let allocation = self.allocation(id);
         self.claim_view(
             allocation,
             allocation
@@ -36,7 +36,7 @@ impl State {
 
     /// The view of an allocation's claim.
     pub(crate) fn claim_view(&self, allocation: &Allocation, claim: &Claim) -> ClaimView {
-        let pool = self.tables.pool(allocation.pool);
+        let pool = self.pool(allocation.pool);
         let named = ClaimAndPoolNames {
             tenant: self.tenant_name(claim.tenant),
             name: &claim.name,
@@ -46,7 +46,7 @@ impl State {
         let link = holder_subnet_and_gateway(pool, allocation.block);
         let mut view = self.claim_view_without_pool(allocation, claim, &named, link);
         view.network_config = self.effective_network_config(pool);
-        view.vlan = self.vlan_for_view(pool_and_ancestors(&self.tables, pool));
+        view.vlan = self.vlan_for_view(pool_and_ancestors(self.tables(), pool));
         view.taken_in = (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in);
         view
     }
@@ -87,7 +87,7 @@ impl State {
                 .filter(|_| allocation.returned)
                 .map(|past| past.released_at_ms),
             in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
-            expires_at_ms: lease.map(|lease| self.meta.clock.earliest_wall_ms_at(lease.expires_ms)),
+            expires_at_ms: lease.map(|lease| self.clock().earliest_wall_ms_at(lease.expires_ms)),
             expiring_since_ms: lease.and_then(|lease| lease.told_at_ms),
             released_at_ms: kept.map(|kept| kept.released_at_ms),
             reclaim_at_ms: self.reclaim_at_ms(kept),
@@ -136,8 +136,8 @@ impl State {
         name: &Name,
         generation: u64,
     ) -> Option<ClaimView> {
-        let kept = self.index.lifecycle.generations.get(&generation);
-        let kept = kept.map(|id| self.tables.allocation(*id));
+        let kept = self.index().lifecycle.generations.get(&generation);
+        let kept = kept.map(|id| self.allocation(*id));
         if let Some((allocation, claim)) =
             kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
         {
@@ -145,11 +145,10 @@ impl State {
             return same.then(|| self.claim_view(allocation, claim));
         }
         let ended = self
-            .index
+            .index()
             .ended
-            .find_by_generation(&self.tables, generation)?;
-        let same =
-            ended.tenant_serial == self.tables.tenant(tenant).serial && ended.holder_name() == name;
+            .find_by_generation(self.tables(), generation)?;
+        let same = ended.tenant_serial == self.tenant(tenant).serial && ended.holder_name() == name;
         if same {
             self.ended_allocation_claim_view(ended)
         } else {
@@ -159,16 +158,16 @@ impl State {
 
     /// The not-found rejection for a claim, with the last allocation of that name if it is known.
     pub(crate) fn claim_not_found_rejection(&self, tenant: TenantId, name: &Name) -> Rejection {
-        let serial = self.tables.tenant(tenant).serial;
+        let serial = self.tenant(tenant).serial;
         let kept = self
-            .index
+            .index()
             .lifecycle
-            .grace_block_by_claim_name(&self.tables, tenant, name)
+            .grace_block_by_claim_name(self.tables(), tenant, name)
             .map(|id| self.claim_view_by_id(id));
         let ended = self
-            .index
+            .index()
             .ended
-            .newest_by_claim_name(&self.tables, serial, name)
+            .newest_by_claim_name(self.tables(), serial, name)
             .and_then(|ended| self.ended_allocation_claim_view(ended));
         let last = [kept, ended]
             .into_iter()

@@ -15,21 +15,21 @@ use crate::types::{
     AllocationView, Asker, Name, NetworkConfig, ReservedAs, TenantSpec, TenantView, VLAN_KEY,
 };
 
-use super::State;
+use super::store::Store;
 use super::store::index::gateways::pool_and_ancestors;
 use super::store::index::vlans::effective_vlan;
 
-impl State {
+impl Store {
     /// A name that was interned.
     pub(super) fn interned_name(&self, id: InternedStringId) -> Name {
-        Name::new(self.tables.text(id)).expect("the text was a name when it was interned")
+        Name::new(self.tables().text(id)).expect("the text was a name when it was interned")
     }
 
     pub(super) fn tenant_view(&self, id: TenantId) -> TenantView {
-        let tenant = self.tables.tenant(id);
+        let tenant = self.tenant(id);
         TenantView {
             spec: TenantSpec::clone(&tenant.spec),
-            usage: self.index.tenant_usage(id).copied().unwrap_or_default(),
+            usage: self.index().tenant_usage(id).copied().unwrap_or_default(),
             revision: tenant.revision,
             created_at_ms: tenant.created_at_ms,
             updated_at_ms: tenant.updated_at_ms,
@@ -51,19 +51,19 @@ impl State {
     }
 
     fn reclaim_at_ms(&self, kept: Option<&GracePeriod>) -> Option<u64> {
-        Some(self.meta.clock.earliest_wall_ms_at(kept?.reclaim_ms?))
+        Some(self.clock().earliest_wall_ms_at(kept?.reclaim_ms?))
     }
 
     pub(super) fn allocation_view(&self, id: AllocationId) -> AllocationView {
-        let allocation = self.tables.allocation(id);
-        let pool = self.tables.pool(allocation.pool);
+        let allocation = self.allocation(id);
+        let pool = self.pool(allocation.pool);
         let (claim, child, reason, owner) = match &allocation.holder {
             Holder::Claim(claim) => {
                 let names = (self.tenant_name(claim.tenant).clone(), claim.name.clone());
                 (Some(names), None, None, claim.owner().cloned())
             }
             Holder::Child { pool } => {
-                let owner = self.tables.pool(*pool).spec.owner.clone();
+                let owner = self.pool(*pool).spec.owner.clone();
                 (None, Some(self.tenant_and_pool_name(*pool)), None, owner)
             }
             Holder::Reservation { reason } => {
@@ -86,7 +86,7 @@ impl State {
             allocated_at_ms: allocation.allocated_at_ms,
             expires_at_ms: allocation
                 .lease()
-                .map(|lease| self.meta.clock.earliest_wall_ms_at(lease.expires_ms)),
+                .map(|lease| self.clock().earliest_wall_ms_at(lease.expires_ms)),
             released_at_ms: allocation.grace_period().map(|kept| kept.released_at_ms),
             reclaim_at_ms: self.reclaim_at_ms(allocation.grace_period()),
             revision: allocation.revision,
@@ -104,7 +104,7 @@ impl State {
     /// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
     /// it.
     pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
-        inherited_network_config(pool_and_ancestors(&self.tables, pool))
+        inherited_network_config(pool_and_ancestors(self.tables(), pool))
     }
 
     /// Who requested an allocation.
@@ -115,8 +115,8 @@ impl State {
 
     pub(crate) fn requester_of_event(&self, event: &Event) -> Asker {
         Asker {
-            actor: Box::from(self.tables.text(event.actor)),
-            source: Box::from(self.tables.text(event.source)),
+            actor: Box::from(self.tables().text(event.actor)),
+            source: Box::from(self.tables().text(event.source)),
         }
     }
 }

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::State;
 use crate::state::layout::{is_positional_gateway, resolve_gateway, unusable_addresses};
+use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::vlans::{effective_vlan_domain, effective_vlan_ranges};
@@ -15,13 +15,13 @@ use crate::types::{
     add_counts, len_to_u64, subtract_counts,
 };
 
-impl State {
+impl Store {
     pub(crate) fn pool_view(&self, id: PoolId) -> PoolView {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let index = self.pool_index(id);
         let capacity = pool_address_capacity(index);
         let largest = index.largest_free_length();
-        let content = self.tables.pool_statuses.get(id);
+        let content = self.tables().pool_statuses.get(id);
         PoolView {
             network_config: self.effective_network_config(pool),
             capacity,
@@ -50,7 +50,7 @@ impl State {
     }
 
     pub(crate) fn vlan_view(&self, pool: &Pool) -> VlanView {
-        let lineage = || pool_and_ancestors(&self.tables, pool);
+        let lineage = || pool_and_ancestors(self.tables(), pool);
         VlanView {
             id: self.vlan_for_view(lineage()),
             domain: effective_vlan_domain(lineage()).cloned(),
@@ -62,7 +62,7 @@ impl State {
 
     /// How many more claims of this length the pool can serve.
     pub(crate) fn claimable_block_count(&self, id: PoolId, length: u8) -> Count {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         let skipped = self
             .skipped_special_addresses(id)
             .filter(|_| pool.defaults_to_single_address() && length == pool.family.bits())
@@ -75,8 +75,8 @@ impl State {
 
     /// The one definition of how full a pool is.
     pub(crate) fn pool_fullness(&self, id: PoolId) -> Fullness {
-        let (pool, usage) = (self.tables.pool(id), &self.pool_index(id).usage);
-        let (bits, children) = (pool.family.bits(), &self.index.child_blocks);
+        let (pool, usage) = (self.pool(id), &self.pool_index(id).usage);
+        let (bits, children) = (pool.family.bits(), &self.index().child_blocks);
         let planned = children.planned_addresses(id, bits);
         let used = add_counts(usage.allocated, usage.released)
             .checked_sub(add_counts(planned, usage.placed))
@@ -153,9 +153,7 @@ impl State {
         let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
             range: it.range,
             was: FormerUse::DhcpRange,
-            reclaim_at_ms: it
-                .reclaim_ms
-                .map(|ms| self.meta.clock.earliest_wall_ms_at(ms)),
+            reclaim_at_ms: it.reclaim_ms.map(|ms| self.clock().earliest_wall_ms_at(ms)),
         });
         let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
         all.sort_by_key(|it| it.range);
@@ -164,7 +162,7 @@ impl State {
 
     /// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
     pub(crate) fn leasable_ranges(&self, id: PoolId) -> Vec<Range> {
-        let pool = self.tables.pool(id);
+        let pool = self.pool(id);
         if pool.spec.dhcp_ranges.is_empty() {
             return Vec::new();
         }
@@ -172,7 +170,7 @@ impl State {
             .pool_index(id)
             .excluded_blocks
             .values()
-            .map(|id| self.tables.allocation(*id));
+            .map(|id| self.allocation(*id));
         let leased = reservations.filter(|it| self.reservation_kind(it) == ReservedAs::DhcpRange);
         Range::coalesce(leased.flat_map(|it| {
             let around = pool
@@ -198,8 +196,7 @@ impl State {
 
     /// The number of holders that violate the pool's current policy.
     pub(crate) fn count_policy_violations(&self, id: PoolId) -> u64 {
-        self.pool_index(id)
-            .policy_violation_count(self.tables.pool(id))
+        self.pool_index(id).policy_violation_count(self.pool(id))
     }
 }
 

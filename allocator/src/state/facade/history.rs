@@ -1,0 +1,221 @@
+//! The queries of the retained history.
+
+use alloc::vec::Vec;
+
+use crate::state::history::change_log::ChangeLog;
+use crate::state::history::effects::EventRef;
+use crate::state::history::past_search::SearchedHistory;
+use crate::state::reads::search::{Found, SearchCursor, Seen};
+use crate::types::{
+    ChangeFilter, ChangeLogKey, ChangeView, ClaimView, Compacted, EventFilter, EventId, EventView,
+    FeedEvent, HistoryFilter, HistoryKey, HoldingView, Moment, Name, Page, PastError, PastView,
+    PoolView, Prefix, Reach, Rejection, WatchPage,
+};
+
+use super::State;
+
+impl State {
+    /// Lists the allocations of claims and child pools: ended ones in the order in which their blocks were freed, then
+    /// those that are active or in a grace period. Examines at most 2,000 rows.
+    pub fn history(
+        &self,
+        filter: &HistoryFilter,
+        after: Option<&HistoryKey>,
+        limit: usize,
+    ) -> Page<HoldingView, HistoryKey> {
+        self.store.history_list(filter, after, limit)
+    }
+
+    /// The history key after all allocations that were removed before a revision.
+    pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
+        self.store.history_before(revision)
+    }
+
+    /// The changes of the claims that have had a name, from a key on.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::ClaimNotFound`].
+    pub fn claim_changes(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        after: Option<&ChangeLogKey>,
+        limit: usize,
+    ) -> ChangeLog {
+        self.store.claim_changes(tenant, name, after, limit)
+    }
+
+    /// The changes of the pools that have had a name, from a key on.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool_changes(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        after: Option<&ChangeLogKey>,
+        limit: usize,
+    ) -> ChangeLog {
+        self.store.pool_changes(tenant, name, after, limit)
+    }
+
+    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
+    pub fn changes(
+        &self,
+        filter: &ChangeFilter,
+        after: Option<&EventId>,
+        limit: usize,
+    ) -> Page<ChangeView, EventId> {
+        self.store.changes_list(filter, after, limit)
+    }
+
+    /// The newest changes, oldest first.
+    pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
+        self.store.last_changes(count)
+    }
+
+    /// The events after a position.
+    ///
+    /// # Errors
+    /// [`Compacted`] if one of them was dropped.
+    pub fn events_after(
+        &self,
+        after: EventId,
+    ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
+        self.store.events_after(after)
+    }
+
+    /// Whether a pool or its allocations last changed at that revision.
+    pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
+        self.store.pool_last_changed_at(tenant, pool, revision)
+    }
+
+    /// A tenant's pools by name. `is_wanted` gets the revision of a pool's last change, and whether it has aliases.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn pools_by_last_change(
+        &self,
+        tenant: &Name,
+        is_wanted: &dyn Fn(u64, bool) -> bool,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<PoolView, Name>, Rejection> {
+        self.store
+            .pools_by_last_change(tenant, is_wanted, after, limit)
+    }
+
+    /// Whether a tenant has a pool or an alias of that name.
+    pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
+        self.store.pools_by_name_or_alias(tenant, name).is_ok()
+    }
+
+    /// Lists the events after one, or from the oldest.
+    ///
+    /// # Errors
+    /// [`Compacted`] where events after that one have been dropped.
+    pub fn events(
+        &self,
+        after: Option<EventId>,
+        limit: usize,
+    ) -> Result<Page<EventView, EventId>, Compacted> {
+        self.store.events_list(after, limit)
+    }
+
+    /// Up to `limit` retained events after the given one.
+    pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
+        self.store.feed_page(after, limit)
+    }
+
+    /// Like [`State::lookup`], at a point in the history. The deadline of a lease is omitted if it was replaced since.
+    ///
+    /// # Errors
+    /// [`PastError::Compacted`] if that point is older than the retained history; [`PastError::NotReached`];
+    /// [`Rejection::TenantNotFound`]; [`Rejection::TooMany`] if no allocation contains the block and there are too many
+    /// records to decide whether it was partly allocated.
+    pub fn lookup_at(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        query: Prefix,
+        moment: Moment,
+    ) -> Result<PastView, PastError> {
+        self.store.lookup_at(tenant, space, query, moment)
+    }
+
+    /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
+    /// of them, among the first 2,000.
+    pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+        self.store.former_spaces(tenant, query, limit)
+    }
+
+    /// Takes a snapshot of the history for a search.
+    pub fn searched_history(&self) -> SearchedHistory {
+        self.store.searched_history()
+    }
+
+    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. It also returns the change that ended those values, if
+    /// the history still has it.
+    pub fn found_in_history(
+        &self,
+        tenant: Option<&Name>,
+        place: SearchCursor,
+        matches: impl FnOnce(&Seen<'_>) -> bool,
+    ) -> Option<(Found, Option<ChangeView>)> {
+        self.store.found_in_history(tenant, place, matches)
+    }
+
+    /// The last state of a released claim, with the request that restores it as its `spec`. Without a generation, it is the
+    /// name's latest release. `is_not_leased` confirms that no DHCP client has got the address.
+    ///
+    /// # Errors
+    /// [`Rejection::ClaimNotFound`] if the history lacks it; [`Rejection::AddressTaken`] if the block is kept for another claim;
+    /// [`Rejection::PlanBlocked`] if the claim was not released, or its name is in use; those for a missing tenant or pool.
+    pub fn claim_to_restore(
+        &self,
+        (tenant, name): (&Name, &Name),
+        generation: Option<u64>,
+        is_not_leased: bool,
+    ) -> Result<ClaimView, Rejection> {
+        self.store
+            .claim_to_restore((tenant, name), generation, is_not_leased)
+    }
+
+    /// How far back the history reaches.
+    pub fn history_reach(&self) -> Reach {
+        self.store.history_reach()
+    }
+
+    /// The position after the newest event.
+    pub fn events_end(&self) -> EventId {
+        self.store.events_end()
+    }
+
+    /// Checks that all events after that position are still retained.
+    ///
+    /// # Errors
+    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
+    pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
+        self.store.events_reach(after)
+    }
+
+    /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
+    /// objects of at most `limit`. The page ends at [`PAGE_VIEW_BYTES`]. A position in the future yields no events.
+    ///
+    /// # Errors
+    /// [`Compacted`] if events after that position have been dropped.
+    pub fn watch(
+        &self,
+        after: EventId,
+        filter: &EventFilter,
+        limit: usize,
+    ) -> Result<WatchPage, Compacted> {
+        self.store.watch_page(after, filter, limit)
+    }
+
+    /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
+    /// pool.
+    pub fn tenant_is_known(&self, tenant: &Name) -> bool {
+        self.store.tenant_is_known(tenant)
+    }
+}

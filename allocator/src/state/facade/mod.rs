@@ -1,0 +1,130 @@
+//! [`State`], the public face of the state machine. Each method passes its store to a function of a lower layer.
+//!
+//! This file applies entries, and saves, loads and verifies the state. The other files have the queries.
+
+mod access;
+mod history;
+mod reads;
+mod recovery;
+mod status;
+
+use alloc::vec::Vec;
+
+use crate::snapshot::{LoadError, Page, PageKey, Snapshot};
+use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
+
+use super::store::Store;
+use super::verify::{VerifyFailure, verify_snapshot};
+
+/// The replicated state of the allocator.
+#[derive(Debug)]
+pub struct State {
+    store: Store,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl State {
+    /// The state before the first entry.
+    pub fn new() -> Self {
+        Self {
+            store: Store::new(),
+        }
+    }
+
+    /// Applies an entry, and returns one result for each of its commands.
+    pub fn apply(&mut self, at: Position, entry: &Entry) -> Vec<Answer> {
+        self.entry_begin(at, &entry.stamp);
+        let answers = entry
+            .commands
+            .iter()
+            .map(|envelope| self.command_apply(envelope))
+            .collect();
+        self.entry_end();
+        answers
+    }
+
+    /// Begins an entry, and advances the clock.
+    pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
+        self.store.entry_begin(at, stamp);
+    }
+
+    /// Applies the next command of the entry.
+    pub fn command_apply(&mut self, envelope: &Envelope) -> Answer {
+        self.store.command_apply(envelope)
+    }
+
+    /// Ends the entry. Drops some events that exceed the retention limits, so that they expire even without new events.
+    pub fn entry_end(&mut self) {
+        self.store.entry_end();
+    }
+
+    /// The exact result that the command would have now. Changes nothing.
+    pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
+        self.store.dry_run(envelope)
+    }
+
+    /// The rejection that a command, or one of its operations, would get from an alarm at this limit. Changes nothing.
+    ///
+    /// Before state version 4 the log has no budgets, so a full node calls this before it proposes a command.
+    pub fn memory_refusal(
+        &mut self,
+        envelope: &Envelope,
+        used_bytes: u64,
+        limit_bytes: u64,
+    ) -> Option<Rejection> {
+        self.store.memory_refusal(envelope, used_bytes, limit_bytes)
+    }
+
+    /// Hash of the state: equal on all nodes that have applied the same entries.
+    pub fn digest(&self) -> u128 {
+        self.store.digest()
+    }
+
+    /// Takes a snapshot between two entries, in microseconds at any size. While the snapshot exists, pages are copied
+    /// before they change.
+    pub fn snapshot(&mut self) -> Snapshot {
+        self.store.snapshot()
+    }
+
+    /// Builds a state from the pages of one snapshot, in any order. Rebuilds the indexes and verifies the digest.
+    ///
+    /// # Errors
+    /// [`LoadError`]: a page is missing, duplicated or corrupt.
+    pub fn from_pages(pages: impl IntoIterator<Item = (PageKey, Page)>) -> Result<Self, LoadError> {
+        Store::from_pages(pages).map(|store| Self { store })
+    }
+
+    /// Recomputes all derived data from the records and compares it. This costs far more than any command, so use it
+    /// only in tests or on a state built from a snapshot.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify(&self) -> Result<(), VerifyFailure> {
+        self.store.verify_store()
+    }
+
+    /// Checks that a snapshot's pages load into the same state, and verifies that state.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
+        verify_snapshot(snapshot)
+    }
+}
+
+#[cfg(test)]
+impl State {
+    pub(super) fn store(&self) -> &Store {
+        &self.store
+    }
+
+    pub(super) fn begin_txn(&mut self) -> super::store::txn::Txn<'_> {
+        use super::store::txn::{RequestActor, Txn};
+        Txn::begin(&mut self.store, RequestActor::NOBODY, None)
+    }
+}

@@ -1,0 +1,344 @@
+//! The queries of the current tenants, pools, classes, claims and allocations.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use ipam_types::cells::GridView;
+
+use crate::state::reads::list_by_claim::ListKey;
+use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
+use crate::types::{
+    Address, AllocationFilter, AllocationKey, AllocationView, ClaimBlock, ClaimFilter, ClaimView,
+    ClassView, ComingFree, Count, Family, LabelSelector, LookupView, MapView, Name, Operation,
+    Page, PoolFilter, PoolSelector, PoolView, Prefix, Rejection, SliceRecord, TenantFilter,
+    TenantKey, TenantView, TreeNode,
+};
+
+use super::State;
+
+impl State {
+    /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
+    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+        self.store.batch_answer_bytes(operations)
+    }
+
+    /// The record of a pool's last write as a slice.
+    pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
+        self.store.slice_record(tenant, pool)
+    }
+
+    /// The next deadline by the log clock; `None` if there is none.
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.store.next_due_ms()
+    }
+
+    /// Estimates when a full pool will have a free block of this length again.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn coming_free(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        length: u8,
+    ) -> Result<ComingFree, Rejection> {
+        self.store.coming_free(tenant, pool, length)
+    }
+
+    /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
+    pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
+        self.store.pools_selected(caller, selector)
+    }
+
+    /// One class.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`].
+    pub fn class(&self, tenant: &Name, class: &Name) -> Result<ClassView, Rejection> {
+        Ok(self.store.class_view(
+            self.store
+                .class_find_or_reject(self.store.tenant_find_or_reject(tenant)?, class)?,
+        ))
+    }
+
+    /// The classes of a tenant whose labels match, by name.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn classes(
+        &self,
+        tenant: &Name,
+        labels: &LabelSelector,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<ClassView, Name>, Rejection> {
+        self.store.classes_list(tenant, labels, after, limit)
+    }
+
+    /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
+    /// the pool's lowest CIDR and `length` is the next octet boundary.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] if
+    /// `within` is not inside a CIDR of the pool or `length` does not give 1 to 256 cells.
+    pub fn cells(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        within: Option<Prefix>,
+        length: Option<u8>,
+    ) -> Result<GridView, Rejection> {
+        self.store.pool_cells(tenant, pool, within, length)
+    }
+
+    /// The family of a pool.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
+        self.store.pool_family(tenant, pool)
+    }
+
+    /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
+    /// Returns at most `limit`, capped at 2,000, and none for a length that is invalid in the family.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn free_blocks(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        prefix_length: Option<u8>,
+        limit: usize,
+    ) -> Result<Vec<Prefix>, Rejection> {
+        self.store.free_blocks(tenant, pool, prefix_length, limit)
+    }
+
+    /// How many free blocks a pool has: of one length, or maximal ones.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn free_count(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        prefix_length: Option<u8>,
+    ) -> Result<Count, Rejection> {
+        self.store.free_count(tenant, pool, prefix_length)
+    }
+
+    /// One tenant.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn tenant(&self, tenant: &Name) -> Result<TenantView, Rejection> {
+        self.store.tenant_get(tenant)
+    }
+
+    /// Tenants by name.
+    pub fn tenants(
+        &self,
+        filter: &TenantFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Page<TenantView, Name> {
+        self.store.tenants_list(filter, after, limit)
+    }
+
+    /// Lists only the given tenants, by name.
+    pub fn tenants_among(
+        &self,
+        among: &BTreeSet<&Name>,
+        filter: &TenantFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Page<TenantView, Name> {
+        self.store.tenants_among(among, filter, after, limit)
+    }
+
+    /// One pool, or an alias as a pool.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
+        self.store.pool_get(tenant, pool)
+    }
+
+    /// Pools of a tenant by name.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn pools(
+        &self,
+        tenant: &Name,
+        filter: &PoolFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<PoolView, Name>, Rejection> {
+        self.store.pools_list(tenant, filter, after, limit)
+    }
+
+    /// One claim.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
+    pub fn claim(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
+        self.store.claim_get(tenant, claim)
+    }
+
+    /// Claims of a tenant by name. With the phase `Released`, its blocks in a grace period, by generation.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn claims(
+        &self,
+        tenant: &Name,
+        filter: &ClaimFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<ClaimView, Name>, Rejection> {
+        self.store.claims_list(tenant, filter, after, limit)
+    }
+
+    /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
+    /// by address.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn allocations(
+        &self,
+        tenant: &Name,
+        filter: &AllocationFilter,
+        after: Option<&AllocationKey>,
+        limit: usize,
+    ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
+        self.store.allocations_list(tenant, filter, after, limit)
+    }
+
+    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, the innermost.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
+    pub fn allocation(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        cidr: Prefix,
+    ) -> Result<AllocationView, Rejection> {
+        self.store.allocation_get(tenant, space, cidr)
+    }
+
+    /// The most recently released claim of that name whose block is retained or in its grace period.
+    pub fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
+        self.store.released_claim(tenant, claim)
+    }
+
+    /// The blocks of the wanted claim names, by name: the active one, and then the released ones, the latest first. With
+    /// `replanned_at`, only those that a change of the plan at that revision may have put into another pool, and that have had
+    /// no event since.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn allocations_by_claim(
+        &self,
+        tenant: &Name,
+        is_wanted: &dyn Fn(&Name) -> bool,
+        replanned_at: Option<u64>,
+        after: Option<&ListKey>,
+        limit: usize,
+    ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
+        self.store
+            .allocations_by_claim(tenant, is_wanted, replanned_at, after, limit)
+    }
+
+    /// Pools of all tenants, by name of the tenant and of the pool.
+    pub fn pools_everywhere(
+        &self,
+        filter: &PoolFilter,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<PoolView, TenantKey<Name>> {
+        self.store.pools_everywhere(filter, after, limit)
+    }
+
+    /// Claims of all tenants, by name of the tenant and of the claim.
+    pub fn claims_everywhere(
+        &self,
+        filter: &ClaimFilter,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<ClaimView, TenantKey<Name>> {
+        self.store.claims_everywhere(filter, after, limit)
+    }
+
+    /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
+    /// A pool's own reservations are listed under the pool's tenant.
+    pub fn allocations_everywhere(
+        &self,
+        filter: &AllocationFilter,
+        after: Option<&TenantKey<AllocationKey>>,
+        limit: usize,
+    ) -> Page<AllocationView, TenantKey<AllocationKey>> {
+        self.store.allocations_everywhere(filter, after, limit)
+    }
+
+    /// Looks up an address or block: the pools that contain it, root first, and its allocation in the innermost pool. A
+    /// child pool's own block yields that child, unless one allocation covers all of it. If no pool contains the block,
+    /// the first 2,000 root CIDRs inside it determine whether it is partly allocated.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn lookup(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        query: Prefix,
+    ) -> Result<LookupView, Rejection> {
+        self.store.address_lookup(tenant, space, query)
+    }
+
+    /// The layout of a pool in cells of prefix length `length`, starting at `from`. Adjacent cells of
+    /// one kind form a run. Returns at most `limit` runs and visits at most 2,000 pieces, however many
+    /// allocations the pool has. By default, the largest CIDR has 256 cells.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] for a
+    /// length that the family does not have, [`Rejection::FamilyMismatch`] for `from`.
+    pub fn map(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        length: Option<u8>,
+        from: Option<Address>,
+        limit: usize,
+    ) -> Result<MapView, Rejection> {
+        self.store.pool_map(tenant, pool, length, from, limit)
+    }
+
+    /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn searched(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
+        self.store.searched_snapshot(tenant)
+    }
+
+    /// The object that is currently at a cursor, if it belongs to that tenant and matches.
+    pub fn found(
+        &self,
+        tenant: Option<&Name>,
+        place: SearchCursor,
+        matches: impl FnOnce(&Seen<'_>) -> bool,
+    ) -> Option<Found> {
+        self.store.found_objects(tenant, place, matches)
+    }
+
+    /// A pool with its descendants, truncated to the 1,000 pools nearest to the root. `children_total` has each pool's
+    /// full count.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
+        self.store.pool_tree(tenant, pool)
+    }
+}

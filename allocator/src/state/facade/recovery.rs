@@ -1,0 +1,96 @@
+//! The restore of a backup, and the queries of the recovery that follows it.
+
+use alloc::vec::Vec;
+
+use crate::rules;
+use crate::state::restore::{RestoreOptions, Restored};
+use crate::types::{
+    Completeness, HostReport, Name, PresentedCredential, RecoveryView, Restore, RestoredTail,
+};
+
+use super::State;
+
+impl State {
+    /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller
+    /// with the role `node` sees only its own.
+    pub fn host_reports(
+        &self,
+        tenant: &Name,
+        caller: Option<&PresentedCredential>,
+    ) -> Vec<(Name, HostReport)> {
+        self.store.host_reports_list(tenant, caller)
+    }
+
+    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
+    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
+        self.store.awaited_hosts(tenant, caller)
+    }
+
+    /// How many addresses of running pods the hosts of all tenants could not recover.
+    pub fn host_conflict_count(&self) -> u64 {
+        self.store.host_conflict_count()
+    }
+
+    /// The recovery state. Walks through all pools while a recovery is active.
+    pub fn recovery(&self) -> RecoveryView {
+        self.store.recovery_status()
+    }
+
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    pub fn is_recovering(&self) -> bool {
+        self.store.is_recovering()
+    }
+
+    /// The latest restores, oldest first.
+    pub fn restores(&self) -> &[Restore] {
+        &self.store.meta().restores
+    }
+
+    /// The end of the restored state; it names pools only during the recovery. A restore before state version 7 has none.
+    pub fn restored_tail(&self) -> Option<&RestoredTail> {
+        self.store.meta().restored_tail.as_deref()
+    }
+
+    /// Whether the tenant's hosts are being asked for their addresses.
+    pub fn has_roll_call(&self, tenant: &Name) -> bool {
+        self.store.has_roll_call(tenant)
+    }
+
+    /// The restore that lost this revision, if only another cluster can have had it: it lies in the range that a restore
+    /// skipped, or far ahead, where another restore of the same backup began.
+    pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
+        self.store.restore_that_lost(revision)
+    }
+
+    /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
+    /// cluster.
+    pub fn awaits_first_token(&self) -> bool {
+        self.store.awaits_first_token()
+    }
+
+    /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
+    /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
+    pub fn restore(&mut self, options: RestoreOptions) -> Restored {
+        self.store.restore_to_version(options, rules::NEWEST)
+    }
+
+    /// Like [`State::restore`] in the release whose newest state version is `version`.
+    pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
+        self.store.restore_to_version(options, version)
+    }
+
+    /// Like [`State::restore`], for the state of a continuous backup.
+    pub fn restore_replayed(
+        &mut self,
+        options: RestoreOptions,
+        completeness: Completeness,
+    ) -> Restored {
+        self.store.restore_replayed(options, completeness)
+    }
+
+    /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what
+    /// the previous backup lacked.
+    pub fn restorable_completeness(&self, backup: Option<Completeness>) -> Option<Completeness> {
+        self.store.restorable_completeness(backup)
+    }
+}

@@ -1,0 +1,73 @@
+//! The queries of the state's counters, clock, settings and memory.
+
+use crate::clock::{Clock, Correction};
+use crate::types::{Activated, MemoryBudget, MemoryUse, Settings};
+
+use super::State;
+
+impl State {
+    /// The number that increases by one with each command that changes something; initially 0.
+    pub fn revision(&self) -> u64 {
+        self.store.meta().revision
+    }
+
+    /// The last generation issued; initially 0.
+    pub fn generation(&self) -> u64 {
+        self.store.meta().generation
+    }
+
+    /// Id of the cluster, once it is formed.
+    pub fn cluster_id(&self) -> Option<u128> {
+        self.store.meta().cluster_id
+    }
+
+    /// The active version of formats and rules.
+    pub fn version(&self) -> u32 {
+        self.store.meta().version
+    }
+
+    /// When the active version was activated; `None` for the first version.
+    pub fn activated(&self) -> Option<Activated> {
+        self.store.meta().activated
+    }
+
+    /// The log clock.
+    pub fn clock(&self) -> &Clock {
+        self.store.clock()
+    }
+
+    /// How many claims are held, over all tenants.
+    pub fn claims_total(&self) -> u64 {
+        self.store.index().claims
+    }
+
+    /// The current settings.
+    pub fn settings(&self) -> Settings {
+        self.store.current_settings()
+    }
+
+    /// The memory that the state takes.
+    pub fn memory_use(&self) -> MemoryUse {
+        self.store.memory_use()
+    }
+
+    /// The budgets that voters have reported, by node.
+    pub fn memory_budgets(&self) -> &[MemoryBudget] {
+        self.store.memory_budgets()
+    }
+
+    /// The budget that applies: the smallest.
+    pub fn memory_budget(&self) -> Option<MemoryBudget> {
+        self.store.memory_budget()
+    }
+
+    /// The latest corrections of wall time, oldest first.
+    pub fn time_corrections(&self) -> &[Correction] {
+        &self.store.meta().corrections
+    }
+
+    /// The correction that has left the dates of the events around a time uncertain.
+    pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
+        self.store.uncertain_correction(at_ms)
+    }
+}

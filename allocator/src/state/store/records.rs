@@ -1,0 +1,193 @@
+//! Inserts, replaces and removes tenants, pools and allocations.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::mem::take;
+
+use crate::record::{Allocation, AllocationId, Pool, PoolId, Tenant, TenantId, table};
+use crate::types::{Address, Name};
+
+use super::Store;
+use super::journal::UndoEntry;
+use super::txn::Txn;
+
+impl Txn<'_> {
+    pub(crate) fn tenant_insert(&mut self, tenant: Tenant) -> TenantId {
+        let id = self.store.tables.tenants.next_id();
+        self.store.tenant_insert_at(id, tenant);
+        self.store.record_undo(UndoEntry::TenantInserted(id));
+        id
+    }
+
+    pub(crate) fn tenant_remove(&mut self, id: TenantId) {
+        self.store.access_lost = self.store.access_lost.saturating_add(1);
+        let tenant = self.store.tables.tenants.remove(id, self.store.epoch);
+        self.store.index.tenant_remove(id, &tenant);
+        self.store
+            .subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
+        let text = tenant.text;
+        self.store.record_undo(UndoEntry::TenantRemoved(id, tenant));
+        self.store.release_text_reference(text);
+    }
+
+    pub(crate) fn pool_insert(&mut self, pool: Pool) -> PoolId {
+        let id = self.store.tables.pools.next_id();
+        self.store.pool_insert_at(id, pool);
+        self.store.record_undo(UndoEntry::PoolInserted(id));
+        id
+    }
+
+    pub(crate) fn pool_remove(&mut self, id: PoolId) {
+        self.remove_pool_status(id);
+        let pool = self.store.tables.pools.remove(id, self.store.epoch);
+        self.store.index.pool_remove(&self.store.tables, id, &pool);
+        self.store
+            .subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
+        let text = pool.text;
+        self.keep_replaced_pool(id, &pool);
+        self.store.record_undo(UndoEntry::PoolRemoved(id, pool));
+        self.store.release_text_reference(text);
+    }
+
+    /// Replaces a pool with its edited version, which has the same tenant and name.
+    pub(crate) fn pool_replace(&mut self, id: PoolId, pool: Pool) {
+        let content = self.store.tables.pool_statuses.get(id);
+        let step = (
+            self.store.tables.pool(id).delete_at_ms(content),
+            pool.delete_at_ms(content),
+        );
+        self.store.index.update_empty_pool_deadline(id, step);
+        self.store.index.reindex_edited_pool(
+            &self.store.tables,
+            id,
+            self.store.tables.pool(id),
+            &pool,
+        );
+        self.store
+            .add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
+        let before = self.store.tables.pools.replace(id, pool, self.store.epoch);
+        self.store
+            .subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &before);
+        self.keep_replaced_pool(id, &before);
+        self.store.record_undo(UndoEntry::PoolReplaced(id, before));
+    }
+
+    /// The ids that the next `count` allocations get.
+    pub(crate) fn next_allocation_ids(&mut self, count: usize) -> Vec<AllocationId> {
+        self.store.tables.allocations.next_ids(count)
+    }
+
+    /// Adds the gateways that a pool names or contains to the result of `take_changed_gateways`, as a write of the pool does.
+    pub(crate) fn mark_gateways_changed(&mut self, id: PoolId) {
+        let root = self.store.pool_index(id).root_tenant;
+        let Store { index, tables, .. } = self.store;
+        index
+            .gateways
+            .mark_gateways_changed(tables, tables.pool(id), root);
+    }
+
+    /// Returns the addresses whose gateway role the writes of pools may have changed since the last call.
+    pub(crate) fn take_changed_gateways(&mut self) -> BTreeSet<(TenantId, Name, Address)> {
+        take(&mut self.store.index.gateways.dirty_addresses)
+    }
+
+    /// Replaces a tenant with its edited version, which has the same name.
+    pub(crate) fn tenant_replace(&mut self, id: TenantId, tenant: Tenant) {
+        self.store
+            .add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
+        let before = self
+            .store
+            .tables
+            .tenants
+            .replace(id, tenant, self.store.epoch);
+        self.store
+            .subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &before);
+        self.store
+            .record_undo(UndoEntry::TenantReplaced(id, before));
+    }
+
+    pub(crate) fn allocation_insert(&mut self, allocation: Allocation) -> AllocationId {
+        let id = self.store.tables.allocations.next_id();
+        self.store.allocation_insert_at(id, allocation);
+        self.store.record_undo(UndoEntry::AllocationInserted(id));
+        id
+    }
+
+    pub(crate) fn allocation_remove(&mut self, id: AllocationId) {
+        let allocation = self.store.tables.allocations.remove(id, self.store.epoch);
+        self.store
+            .index
+            .allocation_remove(&self.store.tables, id, &allocation);
+        self.store.subtract_from_digest_and_memory(
+            table::ALLOCATIONS_TABLE_ID,
+            u64::from(id),
+            &allocation,
+        );
+        if allocation.is_pool_reservation() {
+            self.keep_removed_reservation(&allocation);
+        }
+        if self.store.is_journaling {
+            self.store
+                .record_undo(UndoEntry::AllocationRemoved(id, allocation));
+        }
+    }
+
+    /// Replaces a claim's allocation with its next state. The block and pool must not change.
+    pub(crate) fn allocation_replace(&mut self, id: AllocationId, allocation: Allocation) {
+        let before = self.store.tables.allocation(id);
+        let same = (before.block, before.pool) == (allocation.block, allocation.pool);
+        assert!(same, "an allocation keeps its block and pool");
+        self.store.index.allocation_change_begin(id, before);
+        self.store.add_to_digest_and_memory(
+            table::ALLOCATIONS_TABLE_ID,
+            u64::from(id),
+            &allocation,
+        );
+        let before = self
+            .store
+            .tables
+            .allocations
+            .replace(id, allocation, self.store.epoch);
+        self.store.subtract_from_digest_and_memory(
+            table::ALLOCATIONS_TABLE_ID,
+            u64::from(id),
+            &before,
+        );
+        self.store
+            .index
+            .allocation_change_end(&self.store.tables, id, &before);
+        self.keep_edited_claim(&before, id);
+        self.store
+            .record_undo(UndoEntry::AllocationReplaced(id, before));
+    }
+}
+
+impl Store {
+    pub(super) fn tenant_insert_at(&mut self, id: TenantId, tenant: Tenant) {
+        self.interner.add_reference(tenant.text);
+        self.index
+            .tenant_add(&self.tables, id, &tenant)
+            .expect("the change was validated");
+        self.add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
+        self.tables.tenants.insert_at(id, tenant, self.epoch);
+    }
+
+    pub(super) fn pool_insert_at(&mut self, id: PoolId, pool: Pool) {
+        self.interner.add_reference(pool.text);
+        self.index
+            .pool_add(&self.tables, id, &pool)
+            .expect("the change was validated");
+        self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
+        self.tables.pools.insert_at(id, pool, self.epoch);
+    }
+
+    pub(super) fn allocation_insert_at(&mut self, id: AllocationId, allocation: Allocation) {
+        self.index
+            .allocation_add(&self.tables, id, &allocation)
+            .expect("the block was checked to be free");
+        self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &allocation);
+        self.tables
+            .allocations
+            .insert_at(id, allocation, self.epoch);
+    }
+}

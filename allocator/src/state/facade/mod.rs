@@ -14,7 +14,7 @@ use crate::snapshot::{LoadError, Page, PageKey, Snapshot};
 use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
 
 use super::store::Store;
-use super::verify::{VerifyFailure, verify_snapshot};
+use super::verify::{VerifyFailure, verify_snapshot, verify_store};
 
 /// The replicated state of the allocator.
 #[derive(Debug)]
@@ -105,7 +105,7 @@ impl State {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn verify(&self) -> Result<(), VerifyFailure> {
-        self.store.verify_store()
+        verify_store(&self.store)
     }
 
     /// Checks that a snapshot's pages load into the same state, and verifies that state.

@@ -10,48 +10,46 @@ use crate::types::Name;
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 21, and 7 for the index of classes.
-    pub(crate) fn verify_classes(&self) -> Result<(), VerifyFailure> {
-        let mut index = ClassIndex::default();
-        let exists = |tenant, class: Option<&Name>| {
-            class.is_none_or(|class| self.index().classes.find(tenant, class).is_some())
-        };
-        for (id, class) in self.tables().classes.iter() {
-            let is_valid = index.class_add(id, class).is_ok()
-                && self.tables().tenants.get(class.tenant).is_some()
-                && exists(class.tenant, class.spec.parent.as_ref());
-            check_invariant(is_valid, 21, || format!("class {}", class.spec.name))?;
-        }
-        for (id, pool) in self.tables().pools.iter() {
-            let is_valid = index.pool_add(id, pool).is_ok()
-                && exists(pool.tenant, pool.spec.carved_for.as_ref());
-            check_invariant(is_valid, 21, || format!("carved pool {}", pool.spec.name))?;
-        }
-        for (id, allocation) in self.tables().allocations.iter() {
-            let Some((claim, choice)) = allocation
-                .claim()
-                .and_then(|it| Some((it, it.class_choice()?)))
-            else {
-                continue;
-            };
-            let holds_its_pool = self
-                .tables()
-                .pools
-                .get(allocation.pool)
-                .is_some_and(|pool| {
-                    let blocks = pool.blocks.iter().map(|block| block.cidr);
-                    pool.spec.carved_for == choice.name && blocks.eq([allocation.block])
-                });
-            let is_valid = choice.name.is_some()
-                && exists(claim.tenant, choice.name.as_ref())
-                && (!choice.range
-                    || (holds_its_pool && index.range_claim_of_pool(allocation.pool).is_none()));
-            check_invariant(is_valid, 21, || format!("claim {}", claim.name))?;
-            index.add_or_remove_claim(id, allocation, AddOrRemove::Add);
-        }
-        check_invariant(index == self.index().classes, 7, || {
-            String::from("the index of classes")
-        })
+/// Invariant 21, and 7 for the index of classes.
+pub(super) fn verify_classes(store: &Store) -> Result<(), VerifyFailure> {
+    let mut index = ClassIndex::default();
+    let exists = |tenant, class: Option<&Name>| {
+        class.is_none_or(|class| store.index().classes.find(tenant, class).is_some())
+    };
+    for (id, class) in store.tables().classes.iter() {
+        let is_valid = index.class_add(id, class).is_ok()
+            && store.tables().tenants.get(class.tenant).is_some()
+            && exists(class.tenant, class.spec.parent.as_ref());
+        check_invariant(is_valid, 21, || format!("class {}", class.spec.name))?;
     }
+    for (id, pool) in store.tables().pools.iter() {
+        let is_valid =
+            index.pool_add(id, pool).is_ok() && exists(pool.tenant, pool.spec.carved_for.as_ref());
+        check_invariant(is_valid, 21, || format!("carved pool {}", pool.spec.name))?;
+    }
+    for (id, allocation) in store.tables().allocations.iter() {
+        let Some((claim, choice)) = allocation
+            .claim()
+            .and_then(|it| Some((it, it.class_choice()?)))
+        else {
+            continue;
+        };
+        let holds_its_pool = store
+            .tables()
+            .pools
+            .get(allocation.pool)
+            .is_some_and(|pool| {
+                let blocks = pool.blocks.iter().map(|block| block.cidr);
+                pool.spec.carved_for == choice.name && blocks.eq([allocation.block])
+            });
+        let is_valid = choice.name.is_some()
+            && exists(claim.tenant, choice.name.as_ref())
+            && (!choice.range
+                || (holds_its_pool && index.range_claim_of_pool(allocation.pool).is_none()));
+        check_invariant(is_valid, 21, || format!("claim {}", claim.name))?;
+        index.add_or_remove_claim(id, allocation, AddOrRemove::Add);
+    }
+    check_invariant(index == store.index().classes, 7, || {
+        String::from("the index of classes")
+    })
 }

@@ -9,24 +9,22 @@ use crate::state::store::Store;
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 23, and 7 for the deadlines of former ranges.
-    pub(crate) fn verify_dhcp_ranges(&self) -> Result<(), VerifyFailure> {
-        let mut deadlines = BTreeSet::new();
-        for (id, pool) in self.tables().pools.iter() {
-            let parent = pool.parent_id().map(|parent| self.pool(parent));
-            let is_leased_in_parent = pool.blocks.iter().any(|block| {
-                parent.is_some_and(|it| it.leased_range_overlapping(block.cidr).is_some())
-            });
-            check_invariant(
-                check_dhcp_ranges(pool).is_ok() && !is_leased_in_parent,
-                23,
-                || format!("the DHCP ranges in pool {}", pool.spec.name),
-            )?;
-            deadlines.extend(pool.next_reclaim_ms().map(|due_ms| (due_ms, id)));
-        }
-        check_invariant(deadlines == self.index().dhcp_deadlines, 7, || {
-            String::from("the former DHCP ranges by deadline")
-        })
+/// Invariant 23, and 7 for the deadlines of former ranges.
+pub(super) fn verify_dhcp_ranges(store: &Store) -> Result<(), VerifyFailure> {
+    let mut deadlines = BTreeSet::new();
+    for (id, pool) in store.tables().pools.iter() {
+        let parent = pool.parent_id().map(|parent| store.pool(parent));
+        let is_leased_in_parent = pool.blocks.iter().any(|block| {
+            parent.is_some_and(|it| it.leased_range_overlapping(block.cidr).is_some())
+        });
+        check_invariant(
+            check_dhcp_ranges(pool).is_ok() && !is_leased_in_parent,
+            23,
+            || format!("the DHCP ranges in pool {}", pool.spec.name),
+        )?;
+        deadlines.extend(pool.next_reclaim_ms().map(|due_ms| (due_ms, id)));
     }
+    check_invariant(deadlines == store.index().dhcp_deadlines, 7, || {
+        String::from("the former DHCP ranges by deadline")
+    })
 }

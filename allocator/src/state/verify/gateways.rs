@@ -14,80 +14,80 @@ use crate::types::Prefix;
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 22: each pool has the next hops of its effective routes.
-    pub(crate) fn verify_next_hops(&self) -> Result<(), VerifyFailure> {
-        self.tables().pools.iter().try_for_each(|(_, pool)| {
-            check_invariant(pool.next_hops == self.effective_next_hops(pool), 22, || {
-                format!("the next hops of pool {}", pool.spec.name)
-            })
-        })
-    }
-
-    /// Invariant 22, and 7 for the index of gateways.
-    pub(crate) fn verify_gateways(&self) -> Result<(), VerifyFailure> {
-        let mut index = GatewayIndex::default();
-        let mut children: BTreeMap<(PoolId, Prefix), PoolId> = BTreeMap::new();
-        for (id, pool) in self.tables().pools.iter() {
-            index.add_or_remove_pool(
-                self.tables(),
-                (id, pool),
-                root_pool_tenant(self.tables(), pool),
-                AddOrRemove::Add,
-            );
-            if let Some(parent) = pool.parent_id() {
-                children.extend(pool.cidrs().into_iter().map(|cidr| ((parent, cidr), id)));
-            }
-        }
+/// Invariant 22: each pool has the next hops of its effective routes.
+pub(super) fn verify_next_hops(store: &Store) -> Result<(), VerifyFailure> {
+    store.tables().pools.iter().try_for_each(|(_, pool)| {
         check_invariant(
-            index.pools_by_gateway == self.index().gateways.pools_by_gateway,
-            7,
-            || String::from("the index of gateways"),
-        )?;
-        for (id, pool) in self.tables().pools.iter() {
-            let mut expected = GatewayRolesByAddress::new();
-            let blocks = pool
-                .blocks
-                .iter()
-                .filter(|_| self.is_rule_active(VersionedRule::GatewaysAreReserved));
-            let tenants: Vec<_> = pool_and_ancestors(self.tables(), pool)
-                .map(|it| it.tenant)
-                .collect();
-            for (block, tenant) in
-                blocks.flat_map(|block| tenants.iter().map(move |it| (block.cidr, *it)))
+            pool.next_hops == store.effective_next_hops(pool),
+            22,
+            || format!("the next hops of pool {}", pool.spec.name),
+        )
+    })
+}
+
+/// Invariant 22, and 7 for the index of gateways.
+pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
+    let mut index = GatewayIndex::default();
+    let mut children: BTreeMap<(PoolId, Prefix), PoolId> = BTreeMap::new();
+    for (id, pool) in store.tables().pools.iter() {
+        index.add_or_remove_pool(
+            store.tables(),
+            (id, pool),
+            root_pool_tenant(store.tables(), pool),
+            AddOrRemove::Add,
+        );
+        if let Some(parent) = pool.parent_id() {
+            children.extend(pool.cidrs().into_iter().map(|cidr| ((parent, cidr), id)));
+        }
+    }
+    check_invariant(
+        index.pools_by_gateway == store.index().gateways.pools_by_gateway,
+        7,
+        || String::from("the index of gateways"),
+    )?;
+    for (id, pool) in store.tables().pools.iter() {
+        let mut expected = GatewayRolesByAddress::new();
+        let blocks = pool
+            .blocks
+            .iter()
+            .filter(|_| store.is_rule_active(VersionedRule::GatewaysAreReserved));
+        let tenants: Vec<_> = pool_and_ancestors(store.tables(), pool)
+            .map(|it| it.tenant)
+            .collect();
+        for (block, tenant) in
+            blocks.flat_map(|block| tenants.iter().map(move |it| (block.cidr, *it)))
+        {
+            let key = |address, id| ((tenant, pool.space.clone(), address), id);
+            for (((.., address), user), role) in index
+                .pools_by_gateway
+                .range(key(block.first(), 0)..=key(block.last(), PoolId::MAX))
             {
-                let key = |address, id| ((tenant, pool.space.clone(), address), id);
-                for (((.., address), user), role) in index
-                    .pools_by_gateway
-                    .range(key(block.first(), 0)..=key(block.last(), PoolId::MAX))
+                let near = children
+                    .range(..=(id, Prefix::single(*address)))
+                    .next_back();
+                let is_in_child = near.is_some_and(|((parent, cidr), _)| {
+                    *parent == id && cidr.contains_address(*address)
+                });
+                let is_own = pool.defaults_to_single_address()
+                    && pool.blocks.iter().any(|it| it.gateway == Some(*address));
+                if is_own && is_in_child {
+                    expected.insert(*address, GatewayRole::InChild);
+                } else if !is_own
+                    && !is_in_child
+                    && (*user != id || pool.next_hops.contains(address))
+                    && store.must_respect_gateway(store.pool(*user), *address, pool)
                 {
-                    let near = children
-                        .range(..=(id, Prefix::single(*address)))
-                        .next_back();
-                    let is_in_child = near.is_some_and(|((parent, cidr), _)| {
-                        *parent == id && cidr.contains_address(*address)
-                    });
-                    let is_own = pool.defaults_to_single_address()
-                        && pool.blocks.iter().any(|it| it.gateway == Some(*address));
-                    if is_own && is_in_child {
-                        expected.insert(*address, GatewayRole::InChild);
-                    } else if !is_own
-                        && !is_in_child
-                        && (*user != id || pool.next_hops.contains(address))
-                        && self.must_respect_gateway(self.pool(*user), *address, pool)
-                    {
-                        let known = expected.entry(*address).or_insert(*role);
-                        *known = (*role).min(*known);
-                    }
+                    let known = expected.entry(*address).or_insert(*role);
+                    *known = (*role).min(*known);
                 }
             }
-            check_invariant(expected == pool.gateways, 22, || {
-                format!(
-                    "pool {} reserves the gateways {:?} instead of {expected:?}",
-                    pool.spec.name, pool.gateways
-                )
-            })?;
         }
-        Ok(())
+        check_invariant(expected == pool.gateways, 22, || {
+            format!(
+                "pool {} reserves the gateways {:?} instead of {expected:?}",
+                pool.spec.name, pool.gateways
+            )
+        })?;
     }
+    Ok(())
 }

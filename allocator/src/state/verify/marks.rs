@@ -9,37 +9,35 @@ use crate::types::{Exclusion, ExclusionKind, FormerUse};
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 24.
-    pub(crate) fn verify_marks(&self) -> Result<(), VerifyFailure> {
-        if !self.is_rule_active(VersionedRule::MarksAreTyped) {
-            return Ok(());
-        }
-        let is_typed = |one: &Exclusion| match one.kind {
-            ExclusionKind::Listed => true,
-            ExclusionKind::Former(was) => was != FormerUse::DhcpRange && one.first == one.last,
-            ExclusionKind::Untyped | ExclusionKind::CidrEnd => false,
-        };
-        for (_, pool) in self.tables().pools.iter() {
-            let spec = &pool.spec;
-            let declared = legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations);
-            let is_valid = declared.is_none_or(|it| spec.manager == Some(it))
-                && spec.exclude.iter().all(is_typed)
-                && spec.former_addresses.is_none();
-            check_invariant(is_valid, 24, || format!("the marks of pool {}", spec.name))?;
-        }
-        let mut claims = self
-            .tables()
-            .allocations
-            .iter()
-            .filter_map(|(_, it)| it.claim());
-        claims.try_for_each(|claim| {
-            let is_valid = claim
-                .declared_manager()
-                .is_none_or(|it| claim.asked.marks.manager == Some(it));
-            check_invariant(is_valid, 24, || {
-                format!("the manager of claim {}", claim.name)
-            })
-        })
+/// Invariant 24.
+pub(super) fn verify_marks(store: &Store) -> Result<(), VerifyFailure> {
+    if !store.is_rule_active(VersionedRule::MarksAreTyped) {
+        return Ok(());
     }
+    let is_typed = |one: &Exclusion| match one.kind {
+        ExclusionKind::Listed => true,
+        ExclusionKind::Former(was) => was != FormerUse::DhcpRange && one.first == one.last,
+        ExclusionKind::Untyped | ExclusionKind::CidrEnd => false,
+    };
+    for (_, pool) in store.tables().pools.iter() {
+        let spec = &pool.spec;
+        let declared = legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations);
+        let is_valid = declared.is_none_or(|it| spec.manager == Some(it))
+            && spec.exclude.iter().all(is_typed)
+            && spec.former_addresses.is_none();
+        check_invariant(is_valid, 24, || format!("the marks of pool {}", spec.name))?;
+    }
+    let mut claims = store
+        .tables()
+        .allocations
+        .iter()
+        .filter_map(|(_, it)| it.claim());
+    claims.try_for_each(|claim| {
+        let is_valid = claim
+            .declared_manager()
+            .is_none_or(|it| claim.asked.marks.manager == Some(it));
+        check_invariant(is_valid, 24, || {
+            format!("the manager of claim {}", claim.name)
+        })
+    })
 }

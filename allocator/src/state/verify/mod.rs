@@ -30,6 +30,18 @@ use super::store::index::usage::{AddOrRemove, PoolUsage};
 use super::store::interner::{StringInterner, slot_to_string_id};
 use super::store::memory::MemoryCounts;
 use super::store::persistence::build_history_indexes;
+use classes::verify_classes;
+use dhcp::verify_dhcp_ranges;
+use gateways::{verify_gateways, verify_next_hops};
+use lifecycle::verify_lifecycle;
+use marks::verify_marks;
+use owners::{verify_owners, verify_suspects};
+use plans::{verify_aliases, verify_pool_sources};
+use pools::{
+    verify_cross_pool_indexes, verify_excluded_reservations, verify_network_configs,
+    verify_strategies,
+};
+use vlans::verify_vlans;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,370 +92,373 @@ pub(super) fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> 
     check_invariant(loaded.digest() == snapshot.digest(), 12, || {
         String::from("the snapshot's pages load into a different state")
     })?;
-    loaded.verify_store()
+    verify_store(&loaded)
 }
 
-impl Store {
-    /// Implements [`State::verify`](crate::State::verify).
-    pub(crate) fn verify_store(&self) -> Result<(), VerifyFailure> {
-        let allocations = self.verify_allocations()?;
-        self.verify_roots_disjoint()?;
-        self.verify_child_pools()?;
-        self.verify_pool_sources()?;
-        self.verify_aliases()?;
-        self.verify_pool_address_sums(&allocations)?;
-        self.verify_strategies(&allocations)?;
-        self.verify_excluded_reservations(&allocations)?;
-        self.verify_gateways()?;
-        self.verify_next_hops()?;
-        self.verify_dhcp_ranges()?;
-        self.verify_marks()?;
-        self.verify_vlans()?;
-        self.verify_network_configs()?;
-        self.verify_tenant_usage()?;
-        self.verify_indexes()?;
-        self.verify_cross_pool_indexes()?;
-        self.verify_lifecycle()?;
-        self.verify_owners()?;
-        self.verify_suspects()?;
-        self.verify_classes()?;
-        self.verify_events()?;
-        self.verify_interned_strings()?;
-        check_invariant(
-            self.memory_counts() == MemoryCounts::from_tables(self.tables()),
-            18,
-            || String::from("the memory counts are not the sums over the records"),
-        )?;
-        let sum = self.current_snapshot().records_digest();
-        check_invariant(self.records_digest() == sum, 11, || {
-            String::from("the digest is not the sum over the records")
-        })
-    }
+/// Implements [`State::verify`](crate::State::verify).
+pub(super) fn verify_store(store: &Store) -> Result<(), VerifyFailure> {
+    let allocations = verify_allocations(store)?;
+    verify_roots_disjoint(store)?;
+    verify_child_pools(store)?;
+    verify_pool_sources(store)?;
+    verify_aliases(store)?;
+    verify_pool_address_sums(store, &allocations)?;
+    verify_strategies(store, &allocations)?;
+    verify_excluded_reservations(store, &allocations)?;
+    verify_gateways(store)?;
+    verify_next_hops(store)?;
+    verify_dhcp_ranges(store)?;
+    verify_marks(store)?;
+    verify_vlans(store)?;
+    verify_network_configs(store)?;
+    verify_tenant_usage(store)?;
+    verify_indexes(store)?;
+    verify_cross_pool_indexes(store)?;
+    verify_lifecycle(store)?;
+    verify_owners(store)?;
+    verify_suspects(store)?;
+    verify_classes(store)?;
+    verify_events(store)?;
+    verify_interned_strings(store)?;
+    check_invariant(
+        store.memory_counts() == MemoryCounts::from_tables(store.tables()),
+        18,
+        || String::from("the memory counts are not the sums over the records"),
+    )?;
+    let sum = store.current_snapshot().records_digest();
+    check_invariant(store.records_digest() == sum, 11, || {
+        String::from("the digest is not the sum over the records")
+    })
+}
 
-    /// Invariants 1, 5 and 8. Returns the allocations of each pool, by address.
-    fn verify_allocations(&self) -> Result<AllocationsByPool<'_>, VerifyFailure> {
-        let mut pools = AllocationsByPool::new();
-        let mut generations = BTreeSet::new();
-        for (id, allocation) in self.tables().allocations.iter() {
-            let unique = generations.insert(allocation.generation)
-                && allocation.generation <= self.meta().generation;
-            check_invariant(unique, 8, || {
-                format!(
-                    "{} has generation {}",
-                    allocation.block, allocation.generation
-                )
-            })?;
-            check_invariant(allocation.revision <= self.meta().revision, 8, || {
-                format!(
-                    "{} is of revision {}",
-                    allocation.block, allocation.revision
-                )
-            })?;
-            if !allocation.is_range_claim() {
-                let of_pool = pools.entry(allocation.pool).or_default();
-                of_pool.push((id, allocation));
-            }
+/// Invariants 1, 5 and 8. Returns the allocations of each pool, by address.
+fn verify_allocations(store: &Store) -> Result<AllocationsByPool<'_>, VerifyFailure> {
+    let mut pools = AllocationsByPool::new();
+    let mut generations = BTreeSet::new();
+    for (id, allocation) in store.tables().allocations.iter() {
+        let unique = generations.insert(allocation.generation)
+            && allocation.generation <= store.meta().generation;
+        check_invariant(unique, 8, || {
+            format!(
+                "{} has generation {}",
+                allocation.block, allocation.generation
+            )
+        })?;
+        check_invariant(allocation.revision <= store.meta().revision, 8, || {
+            format!(
+                "{} is of revision {}",
+                allocation.block, allocation.revision
+            )
+        })?;
+        if !allocation.is_range_claim() {
+            let of_pool = pools.entry(allocation.pool).or_default();
+            of_pool.push((id, allocation));
         }
-        for (pool, allocations) in &mut pools {
-            allocations.sort_by_key(|(_, allocation)| allocation.block);
-            let record = self.tables().pools.get(*pool);
-            for (_, allocation) in allocations.iter() {
-                let inside = record
-                    .is_some_and(|record| record.block_containing(allocation.block).is_some());
-                check_invariant(inside, 1, || {
-                    format!("{} does not lie in pool {pool}", allocation.block)
-                })?;
-            }
-            for ((_, one), (_, other)) in allocations.iter().zip(allocations.iter().skip(1)) {
-                check_invariant(!one.block.overlaps(other.block), 1, || {
-                    format!("{} and {} overlap", one.block, other.block)
-                })?;
-            }
-        }
-        for (id, pool) in self.tables().pools.iter() {
-            let index = self.index().pool(id);
-            let tries = index.map_or(&[][..], |index| &index.tries);
-            check_invariant(tries.len() == pool.blocks.len(), 5, || {
-                format!("pool {id} has {} tries", tries.len())
-            })?;
-            for trie in tries {
-                trie.verify(&self.index().nodes)
-                    .map_err(|broken| VerifyFailure {
-                        invariant: 5,
-                        detail: format!("{}: trie invariant {broken}", trie.cidr()),
-                    })?;
-            }
-            for (allocation_id, allocation) in pools.get(&id).into_iter().flatten() {
-                let found = index.and_then(|index| {
-                    index
-                        .trie_containing(allocation.block)?
-                        .covering_allocation(&self.index().nodes, allocation.block)
-                });
-                check_invariant(found == Some(*allocation_id), 5, || {
-                    format!("the trie does not lead to {}", allocation.block)
-                })?;
-            }
-        }
-        Ok(pools)
     }
-
-    /// Invariant 2.
-    fn verify_roots_disjoint(&self) -> Result<(), VerifyFailure> {
-        let mut roots: BTreeMap<(TenantId, &Name), Vec<(Prefix, PoolId)>> = BTreeMap::new();
-        let mut blocks = 0_usize;
-        for (id, pool) in self
-            .tables()
-            .pools
-            .iter()
-            .filter(|(_, pool)| pool.parent.is_none())
-        {
-            let domain = roots.entry((pool.tenant, &pool.space)).or_default();
-            domain.extend(pool.blocks.iter().map(|block| (block.cidr, id)));
-            blocks = blocks.saturating_add(pool.blocks.len());
-        }
-        for ((tenant, space), domain) in &mut roots {
-            domain.sort_unstable();
-            for (one, other) in domain.iter().zip(domain.iter().skip(1)) {
-                check_invariant(!one.0.overlaps(other.0), 2, || {
-                    format!("{} and {} overlap", one.0, other.0)
-                })?;
-            }
-            for (cidr, id) in domain.iter() {
-                let key = (*tenant, (*space).clone(), *cidr);
-                check_invariant(self.index().roots.get(&key) == Some(id), 7, || {
-                    format!("root {cidr} is not indexed")
-                })?;
-            }
-        }
-        check_invariant(self.index().roots.len() == blocks, 7, || {
-            String::from("more roots are indexed than there are")
-        })
-    }
-
-    /// Invariant 3.
-    fn verify_child_pools(&self) -> Result<(), VerifyFailure> {
-        for (id, pool) in self.tables().pools.iter() {
-            let is_valid = match pool.parent {
-                None => pool.depth == 1 && pool.further.is_empty(),
-                Some((parent, _)) => self.is_child_pool_consistent(id, pool, parent),
-            };
-            check_invariant(is_valid, 3, || format!("pool {}", pool.spec.name))?;
-            let revisions = pool.created_revision.max(pool.replanned_revision) <= pool.revision
-                && pool.revision <= self.meta().revision;
-            check_invariant(revisions, 8, || {
-                format!("revision of pool {}", pool.spec.name)
+    for (pool, allocations) in &mut pools {
+        allocations.sort_by_key(|(_, allocation)| allocation.block);
+        let record = store.tables().pools.get(*pool);
+        for (_, allocation) in allocations.iter() {
+            let inside =
+                record.is_some_and(|record| record.block_containing(allocation.block).is_some());
+            check_invariant(inside, 1, || {
+                format!("{} does not lie in pool {pool}", allocation.block)
             })?;
         }
-        for (id, allocation) in self.tables().allocations.iter() {
-            if let Holder::Child { pool } = allocation.holder {
-                let child = self.tables().pools.get(pool);
-                check_invariant(
-                    child.is_some_and(|child| {
-                        child
-                            .allocations_in_parent()
-                            .any(|(_, carved)| carved == id)
-                    }),
-                    3,
-                    || format!("{}", allocation.block),
-                )?;
-            }
+        for ((_, one), (_, other)) in allocations.iter().zip(allocations.iter().skip(1)) {
+            check_invariant(!one.block.overlaps(other.block), 1, || {
+                format!("{} and {} overlap", one.block, other.block)
+            })?;
         }
-        Ok(())
     }
+    for (id, pool) in store.tables().pools.iter() {
+        let index = store.index().pool(id);
+        let tries = index.map_or(&[][..], |index| &index.tries);
+        check_invariant(tries.len() == pool.blocks.len(), 5, || {
+            format!("pool {id} has {} tries", tries.len())
+        })?;
+        for trie in tries {
+            trie.verify(&store.index().nodes)
+                .map_err(|broken| VerifyFailure {
+                    invariant: 5,
+                    detail: format!("{}: trie invariant {broken}", trie.cidr()),
+                })?;
+        }
+        for (allocation_id, allocation) in pools.get(&id).into_iter().flatten() {
+            let found = index.and_then(|index| {
+                index
+                    .trie_containing(allocation.block)?
+                    .covering_allocation(&store.index().nodes, allocation.block)
+            });
+            check_invariant(found == Some(*allocation_id), 5, || {
+                format!("the trie does not lead to {}", allocation.block)
+            })?;
+        }
+    }
+    Ok(pools)
+}
 
-    fn is_child_pool_consistent(&self, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
-        let Some(parent) = self.tables().pools.get(parent_id) else {
-            return false;
+/// Invariant 2.
+fn verify_roots_disjoint(store: &Store) -> Result<(), VerifyFailure> {
+    let mut roots: BTreeMap<(TenantId, &Name), Vec<(Prefix, PoolId)>> = BTreeMap::new();
+    let mut blocks = 0_usize;
+    for (id, pool) in store
+        .tables()
+        .pools
+        .iter()
+        .filter(|(_, pool)| pool.parent.is_none())
+    {
+        let domain = roots.entry((pool.tenant, &pool.space)).or_default();
+        domain.extend(pool.blocks.iter().map(|block| (block.cidr, id)));
+        blocks = blocks.saturating_add(pool.blocks.len());
+    }
+    for ((tenant, space), domain) in &mut roots {
+        domain.sort_unstable();
+        for (one, other) in domain.iter().zip(domain.iter().skip(1)) {
+            check_invariant(!one.0.overlaps(other.0), 2, || {
+                format!("{} and {} overlap", one.0, other.0)
+            })?;
+        }
+        for (cidr, id) in domain.iter() {
+            let key = (*tenant, (*space).clone(), *cidr);
+            check_invariant(store.index().roots.get(&key) == Some(id), 7, || {
+                format!("root {cidr} is not indexed")
+            })?;
+        }
+    }
+    check_invariant(store.index().roots.len() == blocks, 7, || {
+        String::from("more roots are indexed than there are")
+    })
+}
+
+/// Invariant 3.
+fn verify_child_pools(store: &Store) -> Result<(), VerifyFailure> {
+    for (id, pool) in store.tables().pools.iter() {
+        let is_valid = match pool.parent {
+            None => pool.depth == 1 && pool.further.is_empty(),
+            Some((parent, _)) => is_child_pool_consistent(store, id, pool, parent),
         };
-        let is_carved = |(block, allocation): (Prefix, AllocationId)| {
-            self.tables().allocations.get(allocation).is_some_and(|it| {
+        check_invariant(is_valid, 3, || format!("pool {}", pool.spec.name))?;
+        let revisions = pool.created_revision.max(pool.replanned_revision) <= pool.revision
+            && pool.revision <= store.meta().revision;
+        check_invariant(revisions, 8, || {
+            format!("revision of pool {}", pool.spec.name)
+        })?;
+    }
+    for (id, allocation) in store.tables().allocations.iter() {
+        if let Holder::Child { pool } = allocation.holder {
+            let child = store.tables().pools.get(pool);
+            check_invariant(
+                child.is_some_and(|child| {
+                    child
+                        .allocations_in_parent()
+                        .any(|(_, carved)| carved == id)
+                }),
+                3,
+                || format!("{}", allocation.block),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn is_child_pool_consistent(store: &Store, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
+    let Some(parent) = store.tables().pools.get(parent_id) else {
+        return false;
+    };
+    let is_carved = |(block, allocation): (Prefix, AllocationId)| {
+        store
+            .tables()
+            .allocations
+            .get(allocation)
+            .is_some_and(|it| {
                 it.holder == Holder::Child { pool: id } && (it.pool, it.block) == (parent_id, block)
             })
-        };
-        pool.blocks.len() == pool.further.len().saturating_add(1)
-            && pool.allocations_in_parent().all(is_carved)
-            && pool.family == parent.family
-            && pool.space == parent.space
-            && Some(pool.depth) == parent.depth.checked_add(1)
-    }
+    };
+    pool.blocks.len() == pool.further.len().saturating_add(1)
+        && pool.allocations_in_parent().all(is_carved)
+        && pool.family == parent.family
+        && pool.space == parent.space
+        && Some(pool.depth) == parent.depth.checked_add(1)
+}
 
-    /// Invariant 4.
-    fn verify_pool_address_sums(
-        &self,
-        allocations: &AllocationsByPool<'_>,
-    ) -> Result<(), VerifyFailure> {
-        let mut below: BTreeMap<PoolId, Count> = BTreeMap::new();
-        for (_, allocation) in allocations.values().flatten() {
-            let mut next = allocation.claim().map(|_| allocation.pool);
-            while let Some(id) = next {
-                AddOrRemove::Add
-                    .apply_to_address_count(below.entry(id).or_default(), allocation.block.size());
-                let above = self.tables().pools.get(id).and_then(|pool| pool.parent);
-                next = above.map(|(parent, _)| parent);
-            }
+/// Invariant 4.
+fn verify_pool_address_sums(
+    store: &Store,
+    allocations: &AllocationsByPool<'_>,
+) -> Result<(), VerifyFailure> {
+    let mut below: BTreeMap<PoolId, Count> = BTreeMap::new();
+    for (_, allocation) in allocations.values().flatten() {
+        let mut next = allocation.claim().map(|_| allocation.pool);
+        while let Some(id) = next {
+            AddOrRemove::Add
+                .apply_to_address_count(below.entry(id).or_default(), allocation.block.size());
+            let above = store.tables().pools.get(id).and_then(|pool| pool.parent);
+            next = above.map(|(parent, _)| parent);
         }
-        for (id, pool) in self.tables().pools.iter() {
-            let mut held = PoolUsage::default();
-            for (_, allocation) in allocations.get(&id).into_iter().flatten() {
-                held.add_or_remove_allocation(allocation, AddOrRemove::Add);
-            }
-            let sizes = pool.blocks.iter().map(|block| block.cidr.size());
-            let same = self.index().pool(id).is_some_and(|index| {
-                index.usage == held
-                    && index.subtree_allocated == below.get(&id).copied().unwrap_or_default()
-                    && index.total == sizes.fold(Count::ZERO, add_counts)
-                    && index.available_address_count()
-                        == index.count_allocatable_blocks(pool.family.bits())
+    }
+    for (id, pool) in store.tables().pools.iter() {
+        let mut held = PoolUsage::default();
+        for (_, allocation) in allocations.get(&id).into_iter().flatten() {
+            held.add_or_remove_allocation(allocation, AddOrRemove::Add);
+        }
+        let sizes = pool.blocks.iter().map(|block| block.cidr.size());
+        let same = store.index().pool(id).is_some_and(|index| {
+            index.usage == held
+                && index.subtree_allocated == below.get(&id).copied().unwrap_or_default()
+                && index.total == sizes.fold(Count::ZERO, add_counts)
+                && index.available_address_count()
+                    == index.count_allocatable_blocks(pool.family.bits())
+        });
+        check_invariant(same, 4, || format!("counts of pool {}", pool.spec.name))?;
+    }
+    Ok(())
+}
+
+/// Invariant 6.
+fn verify_tenant_usage(store: &Store) -> Result<(), VerifyFailure> {
+    let mut usages: BTreeMap<TenantId, Usage> = store
+        .tables()
+        .tenants
+        .iter()
+        .map(|(id, _)| (id, Usage::default()))
+        .collect();
+    for (_, pool) in store.tables().pools.iter() {
+        if let Some(usage) = usages.get_mut(&pool.tenant) {
+            usage.pools = usage.pools.saturating_add(1);
+        }
+    }
+    for (_, allocation) in store.tables().allocations.iter() {
+        let usage = allocation
+            .claim()
+            .filter(|claim| !claim.holds_carved_pool())
+            .and_then(|claim| usages.get_mut(&claim.tenant));
+        if let Some(usage) = usage {
+            update_tenant_usage(usage, allocation.block, AddOrRemove::Add);
+        }
+    }
+    for (id, usage) in &usages {
+        check_invariant(store.index().tenant_usage(*id) == Some(usage), 6, || {
+            format!("usage of tenant {id}")
+        })?;
+    }
+    Ok(())
+}
+
+/// Invariant 7: each index is sorted and has exactly one entry per record.
+fn verify_indexes(store: &Store) -> Result<(), VerifyFailure> {
+    let (index, tables) = (store.index(), store.tables());
+    let of_claims = tables
+        .allocations
+        .iter()
+        .filter(|(_, allocation)| {
+            allocation.claim().is_some() && allocation.phase != Phase::Released
+        })
+        .map(|(id, _)| id)
+        .collect();
+    verify_index(
+        "tenants",
+        &index.tenant_names,
+        tables.tenant_keys(),
+        &tables.tenants.iter().map(|(id, _)| id).collect(),
+    )?;
+    verify_index(
+        "pools",
+        &index.pool_names,
+        tables.pool_keys(),
+        &tables.pools.iter().map(|(id, _)| id).collect(),
+    )?;
+    verify_index(
+        "claims",
+        &index.claim_names,
+        tables.claim_keys(),
+        &of_claims,
+    )?;
+    let mut credentials = CredentialIndex::default();
+    for (id, credential) in tables.credentials.iter() {
+        let added = credentials.add(id, credential);
+        check_invariant(added.is_ok(), 7, || format!("{added:?}"))?;
+    }
+    check_invariant(credentials == index.credentials, 7, || {
+        String::from("the passes")
+    })?;
+    check_invariant(index.claims == len_to_u64(of_claims.len()), 7, || {
+        String::from("the number of claims")
+    })
+}
+
+/// Invariant 9.
+fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
+    let mut before: Option<EventId> = store.meta().dropped;
+    let mut ended = store.tables().ended.iter();
+    for (number, event) in store.tables().events.iter() {
+        let ordered = before.is_none_or(|before| before < event.id())
+            && event.revision <= store.meta().revision;
+        check_invariant(ordered, 9, || format!("event {number} is out of order"))?;
+        before = Some(event.id());
+        if event.ends {
+            // A return removes the previous allocation.
+            let has_record = ended.next().is_some_and(|(_, ended)| {
+                (event.kind == EventKind::Returned && ended.generation < event.generation)
+                    || ended.generation == event.generation
             });
-            check_invariant(same, 4, || format!("counts of pool {}", pool.spec.name))?;
-        }
-        Ok(())
-    }
-
-    /// Invariant 6.
-    fn verify_tenant_usage(&self) -> Result<(), VerifyFailure> {
-        let mut usages: BTreeMap<TenantId, Usage> = self
-            .tables()
-            .tenants
-            .iter()
-            .map(|(id, _)| (id, Usage::default()))
-            .collect();
-        for (_, pool) in self.tables().pools.iter() {
-            if let Some(usage) = usages.get_mut(&pool.tenant) {
-                usage.pools = usage.pools.saturating_add(1);
-            }
-        }
-        for (_, allocation) in self.tables().allocations.iter() {
-            let usage = allocation
-                .claim()
-                .filter(|claim| !claim.holds_carved_pool())
-                .and_then(|claim| usages.get_mut(&claim.tenant));
-            if let Some(usage) = usage {
-                update_tenant_usage(usage, allocation.block, AddOrRemove::Add);
-            }
-        }
-        for (id, usage) in &usages {
-            check_invariant(self.index().tenant_usage(*id) == Some(usage), 6, || {
-                format!("usage of tenant {id}")
+            check_invariant(has_record, 9, || {
+                format!("event {number} ends another allocation")
             })?;
         }
-        Ok(())
     }
-
-    /// Invariant 7: each index is sorted and has exactly one entry per record.
-    fn verify_indexes(&self) -> Result<(), VerifyFailure> {
-        let (index, tables) = (self.index(), self.tables());
-        let of_claims = tables
-            .allocations
-            .iter()
-            .filter(|(_, allocation)| {
-                allocation.claim().is_some() && allocation.phase != Phase::Released
-            })
-            .map(|(id, _)| id)
-            .collect();
-        verify_index(
-            "tenants",
-            &index.tenant_names,
-            tables.tenant_keys(),
-            &tables.tenants.iter().map(|(id, _)| id).collect(),
-        )?;
-        verify_index(
-            "pools",
-            &index.pool_names,
-            tables.pool_keys(),
-            &tables.pools.iter().map(|(id, _)| id).collect(),
-        )?;
-        verify_index(
-            "claims",
-            &index.claim_names,
-            tables.claim_keys(),
-            &of_claims,
-        )?;
-        let mut credentials = CredentialIndex::default();
-        for (id, credential) in tables.credentials.iter() {
-            let added = credentials.add(id, credential);
-            check_invariant(added.is_ok(), 7, || format!("{added:?}"))?;
-        }
-        check_invariant(credentials == index.credentials, 7, || {
-            String::from("the passes")
+    let mut revisions = store
+        .tables()
+        .events
+        .iter()
+        .map(|(_, it)| it.revision)
+        .peekable();
+    for (number, replaced) in store.tables().replaced.iter() {
+        while revisions.next_if(|it| *it < replaced.revision).is_some() {}
+        check_invariant(revisions.peek() == Some(&replaced.revision), 9, || {
+            format!("replaced record {number} has no event")
         })?;
-        check_invariant(index.claims == len_to_u64(of_claims.len()), 7, || {
-            String::from("the number of claims")
-        })
     }
+    check_invariant(
+        store.index().edits == EditIndex::from_tables(store.tables()),
+        7,
+        || String::from("the edits"),
+    )?;
+    check_invariant(ended.next().is_none(), 9, || {
+        String::from("an ended allocation has no event")
+    })
+}
 
-    /// Invariant 9.
-    fn verify_events(&self) -> Result<(), VerifyFailure> {
-        let mut before: Option<EventId> = self.meta().dropped;
-        let mut ended = self.tables().ended.iter();
-        for (number, event) in self.tables().events.iter() {
-            let ordered = before.is_none_or(|before| before < event.id())
-                && event.revision <= self.meta().revision;
-            check_invariant(ordered, 9, || format!("event {number} is out of order"))?;
-            before = Some(event.id());
-            if event.ends {
-                // A return removes the previous allocation.
-                let has_record = ended.next().is_some_and(|(_, ended)| {
-                    (event.kind == EventKind::Returned && ended.generation < event.generation)
-                        || ended.generation == event.generation
-                });
-                check_invariant(has_record, 9, || {
-                    format!("event {number} ends another allocation")
-                })?;
-            }
+/// Invariant 10, and 7 for ended allocations.
+fn verify_interned_strings(store: &Store) -> Result<(), VerifyFailure> {
+    let (mut interner, mut ended) = (StringInterner::default(), EndedAllocationIndex::default());
+    build_history_indexes(store.tables(), &mut interner, &mut ended).map_err(|what| {
+        VerifyFailure {
+            invariant: 10,
+            detail: String::from(what),
         }
-        let mut revisions = self
-            .tables()
-            .events
-            .iter()
-            .map(|(_, it)| it.revision)
-            .peekable();
-        for (number, replaced) in self.tables().replaced.iter() {
-            while revisions.next_if(|it| *it < replaced.revision).is_some() {}
-            check_invariant(revisions.peek() == Some(&replaced.revision), 9, || {
-                format!("replaced record {number} has no event")
-            })?;
-        }
+    })?;
+    check_invariant(ended == store.index().ended, 7, || {
+        String::from("what has ended")
+    })?;
+    for (slot, text) in store.tables().strings.iter() {
+        let id = slot_to_string_id(slot);
+        let counts = |interner: &StringInterner| {
+            (
+                interner.reference_count(id),
+                interner.history_tenant_use_count(id),
+            )
+        };
+        check_invariant(counts(store.interner()) == counts(&interner), 10, || {
+            format!("what refers to {text:?}")
+        })?;
         check_invariant(
-            self.index().edits == EditIndex::from_tables(self.tables()),
-            7,
-            || String::from("the edits"),
+            store.interner().find(store.tables(), text) == id,
+            10,
+            || format!("{text:?} is not interned once"),
         )?;
-        check_invariant(ended.next().is_none(), 9, || {
-            String::from("an ended allocation has no event")
-        })
     }
-
-    /// Invariant 10, and 7 for ended allocations.
-    fn verify_interned_strings(&self) -> Result<(), VerifyFailure> {
-        let (mut interner, mut ended) =
-            (StringInterner::default(), EndedAllocationIndex::default());
-        build_history_indexes(self.tables(), &mut interner, &mut ended).map_err(|what| {
-            VerifyFailure {
-                invariant: 10,
-                detail: String::from(what),
-            }
-        })?;
-        check_invariant(ended == self.index().ended, 7, || {
-            String::from("what has ended")
-        })?;
-        for (slot, text) in self.tables().strings.iter() {
-            let id = slot_to_string_id(slot);
-            let counts = |interner: &StringInterner| {
-                (
-                    interner.reference_count(id),
-                    interner.history_tenant_use_count(id),
-                )
-            };
-            check_invariant(counts(self.interner()) == counts(&interner), 10, || {
-                format!("what refers to {text:?}")
-            })?;
-            check_invariant(self.interner().find(self.tables(), text) == id, 10, || {
-                format!("{text:?} is not interned once")
-            })?;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Checks that an index is sorted and refers to exactly these records.

@@ -14,63 +14,61 @@ use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 19.
-    pub(crate) fn verify_pool_sources(&self) -> Result<(), VerifyFailure> {
-        for (_, pool) in self.tables().pools.iter() {
-            check_invariant(self.pool_source_is_consistent(pool), 19, || {
-                format!("the source of pool {}", pool.spec.name)
-            })?;
-        }
-        Ok(())
+/// Invariant 19.
+pub(super) fn verify_pool_sources(store: &Store) -> Result<(), VerifyFailure> {
+    for (_, pool) in store.tables().pools.iter() {
+        check_invariant(pool_source_is_consistent(store, pool), 19, || {
+            format!("the source of pool {}", pool.spec.name)
+        })?;
     }
+    Ok(())
+}
 
-    fn pool_source_is_consistent(&self, pool: &Pool) -> bool {
-        let (spec, blocks) = (&pool.spec, pool.cidrs());
-        let lists = |cidrs: &[PoolCidr]| {
-            let listed: Vec<Prefix> = cidrs.iter().map(|one| one.cidr).collect();
-            listed == blocks
+fn pool_source_is_consistent(store: &Store, pool: &Pool) -> bool {
+    let (spec, blocks) = (&pool.spec, pool.cidrs());
+    let lists = |cidrs: &[PoolCidr]| {
+        let listed: Vec<Prefix> = cidrs.iter().map(|one| one.cidr).collect();
+        listed == blocks
+    };
+    match (&spec.source, pool.parent_id()) {
+        (PoolSource::Root { space, cidrs }, None) => {
+            let space = space.as_ref().map_or(SPACE_DEFAULT, Name::as_str);
+            space == pool.space.as_str() && lists(cidrs) && spec.child_cidrs.is_empty()
+        }
+        (PoolSource::Child { parent, block }, Some(id)) => {
+            let tenant = parent.tenant.as_ref().unwrap_or(&spec.tenant);
+            let is_first = blocks.first().is_some_and(|first| match *block {
+                ChildBlock::Length(length) => length == first.length(),
+                ChildBlock::Cidr(cidr) => cidr == *first,
+            });
+            let is_all =
+                lists(&spec.child_cidrs) || (spec.child_cidrs.is_empty() && blocks.len() == 1);
+            is_first
+                && is_all
+                && store.tenant_and_pool_name(id) == (tenant.clone(), parent.name.clone())
+        }
+        (PoolSource::Root { .. }, Some(_)) | (PoolSource::Child { .. }, None) => false,
+    }
+}
+
+/// Invariant 20, and 7 for the index of aliases.
+pub(super) fn verify_aliases(store: &Store) -> Result<(), VerifyFailure> {
+    let mut index = AliasIndex::default();
+    for (id, pool) in store.tables().pools.iter() {
+        index.add_or_remove_pool(id, pool, AddOrRemove::Add);
+        let aliases = &pool.spec.aliases;
+        let is_valid_alias = |alias: &Alias| {
+            !alias.cidrs.is_empty()
+                && alias.cidrs == intersect_blocks(&alias.cidrs, &pool.cidrs())
+                && store.pool_find(pool.tenant, &alias.name).is_none()
         };
-        match (&spec.source, pool.parent_id()) {
-            (PoolSource::Root { space, cidrs }, None) => {
-                let space = space.as_ref().map_or(SPACE_DEFAULT, Name::as_str);
-                space == pool.space.as_str() && lists(cidrs) && spec.child_cidrs.is_empty()
-            }
-            (PoolSource::Child { parent, block }, Some(id)) => {
-                let tenant = parent.tenant.as_ref().unwrap_or(&spec.tenant);
-                let is_first = blocks.first().is_some_and(|first| match *block {
-                    ChildBlock::Length(length) => length == first.length(),
-                    ChildBlock::Cidr(cidr) => cidr == *first,
-                });
-                let is_all =
-                    lists(&spec.child_cidrs) || (spec.child_cidrs.is_empty() && blocks.len() == 1);
-                is_first
-                    && is_all
-                    && self.tenant_and_pool_name(id) == (tenant.clone(), parent.name.clone())
-            }
-            (PoolSource::Root { .. }, Some(_)) | (PoolSource::Child { .. }, None) => false,
-        }
+        let is_valid = aliases.iter().all(is_valid_alias)
+            && aliases.is_sorted_by(|one, next| one.name < next.name);
+        check_invariant(is_valid, 20, || {
+            format!("aliases of pool {}", pool.spec.name)
+        })?;
     }
-
-    /// Invariant 20, and 7 for the index of aliases.
-    pub(crate) fn verify_aliases(&self) -> Result<(), VerifyFailure> {
-        let mut index = AliasIndex::default();
-        for (id, pool) in self.tables().pools.iter() {
-            index.add_or_remove_pool(id, pool, AddOrRemove::Add);
-            let aliases = &pool.spec.aliases;
-            let is_valid_alias = |alias: &Alias| {
-                !alias.cidrs.is_empty()
-                    && alias.cidrs == intersect_blocks(&alias.cidrs, &pool.cidrs())
-                    && self.pool_find(pool.tenant, &alias.name).is_none()
-            };
-            let is_valid = aliases.iter().all(is_valid_alias)
-                && aliases.is_sorted_by(|one, next| one.name < next.name);
-            check_invariant(is_valid, 20, || {
-                format!("aliases of pool {}", pool.spec.name)
-            })?;
-        }
-        check_invariant(index == self.index().aliases, 7, || {
-            String::from("the pools by alias")
-        })
-    }
+    check_invariant(index == store.index().aliases, 7, || {
+        String::from("the pools by alias")
+    })
 }

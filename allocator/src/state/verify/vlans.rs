@@ -10,23 +10,21 @@ use crate::types::{VlanChoice, vlan_id_in_text};
 
 use super::{VerifyFailure, check_invariant};
 
-impl Store {
-    /// Invariant 25, and 7 for the index of VLANs.
-    pub(crate) fn verify_vlans(&self) -> Result<(), VerifyFailure> {
-        let mut index = VlanIndex::default();
-        for (id, pool) in self.tables().pools.iter() {
-            index.add_or_remove_pool(id, pool, AddOrRemove::Add);
-            let spec = &pool.spec;
-            let copies = [spec.own_vlan(), spec.vlan_label().and_then(vlan_id_in_text)];
-            let agrees = copies
-                .iter()
-                .all(|it| it.map(VlanChoice::Id) == spec.vlan.id);
-            check_invariant(spec.vlan.id.is_none() || agrees, 25, || {
-                format!("the VLAN of pool {}", spec.name)
-            })?;
-        }
-        check_invariant(index == self.index().vlans, 7, || {
-            String::from("the index of VLANs")
-        })
+/// Invariant 25, and 7 for the index of VLANs.
+pub(super) fn verify_vlans(store: &Store) -> Result<(), VerifyFailure> {
+    let mut index = VlanIndex::default();
+    for (id, pool) in store.tables().pools.iter() {
+        index.add_or_remove_pool(id, pool, AddOrRemove::Add);
+        let spec = &pool.spec;
+        let copies = [spec.own_vlan(), spec.vlan_label().and_then(vlan_id_in_text)];
+        let agrees = copies
+            .iter()
+            .all(|it| it.map(VlanChoice::Id) == spec.vlan.id);
+        check_invariant(spec.vlan.id.is_none() || agrees, 25, || {
+            format!("the VLAN of pool {}", spec.name)
+        })?;
     }
+    check_invariant(index == store.index().vlans, 7, || {
+        String::from("the index of VLANs")
+    })
 }

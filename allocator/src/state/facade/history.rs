@@ -2,9 +2,19 @@
 
 use alloc::vec::Vec;
 
-use crate::state::history::change_log::ChangeLog;
-use crate::state::history::effects::EventRef;
-use crate::state::history::past_search::SearchedHistory;
+use crate::state::history::allocations::{history_before, history_list};
+use crate::state::history::change_log::{ChangeLog, claim_changes, pool_changes};
+use crate::state::history::changes::{changes_list, last_changes};
+use crate::state::history::effects::{
+    EventRef, events_after, pool_last_changed_at, pools_by_last_change,
+};
+use crate::state::history::events::events_list;
+use crate::state::history::feed::feed_page;
+use crate::state::history::lookup::{former_spaces, lookup_at};
+use crate::state::history::past_search::{SearchedHistory, found_in_history, searched_history};
+use crate::state::history::released::claim_to_restore;
+use crate::state::history::retention::{events_end, events_reach, history_reach};
+use crate::state::history::watch::{tenant_is_known, watch_page};
 use crate::state::reads::search::{Found, SearchCursor, Seen};
 use crate::types::{
     ChangeFilter, ChangeLogKey, ChangeView, ClaimView, Compacted, EventFilter, EventId, EventView,
@@ -23,12 +33,12 @@ impl State {
         after: Option<&HistoryKey>,
         limit: usize,
     ) -> Page<HoldingView, HistoryKey> {
-        self.store.history_list(filter, after, limit)
+        history_list(&self.store, filter, after, limit)
     }
 
     /// The history key after all allocations that were removed before a revision.
     pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
-        self.store.history_before(revision)
+        history_before(&self.store, revision)
     }
 
     /// The changes of the claims that have had a name, from a key on.
@@ -42,7 +52,7 @@ impl State {
         after: Option<&ChangeLogKey>,
         limit: usize,
     ) -> ChangeLog {
-        self.store.claim_changes(tenant, name, after, limit)
+        claim_changes(&self.store, tenant, name, after, limit)
     }
 
     /// The changes of the pools that have had a name, from a key on.
@@ -56,7 +66,7 @@ impl State {
         after: Option<&ChangeLogKey>,
         limit: usize,
     ) -> ChangeLog {
-        self.store.pool_changes(tenant, name, after, limit)
+        pool_changes(&self.store, tenant, name, after, limit)
     }
 
     /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
@@ -66,12 +76,12 @@ impl State {
         after: Option<&EventId>,
         limit: usize,
     ) -> Page<ChangeView, EventId> {
-        self.store.changes_list(filter, after, limit)
+        changes_list(&self.store, filter, after, limit)
     }
 
     /// The newest changes, oldest first.
     pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
-        self.store.last_changes(count)
+        last_changes(&self.store, count)
     }
 
     /// The events after a position.
@@ -82,12 +92,12 @@ impl State {
         &self,
         after: EventId,
     ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
-        self.store.events_after(after)
+        events_after(&self.store, after)
     }
 
     /// Whether a pool or its allocations last changed at that revision.
     pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
-        self.store.pool_last_changed_at(tenant, pool, revision)
+        pool_last_changed_at(&self.store, tenant, pool, revision)
     }
 
     /// A tenant's pools by name. `is_wanted` gets the revision of a pool's last change, and whether it has aliases.
@@ -101,8 +111,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<PoolView, Name>, Rejection> {
-        self.store
-            .pools_by_last_change(tenant, is_wanted, after, limit)
+        pools_by_last_change(&self.store, tenant, is_wanted, after, limit)
     }
 
     /// Whether a tenant has a pool or an alias of that name.
@@ -119,12 +128,12 @@ impl State {
         after: Option<EventId>,
         limit: usize,
     ) -> Result<Page<EventView, EventId>, Compacted> {
-        self.store.events_list(after, limit)
+        events_list(&self.store, after, limit)
     }
 
     /// Up to `limit` retained events after the given one.
     pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
-        self.store.feed_page(after, limit)
+        feed_page(&self.store, after, limit)
     }
 
     /// Like [`State::lookup`], at a point in the history. The deadline of a lease is omitted if it was replaced since.
@@ -140,18 +149,18 @@ impl State {
         query: Prefix,
         moment: Moment,
     ) -> Result<PastView, PastError> {
-        self.store.lookup_at(tenant, space, query, moment)
+        lookup_at(&self.store, tenant, space, query, moment)
     }
 
     /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
     /// of them, among the first 2,000.
     pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
-        self.store.former_spaces(tenant, query, limit)
+        former_spaces(&self.store, tenant, query, limit)
     }
 
     /// Takes a snapshot of the history for a search.
     pub fn searched_history(&self) -> SearchedHistory {
-        self.store.searched_history()
+        searched_history(&self.store)
     }
 
     /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. It also returns the change that ended those values, if
@@ -162,7 +171,7 @@ impl State {
         place: SearchCursor,
         matches: impl FnOnce(&Seen<'_>) -> bool,
     ) -> Option<(Found, Option<ChangeView>)> {
-        self.store.found_in_history(tenant, place, matches)
+        found_in_history(&self.store, tenant, place, matches)
     }
 
     /// The last state of a released claim, with the request that restores it as its `spec`. Without a generation, it is the
@@ -177,18 +186,17 @@ impl State {
         generation: Option<u64>,
         is_not_leased: bool,
     ) -> Result<ClaimView, Rejection> {
-        self.store
-            .claim_to_restore((tenant, name), generation, is_not_leased)
+        claim_to_restore(&self.store, (tenant, name), generation, is_not_leased)
     }
 
     /// How far back the history reaches.
     pub fn history_reach(&self) -> Reach {
-        self.store.history_reach()
+        history_reach(&self.store)
     }
 
     /// The position after the newest event.
     pub fn events_end(&self) -> EventId {
-        self.store.events_end()
+        events_end(&self.store)
     }
 
     /// Checks that all events after that position are still retained.
@@ -196,7 +204,7 @@ impl State {
     /// # Errors
     /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
     pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
-        self.store.events_reach(after)
+        events_reach(&self.store, after)
     }
 
     /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
@@ -210,12 +218,12 @@ impl State {
         filter: &EventFilter,
         limit: usize,
     ) -> Result<WatchPage, Compacted> {
-        self.store.watch_page(after, filter, limit)
+        watch_page(&self.store, after, filter, limit)
     }
 
     /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
     /// pool.
     pub fn tenant_is_known(&self, tenant: &Name) -> bool {
-        self.store.tenant_is_known(tenant)
+        tenant_is_known(&self.store, tenant)
     }
 }

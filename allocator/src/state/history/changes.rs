@@ -8,86 +8,89 @@ use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::store::Store;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
-use super::events::EventAllocation;
+use super::edits::events_of_revision;
+use super::events::{EventAllocation, event_allocation_record};
+use super::past_allocations::{event_record, succession_of_record};
 
-impl Store {
-    /// Implements [`State::changes`](crate::State::changes).
-    pub(crate) fn changes_list(
-        &self,
-        filter: &ChangeFilter,
-        after: Option<&EventId>,
-        limit: usize,
-    ) -> Page<ChangeView, EventId> {
-        let ring = &self.tables().events;
-        let first = ring.partition_point(|event| {
-            after.is_some_and(|after| event.id() <= *after)
-                || filter.since_ms.is_some_and(|since| event.at_ms < since)
+/// Implements [`State::changes`](crate::State::changes).
+pub(crate) fn changes_list(
+    store: &Store,
+    filter: &ChangeFilter,
+    after: Option<&EventId>,
+    limit: usize,
+) -> Page<ChangeView, EventId> {
+    let ring = &store.tables().events;
+    let first = ring.partition_point(|event| {
+        after.is_some_and(|after| event.id() <= *after)
+            || filter.since_ms.is_some_and(|since| event.at_ms < since)
+    });
+    let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
+    let mut more = false;
+    for number in first..ring.next_sequence_number() {
+        let Some(event) = ring.get(number) else {
+            break;
+        };
+        if builder.is_full() {
+            more = true;
+            break;
+        }
+        let text = |id| store.tables().text(id);
+        let is_wanted = passes_optional_filter(filter.tenant.as_ref(), |name| {
+            text(event.tenant) == name.as_str()
+        }) && passes_optional_filter(filter.actor.as_ref(), |actor| {
+            text(event.actor) == &**actor
         });
-        let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
-        let mut more = false;
-        for number in first..ring.next_sequence_number() {
-            let Some(event) = ring.get(number) else {
-                break;
-            };
-            if builder.is_full() {
-                more = true;
-                break;
-            }
-            let text = |id| self.tables().text(id);
-            let is_wanted = passes_optional_filter(filter.tenant.as_ref(), |name| {
-                text(event.tenant) == name.as_str()
-            }) && passes_optional_filter(filter.actor.as_ref(), |actor| {
-                text(event.actor) == &**actor
-            });
-            builder.add_examined_row(event.id(), is_wanted.then(|| self.audit_change_view(event)));
-        }
-        builder.into_page(more)
+        builder.add_examined_row(
+            event.id(),
+            is_wanted.then(|| audit_change_view(store, event)),
+        );
     }
+    builder.into_page(more)
+}
 
-    /// Implements [`State::last_changes`](crate::State::last_changes).
-    pub(crate) fn last_changes(&self, count: u64) -> Vec<ChangeView> {
-        let ring = &self.tables().events;
-        let end = ring.next_sequence_number();
-        let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
-        let events = numbers.filter_map(|number| ring.get(number));
-        events.map(|event| self.audit_change_view(event)).collect()
+/// Implements [`State::last_changes`](crate::State::last_changes).
+pub(crate) fn last_changes(store: &Store, count: u64) -> Vec<ChangeView> {
+    let ring = &store.tables().events;
+    let end = ring.next_sequence_number();
+    let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
+    let events = numbers.filter_map(|number| ring.get(number));
+    events
+        .map(|event| audit_change_view(store, event))
+        .collect()
+}
+
+pub(super) fn audit_change_view(store: &Store, event: &Event) -> ChangeView {
+    let name = |id| Name::new(store.tables().text(id)).ok();
+    let claim = event_allocation_record(store, event).map(|holding| match holding {
+        EventAllocation::Live(allocation, claim) => (claim.name.clone(), allocation.block),
+        EventAllocation::Ended(ended) => (ended.holder_name().clone(), ended.block),
+    });
+    ChangeView {
+        id: event.id(),
+        kind: event.kind,
+        at_ms: event.at_ms,
+        by: store.requester_of_event(event),
+        tenant: name(event.tenant),
+        name: name(event.pool),
+        claim,
+        generation: (event.generation != 0).then_some(event.generation),
+        part_of: succession_of_event(store, event),
     }
+}
 
-    pub(super) fn audit_change_view(&self, event: &Event) -> ChangeView {
-        let name = |id| Name::new(self.tables().text(id)).ok();
-        let claim = self
-            .event_allocation_record(event)
-            .map(|holding| match holding {
-                EventAllocation::Live(allocation, claim) => (claim.name.clone(), allocation.block),
-                EventAllocation::Ended(ended) => (ended.holder_name().clone(), ended.block),
-            });
-        ChangeView {
-            id: event.id(),
-            kind: event.kind,
-            at_ms: event.at_ms,
-            by: self.requester_of_event(event),
-            tenant: name(event.tenant),
-            name: name(event.pool),
-            claim,
-            generation: (event.generation != 0).then_some(event.generation),
-            part_of: self.succession_of_event(event),
+/// The growth, handover, rename or move that an event is a part of. The last two begin their revision with a release.
+pub(super) fn succession_of_event(store: &Store, event: &Event) -> Option<Succession> {
+    match (event.kind, event.ordinal) {
+        (EventKind::ClaimGrown, _) => Some(Succession::Growth),
+        (EventKind::ClaimHandedOver, _) => Some(Succession::Handover),
+        (EventKind::ClaimSuperseded, _) | (EventKind::Released, 0) => {
+            succession_of_record(store, event_record(store, event)?)
         }
-    }
-
-    /// The growth, handover, rename or move that an event is a part of. The last two begin their revision with a release.
-    pub(super) fn succession_of_event(&self, event: &Event) -> Option<Succession> {
-        match (event.kind, event.ordinal) {
-            (EventKind::ClaimGrown, _) => Some(Succession::Growth),
-            (EventKind::ClaimHandedOver, _) => Some(Succession::Handover),
-            (EventKind::ClaimSuperseded, _) | (EventKind::Released, 0) => {
-                self.succession_of_record(self.event_record(event)?)
-            }
-            (EventKind::Allocated | EventKind::Returned | EventKind::Confirmed, 1..) => {
-                self.event_record(event)?.lifecycle()?.returned?;
-                let first = self.events_of_revision(event.revision).next();
-                self.succession_of_event(first.filter(|it| it.kind == EventKind::Released)?)
-            }
-            _ => None,
+        (EventKind::Allocated | EventKind::Returned | EventKind::Confirmed, 1..) => {
+            event_record(store, event)?.lifecycle()?.returned?;
+            let first = events_of_revision(store, event.revision).next();
+            succession_of_event(store, first.filter(|it| it.kind == EventKind::Released)?)
         }
+        _ => None,
     }
 }

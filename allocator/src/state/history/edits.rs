@@ -12,146 +12,145 @@ use crate::types::{
     Purpose, ViewBytes,
 };
 
+use super::past_pools::{pool_named_at, replaced_after, values_known_from};
+
 /// The most edits that are examined for the earlier values of one item.
 const EDITS_EXAMINED_MAX: usize = 128;
 
-impl Store {
-    /// The sequence numbers of the events in a range of revisions.
-    pub(super) fn event_numbers(&self, revisions: Range<u64>) -> Range<u64> {
-        let first = |revision| {
-            self.tables()
-                .events
-                .partition_point(|it| it.revision < revision)
-        };
-        first(revisions.start)..first(revisions.end.max(revisions.start))
-    }
+/// The sequence numbers of the events in a range of revisions.
+fn event_numbers(store: &Store, revisions: Range<u64>) -> Range<u64> {
+    let first = |revision| {
+        store
+            .tables()
+            .events
+            .partition_point(|it| it.revision < revision)
+    };
+    first(revisions.start)..first(revisions.end.max(revisions.start))
+}
 
-    pub(super) fn events_of_revision(
-        &self,
-        revision: u64,
-    ) -> impl DoubleEndedIterator<Item = &Event> {
-        let numbers = self.event_numbers(revision..revision.saturating_add(1));
-        numbers.filter_map(|number| self.tables().events.get(number))
-    }
+pub(super) fn events_of_revision(
+    store: &Store,
+    revision: u64,
+) -> impl DoubleEndedIterator<Item = &Event> {
+    let numbers = event_numbers(store, revision..revision.saturating_add(1));
+    numbers.filter_map(|number| store.tables().events.get(number))
+}
 
-    /// The time of the last event up to a revision.
-    pub(super) fn instant_of_revision(&self, revision: u64) -> Instant {
-        let (ring, clock) = (&self.tables().events, self.clock());
-        let last = ring
-            .partition_point(|it| it.revision <= revision)
-            .checked_sub(1);
-        let wall_ms = self.meta().dropped_at_ms;
-        let now_ms = clock
-            .now_ms()
-            .saturating_sub(clock.wall_ms().saturating_sub(wall_ms));
-        last.and_then(|number| ring.get(number))
-            .map_or(Instant { wall_ms, now_ms }, Event::instant)
-    }
+/// The time of the last event up to a revision.
+pub(super) fn instant_of_revision(store: &Store, revision: u64) -> Instant {
+    let (ring, clock) = (&store.tables().events, store.clock());
+    let last = ring
+        .partition_point(|it| it.revision <= revision)
+        .checked_sub(1);
+    let wall_ms = store.meta().dropped_at_ms;
+    let now_ms = clock
+        .now_ms()
+        .saturating_sub(clock.wall_ms().saturating_sub(wall_ms));
+    last.and_then(|number| ring.get(number))
+        .map_or(Instant { wall_ms, now_ms }, Event::instant)
+}
 
-    pub(super) fn claim_edit_events(
-        &self,
-        generation: u64,
-        revisions: Range<u64>,
-    ) -> impl DoubleEndedIterator<Item = &Event> {
-        let Range { start, end } = self.event_numbers(revisions);
-        let found = self
-            .index()
-            .edits
-            .claim_edits
-            .range((generation, start)..(generation, end));
-        found.filter_map(|(_, number)| self.tables().events.get(*number))
-    }
+pub(super) fn claim_edit_events(
+    store: &Store,
+    generation: u64,
+    revisions: Range<u64>,
+) -> impl DoubleEndedIterator<Item = &Event> {
+    let Range { start, end } = event_numbers(store, revisions);
+    let found = store
+        .index()
+        .edits
+        .claim_edits
+        .range((generation, start)..(generation, end));
+    found.filter_map(|(_, number)| store.tables().events.get(*number))
+}
 
-    pub(super) fn pool_events<'s>(
-        &'s self,
-        tenant: &Name,
-        pool: &Name,
-        revisions: Range<u64>,
-    ) -> impl DoubleEndedIterator<Item = &'s Event> + use<'s> {
-        let Range { start, end } = self.event_numbers(revisions);
-        let [tenant, pool] =
-            [tenant, pool].map(|it| self.interner().find(self.tables(), it.as_str()));
-        let found = self
-            .index()
-            .edits
-            .pool_events
-            .range((tenant, pool, start)..(tenant, pool, end));
-        found.filter_map(|(.., number)| self.tables().events.get(*number))
-    }
+pub(super) fn pool_events<'s>(
+    store: &'s Store,
+    tenant: &Name,
+    pool: &Name,
+    revisions: Range<u64>,
+) -> impl DoubleEndedIterator<Item = &'s Event> + use<'s> {
+    let Range { start, end } = event_numbers(store, revisions);
+    let [tenant, pool] =
+        [tenant, pool].map(|it| store.interner().find(store.tables(), it.as_str()));
+    let found = store
+        .index()
+        .edits
+        .pool_events
+        .range((tenant, pool, start)..(tenant, pool, end));
+    found.filter_map(|(.., number)| store.tables().events.get(*number))
+}
 
-    /// The time of the last edit after a revision, of this claim or these pools, that did not keep the values it replaced.
-    pub(super) fn last_unrecorded_edit_ms(
-        &self,
-        generation: Option<u64>,
-        pools: &[(Name, Name)],
-        revision: u64,
-    ) -> Option<u64> {
-        let revisions = revision.saturating_add(1)..self.values_known_from().saturating_add(1);
-        if revisions.is_empty() {
-            return None;
+/// The time of the last edit after a revision, of this claim or these pools, that did not keep the values it replaced.
+pub(super) fn last_unrecorded_edit_ms(
+    store: &Store,
+    generation: Option<u64>,
+    pools: &[(Name, Name)],
+    revision: u64,
+) -> Option<u64> {
+    let revisions = revision.saturating_add(1)..values_known_from(store).saturating_add(1);
+    if revisions.is_empty() {
+        return None;
+    }
+    let of_claim =
+        generation.and_then(|it| claim_edit_events(store, it, revisions.clone()).next_back());
+    let of_pools = pools.iter().filter_map(|(tenant, name)| {
+        pool_events(store, tenant, name, revisions.clone())
+            .rfind(|it| it.kind != EventKind::PoolDeleted)
+    });
+    of_pools.chain(of_claim).map(|it| it.at_ms).max()
+}
+
+/// Adds to an item of the history the values that were replaced after a revision.
+pub(super) fn with_earlier_values(store: &Store, mut view: HoldingView, after: u64) -> HoldingView {
+    let after = after.max(view.from_revision.unwrap_or(0));
+    let last = view
+        .end
+        .as_ref()
+        .map_or(u64::MAX, |it| it.revision.saturating_sub(1));
+    let child = (view.purpose == Purpose::Child).then(|| view.holder.clone());
+    view.values_unknown_before_ms =
+        last_unrecorded_edit_ms(store, Some(view.generation), child.as_slice(), after);
+    let child = child.filter(|_| last >= values_known_from(store));
+    let key = match child.and_then(|(tenant, name)| pool_named_at(store, &tenant, &name, last)) {
+        Some((id, pool)) => {
+            (view.labels, view.description) = pool_values(pool);
+            ReplacedKey::Pool(id)
         }
-        let of_claim =
-            generation.and_then(|it| self.claim_edit_events(it, revisions.clone()).next_back());
-        let of_pools = pools.iter().filter_map(|(tenant, name)| {
-            self.pool_events(tenant, name, revisions.clone())
-                .rfind(|it| it.kind != EventKind::PoolDeleted)
-        });
-        of_pools.chain(of_claim).map(|it| it.at_ms).max()
-    }
-
-    /// Adds to an item of the history the values that were replaced after a revision.
-    pub(super) fn with_earlier_values(&self, mut view: HoldingView, after: u64) -> HoldingView {
-        let after = after.max(view.from_revision.unwrap_or(0));
-        let last = view
-            .end
-            .as_ref()
-            .map_or(u64::MAX, |it| it.revision.saturating_sub(1));
-        let child = (view.purpose == Purpose::Child).then(|| view.holder.clone());
-        view.values_unknown_before_ms =
-            self.last_unrecorded_edit_ms(Some(view.generation), child.as_slice(), after);
-        let child = child.filter(|_| last >= self.values_known_from());
-        let key = match child.and_then(|(tenant, name)| self.pool_named_at(&tenant, &name, last)) {
-            Some((id, pool)) => {
-                (view.labels, view.description) = pool_values(pool);
-                ReplacedKey::Pool(id)
-            }
-            None => ReplacedKey::Generation(view.generation),
-        };
-        let replaced = self
-            .replaced_after(key, after)
-            .take_while(|it| it.revision <= last);
-        for (examined, next) in replaced.map(|it| self.earlier_values(it)).enumerate() {
-            // The edit before changed another field.
-            view.earlier
-                .pop_if(|it| (&it.labels, &it.description) == (&next.labels, &next.description));
-            view.earlier_omitted =
-                view.earlier.len() == EARLIER_VALUES_MAX || view.view_bytes() > PAGE_VIEW_BYTES;
-            view.earlier.extend((!view.earlier_omitted).then_some(next));
-            view.earlier_omitted |= examined == EDITS_EXAMINED_MAX;
-            if view.earlier_omitted {
-                return view;
-            }
-        }
+        None => ReplacedKey::Generation(view.generation),
+    };
+    let replaced = replaced_after(store, key, after).take_while(|it| it.revision <= last);
+    for (examined, next) in replaced.map(|it| earlier_values(store, it)).enumerate() {
+        // The edit before changed another field.
         view.earlier
-            .pop_if(|it| (&it.labels, &it.description) == (&view.labels, &view.description));
-        view
-    }
-
-    fn earlier_values(&self, replaced: &Replaced) -> EarlierValues {
-        let (labels, description) = match replaced.pool() {
-            Some((_, pool)) => pool_values(pool),
-            None => claim_values(
-                replaced
-                    .allocation()
-                    .and_then(|it| it.claim()?.extras.as_deref()),
-            ),
-        };
-        EarlierValues {
-            to_ms: self.instant_of_revision(replaced.revision).wall_ms,
-            to_revision: replaced.revision,
-            labels,
-            description,
+            .pop_if(|it| (&it.labels, &it.description) == (&next.labels, &next.description));
+        view.earlier_omitted =
+            view.earlier.len() == EARLIER_VALUES_MAX || view.view_bytes() > PAGE_VIEW_BYTES;
+        view.earlier.extend((!view.earlier_omitted).then_some(next));
+        view.earlier_omitted |= examined == EDITS_EXAMINED_MAX;
+        if view.earlier_omitted {
+            return view;
         }
+    }
+    view.earlier
+        .pop_if(|it| (&it.labels, &it.description) == (&view.labels, &view.description));
+    view
+}
+
+fn earlier_values(store: &Store, replaced: &Replaced) -> EarlierValues {
+    let (labels, description) = match replaced.pool() {
+        Some((_, pool)) => pool_values(pool),
+        None => claim_values(
+            replaced
+                .allocation()
+                .and_then(|it| it.claim()?.extras.as_deref()),
+        ),
+    };
+    EarlierValues {
+        to_ms: instant_of_revision(store, replaced.revision).wall_ms,
+        to_revision: replaced.revision,
+        labels,
+        description,
     }
 }
 

@@ -10,7 +10,9 @@ use crate::types::{
     WatchedObject,
 };
 
-use super::events::EventAllocation;
+use super::events::{EventAllocation, event_allocation_record};
+use super::retention::events_reach;
+use super::watch::to_watched_event;
 
 /// Maximum number of allocations of one claim name that are examined for one event.
 const NAMESAKES_MAX: usize = 256;
@@ -41,45 +43,47 @@ struct AllocationSpan<'s> {
     end: u64,
 }
 
-impl Store {
-    /// Implements [`State::events_after`](crate::State::events_after).
-    pub(crate) fn events_after(
-        &self,
-        after: EventId,
-    ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
-        self.events_reach(after)?;
-        let ring = &self.tables().events;
-        let numbers =
-            ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
-        let events = numbers.filter_map(|number| ring.get(number));
-        Ok(events.map(|event| EventRef { store: self, event }))
-    }
+/// Implements [`State::events_after`](crate::State::events_after).
+pub(crate) fn events_after(
+    store: &Store,
+    after: EventId,
+) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
+    events_reach(store, after)?;
+    let ring = &store.tables().events;
+    let numbers = ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
+    let events = numbers.filter_map(|number| ring.get(number));
+    Ok(events.map(|event| EventRef { store, event }))
+}
 
-    /// Implements [`State::pool_last_changed_at`](crate::State::pool_last_changed_at).
-    pub(crate) fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
-        let id = self.pool_find_or_reject(tenant, pool);
-        id.is_ok_and(|id| self.last_pool_change(id) == revision)
-    }
+/// Implements [`State::pool_last_changed_at`](crate::State::pool_last_changed_at).
+pub(crate) fn pool_last_changed_at(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+    revision: u64,
+) -> bool {
+    let id = store.pool_find_or_reject(tenant, pool);
+    id.is_ok_and(|id| store.last_pool_change(id) == revision)
+}
 
-    /// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
-    pub(crate) fn pools_by_last_change(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(u64, bool) -> bool,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<PoolView, Name>, Rejection> {
-        let mut builder = ListPageBuilder::new(limit);
-        for id in self.pools_after(self.tenant_find_or_reject(tenant)?, after) {
-            if builder.is_full() {
-                return Ok(builder.into_page(true));
-            }
-            let spec = &self.pool(id).spec;
-            let is_wanted = is_wanted(self.last_pool_change(id), !spec.aliases.is_empty());
-            builder.add_examined_row(spec.name.clone(), is_wanted.then(|| self.pool_view(id)));
+/// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
+pub(crate) fn pools_by_last_change(
+    store: &Store,
+    tenant: &Name,
+    is_wanted: &dyn Fn(u64, bool) -> bool,
+    after: Option<&Name>,
+    limit: usize,
+) -> Result<Page<PoolView, Name>, Rejection> {
+    let mut builder = ListPageBuilder::new(limit);
+    for id in store.pools_after(store.tenant_find_or_reject(tenant)?, after) {
+        if builder.is_full() {
+            return Ok(builder.into_page(true));
         }
-        Ok(builder.into_page(false))
+        let spec = &store.pool(id).spec;
+        let is_wanted = is_wanted(store.last_pool_change(id), !spec.aliases.is_empty());
+        builder.add_examined_row(spec.name.clone(), is_wanted.then(|| store.pool_view(id)));
     }
+    Ok(builder.into_page(false))
 }
 
 impl<'s> EventRef<'s> {
@@ -105,7 +109,7 @@ impl<'s> EventRef<'s> {
 
     /// Its object, as a watch shows it.
     pub fn object(self) -> WatchedObject {
-        self.store.to_watched_event(self.event).object
+        to_watched_event(self.store, self.event).object
     }
 
     /// Whether it is part of a change of the plan after which a tenant's claims may be in a pool of another name.
@@ -258,7 +262,7 @@ impl<'s> EventRef<'s> {
     }
 
     fn record(self) -> Option<EventAllocation<'s>> {
-        self.store.event_allocation_record(self.event)
+        event_allocation_record(self.store, self.event)
     }
 
     fn pool(self) -> Option<&'s Pool> {

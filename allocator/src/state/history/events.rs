@@ -6,7 +6,8 @@ use crate::record::{Allocation, Claim, EndedAllocation, Event, Extras};
 use crate::state::store::Store;
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 
-use super::past_allocations::AllocationRecord;
+use super::past_allocations::{AllocationRecord, event_record};
+use super::retention::events_reach;
 
 /// The allocation that an event affects.
 pub(crate) enum EventAllocation<'a> {
@@ -33,68 +34,70 @@ impl EventAllocation<'_> {
     }
 }
 
-impl Store {
-    /// Implements [`State::events`](crate::State::events).
-    pub(crate) fn events_list(
-        &self,
-        after: Option<EventId>,
-        limit: usize,
-    ) -> Result<Page<EventView, EventId>, Compacted> {
-        let ring = &self.tables().events;
-        let first = match after {
-            None => ring.first_sequence_number(),
-            Some(after) => {
-                self.events_reach(after)?;
-                self.tables()
-                    .events
-                    .partition_point(|event| event.id() <= after)
-            }
-        };
-        let mut items = alloc::vec::Vec::new();
-        let mut number = first;
-        while items.len() < limit
-            && let Some(event) = ring.get(number)
-        {
-            // Credential events appear only in the audit log.
-            let is_watched = event.kind.concerns().is_some();
-            items.extend(is_watched.then(|| self.event_view(event)));
-            number = number.saturating_add(1);
+/// Implements [`State::events`](crate::State::events).
+pub(crate) fn events_list(
+    store: &Store,
+    after: Option<EventId>,
+    limit: usize,
+) -> Result<Page<EventView, EventId>, Compacted> {
+    let ring = &store.tables().events;
+    let first = match after {
+        None => ring.first_sequence_number(),
+        Some(after) => {
+            events_reach(store, after)?;
+            store
+                .tables()
+                .events
+                .partition_point(|event| event.id() <= after)
         }
-        let more = number < ring.next_sequence_number();
-        let next = items.last().filter(|_| more).map(|event| event.id);
-        Ok(Page { items, next })
+    };
+    let mut items = alloc::vec::Vec::new();
+    let mut number = first;
+    while items.len() < limit
+        && let Some(event) = ring.get(number)
+    {
+        // Credential events appear only in the audit log.
+        let is_watched = event.kind.concerns().is_some();
+        items.extend(is_watched.then(|| event_view(store, event)));
+        number = number.saturating_add(1);
     }
+    let more = number < ring.next_sequence_number();
+    let next = items.last().filter(|_| more).map(|event| event.id);
+    Ok(Page { items, next })
+}
 
-    pub(crate) fn event_view(&self, event: &Event) -> EventView {
-        let name = |id| Name::new(self.tables().text(id)).ok();
-        EventView {
-            id: event.id(),
-            kind: event.kind,
-            at_ms: event.at_ms,
-            tenant: name(event.tenant).expect("every event is of a tenant"),
-            pool: name(event.pool),
-            generation: (event.generation != 0).then_some(event.generation),
-            claim: self.event_claim_view(event).map(Box::new),
-            actor: Box::from(self.tables().text(event.actor)),
-            source: Box::from(self.tables().text(event.source)),
-        }
+pub(super) fn event_view(store: &Store, event: &Event) -> EventView {
+    let name = |id| Name::new(store.tables().text(id)).ok();
+    EventView {
+        id: event.id(),
+        kind: event.kind,
+        at_ms: event.at_ms,
+        tenant: name(event.tenant).expect("every event is of a tenant"),
+        pool: name(event.pool),
+        generation: (event.generation != 0).then_some(event.generation),
+        claim: event_claim_view(store, event).map(Box::new),
+        actor: Box::from(store.tables().text(event.actor)),
+        source: Box::from(store.tables().text(event.source)),
     }
+}
 
-    fn event_claim_view(&self, event: &Event) -> Option<ClaimView> {
-        match self.event_allocation_record(event)? {
-            EventAllocation::Live(allocation, claim) => Some(self.claim_view(allocation, claim)),
-            EventAllocation::Ended(ended) => self.ended_allocation_claim_view(ended),
-        }
+fn event_claim_view(store: &Store, event: &Event) -> Option<ClaimView> {
+    match event_allocation_record(store, event)? {
+        EventAllocation::Live(allocation, claim) => Some(store.claim_view(allocation, claim)),
+        EventAllocation::Ended(ended) => store.ended_allocation_claim_view(ended),
     }
+}
 
-    /// The allocation that an event affects, in its current or final state; `None` for the allocation of an existing
-    /// child pool.
-    pub(crate) fn event_allocation_record(&self, event: &Event) -> Option<EventAllocation<'_>> {
-        Some(match self.event_record(event)? {
-            AllocationRecord::Live(it) => EventAllocation::Live(it, it.claim()?),
-            AllocationRecord::Ended(it) => EventAllocation::Ended(it),
-        })
-    }
+/// The allocation that an event affects, in its current or final state; `None` for the allocation of an existing
+/// child pool.
+pub(super) fn event_allocation_record<'s>(
+    store: &'s Store,
+    event: &Event,
+) -> Option<EventAllocation<'s>> {
+    Some(match event_record(store, event)? {
+        AllocationRecord::Live(it) => EventAllocation::Live(it, it.claim()?),
+        AllocationRecord::Ended(it) => EventAllocation::Ended(it),
+    })
 }
 
 #[cfg(test)]

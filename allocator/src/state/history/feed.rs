@@ -9,125 +9,128 @@ use crate::types::{
     EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
 };
 
-impl Store {
-    /// Implements [`State::feed`](crate::State::feed).
-    pub(crate) fn feed_page(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
-        let ring = &self.tables().events;
-        let mut numbers =
-            ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
-        let mut builder = ListPageBuilder::new(limit);
-        while !builder.is_full()
-            && let Some(event) = numbers.next().and_then(|it| ring.get(it))
-        {
-            builder.add_examined_row(event.id(), Some(self.to_feed_event(event)));
-        }
-        builder.into_page(!numbers.is_empty())
-    }
+use super::allocations::holding_view;
+use super::changes::audit_change_view;
+use super::past_allocations::{allocation_at, event_record};
+use super::past_pools::{pool_named_at, values_known_from};
 
-    /// The revision before an event's, if its values are known.
-    pub(super) fn known_revision_before(&self, event: &Event) -> Option<u64> {
-        let oldest = self.meta().dropped.map_or(0, |it| it.revision);
-        event
-            .revision
-            .checked_sub(1)
-            .filter(|it| *it >= oldest.max(self.values_known_from()))
+/// Implements [`State::feed`](crate::State::feed).
+pub(crate) fn feed_page(store: &Store, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
+    let ring = &store.tables().events;
+    let mut numbers =
+        ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
+    let mut builder = ListPageBuilder::new(limit);
+    while !builder.is_full()
+        && let Some(event) = numbers.next().and_then(|it| ring.get(it))
+    {
+        builder.add_examined_row(event.id(), Some(to_feed_event(store, event)));
     }
+    builder.into_page(!numbers.is_empty())
+}
 
-    fn pool_around_event(&self, event: &Event) -> Option<[Option<Box<PoolView>>; 2]> {
-        let is_of_block = matches!(
-            event.kind,
-            EventKind::PoolBlockAdded | EventKind::PoolBlockRemoved
-        );
-        if is_of_block || event.kind.concerns() != Some(WatchedKind::Pool) {
-            return None;
-        }
-        let (tenant, name) = (
-            self.interned_name(event.tenant),
-            self.interned_name(event.pool),
-        );
-        Some(
-            [self.known_revision_before(event)?, event.revision].map(|revision| {
-                let (_, pool) = self.pool_named_at(&tenant, &name, revision)?;
-                Some(Box::new(self.pool_view_without_usage(pool)))
-            }),
-        )
+/// The revision before an event's, if its values are known.
+pub(super) fn known_revision_before(store: &Store, event: &Event) -> Option<u64> {
+    let oldest = store.meta().dropped.map_or(0, |it| it.revision);
+    event
+        .revision
+        .checked_sub(1)
+        .filter(|it| *it >= oldest.max(values_known_from(store)))
+}
+
+fn pool_around_event(store: &Store, event: &Event) -> Option<[Option<Box<PoolView>>; 2]> {
+    let is_of_block = matches!(
+        event.kind,
+        EventKind::PoolBlockAdded | EventKind::PoolBlockRemoved
+    );
+    if is_of_block || event.kind.concerns() != Some(WatchedKind::Pool) {
+        return None;
     }
+    let (tenant, name) = (
+        store.interned_name(event.tenant),
+        store.interned_name(event.pool),
+    );
+    Some(
+        [known_revision_before(store, event)?, event.revision].map(|revision| {
+            let (_, pool) = pool_named_at(store, &tenant, &name, revision)?;
+            Some(Box::new(store.pool_view_without_usage(pool)))
+        }),
+    )
+}
 
-    fn to_feed_event(&self, event: &Event) -> FeedEvent {
-        let allocation = self.allocation_view_at_event(event);
-        let mut recorded =
-            self.space_moves_in_revisions(event.revision..event.revision.saturating_add(1));
-        let moved = recorded
-            .next()
-            .filter(|_| event.kind == EventKind::PoolMoved);
-        let pool = match (&allocation, moved) {
-            (Some(view), _) => Some((view.tenant.clone(), view.pool.clone())),
-            (None, Some(_)) => Some((
-                self.interned_name(event.tenant),
-                self.interned_name(event.pool),
-            )),
-            (None, None) => None,
-        };
-        let in_recovery = pool.is_some_and(|(tenant, pool)| {
-            let pool = self.pool_find_or_reject(&tenant, &pool).ok();
-            let closure = pool.map(|id| self.pool(id).closure);
-            let restore = self.meta().restores.last();
-            restore.is_some_and(|restore| event.revision >= restore.revision)
-                && match closure {
-                    None => self.meta().recovering,
-                    Some(Closure::Never) => false,
-                    Some(Closure::Closed { .. }) => true,
-                    Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,
-                }
+fn to_feed_event(store: &Store, event: &Event) -> FeedEvent {
+    let allocation = allocation_view_at_event(store, event);
+    let mut recorded =
+        store.space_moves_in_revisions(event.revision..event.revision.saturating_add(1));
+    let moved = recorded
+        .next()
+        .filter(|_| event.kind == EventKind::PoolMoved);
+    let pool = match (&allocation, moved) {
+        (Some(view), _) => Some((view.tenant.clone(), view.pool.clone())),
+        (None, Some(_)) => Some((
+            store.interned_name(event.tenant),
+            store.interned_name(event.pool),
+        )),
+        (None, None) => None,
+    };
+    let in_recovery = pool.is_some_and(|(tenant, pool)| {
+        let pool = store.pool_find_or_reject(&tenant, &pool).ok();
+        let closure = pool.map(|id| store.pool(id).closure);
+        let restore = store.meta().restores.last();
+        restore.is_some_and(|restore| event.revision >= restore.revision)
+            && match closure {
+                None => store.meta().recovering,
+                Some(Closure::Never) => false,
+                Some(Closure::Closed { .. }) => true,
+                Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,
+            }
+    });
+    FeedEvent {
+        moved: moved.cloned(),
+        pool: pool_around_event(store, event),
+        change: audit_change_view(store, event),
+        clock_ms: event.now_ms,
+        frees: allocation.is_some() && event.ends && event.kind != EventKind::Returned,
+        allocation,
+        in_recovery,
+    }
+}
+
+fn allocation_view_at_event(store: &Store, event: &Event) -> Option<HoldingView> {
+    let record = event_record(store, event)?;
+    // The events of its carved pool report the block of a range claim.
+    if record.optional_fields().is_some_and(Extras::is_range_claim) {
+        return None;
+    }
+    let view_at = |revision| holding_view(store, &allocation_at(store, record, revision)?);
+    let mut view = view_at(event.revision)?;
+    if event.kind == EventKind::ClaimChanged
+        && let Some(earlier) = known_revision_before(store, event)
+    {
+        let before = view_at(earlier).unwrap_or_else(|| view.clone());
+        view.earlier.push(EarlierValues {
+            to_ms: event.at_ms,
+            to_revision: event.revision,
+            labels: before.labels,
+            description: before.description,
         });
-        FeedEvent {
-            moved: moved.cloned(),
-            pool: self.pool_around_event(event),
-            change: self.audit_change_view(event),
-            clock_ms: event.now_ms,
-            frees: allocation.is_some() && event.ends && event.kind != EventKind::Returned,
-            allocation,
-            in_recovery,
-        }
     }
-
-    fn allocation_view_at_event(&self, event: &Event) -> Option<HoldingView> {
-        let record = self.event_record(event)?;
-        // The events of its carved pool report the block of a range claim.
-        if record.optional_fields().is_some_and(Extras::is_range_claim) {
-            return None;
-        }
-        let view_at = |revision| self.holding_view(&self.allocation_at(record, revision)?);
-        let mut view = view_at(event.revision)?;
-        if event.kind == EventKind::ClaimChanged
-            && let Some(earlier) = self.known_revision_before(event)
-        {
-            let before = view_at(earlier).unwrap_or_else(|| view.clone());
-            view.earlier.push(EarlierValues {
-                to_ms: event.at_ms,
-                to_revision: event.revision,
-                labels: before.labels,
-                description: before.description,
-            });
-        }
-        let has_begun_to_end = matches!(
-            event.kind,
-            EventKind::Released
-                | EventKind::Expired
-                | EventKind::Reclaimed
-                | EventKind::PoolDeleted
-                | EventKind::PoolBlockRemoved
-                | EventKind::ClaimSuperseded
-        );
-        view.end = view.end.filter(|_| has_begun_to_end);
-        let is_in_use = record
-            .lifecycle()
-            .is_some_and(|it| it.was_confirmed_by_revision(event.revision));
-        view.phase = match (has_begun_to_end, is_in_use) {
-            (true, _) => Phase::Released,
-            (false, true) => Phase::InUse,
-            (false, false) => Phase::Allocated,
-        };
-        Some(view)
-    }
+    let has_begun_to_end = matches!(
+        event.kind,
+        EventKind::Released
+            | EventKind::Expired
+            | EventKind::Reclaimed
+            | EventKind::PoolDeleted
+            | EventKind::PoolBlockRemoved
+            | EventKind::ClaimSuperseded
+    );
+    view.end = view.end.filter(|_| has_begun_to_end);
+    let is_in_use = record
+        .lifecycle()
+        .is_some_and(|it| it.was_confirmed_by_revision(event.revision));
+    view.phase = match (has_begun_to_end, is_in_use) {
+        (true, _) => Phase::Released,
+        (false, true) => Phase::InUse,
+        (false, false) => Phase::Allocated,
+    };
+    Some(view)
 }

@@ -13,8 +13,13 @@ use crate::types::{
     LookupView, Moment, Name, PastError, PastView, Prefix, Rejection, Restore, len_to_u64,
 };
 
-use super::past_allocations::{AllocationRecord, PastAllocation};
-use super::past_pools::{PoolAt, blocks_around};
+use super::allocations::{allocations_ended_after, resolve_history_point};
+use super::edits::last_unrecorded_edit_ms;
+use super::past_allocations::{
+    AllocationRecord, PastAllocation, allocation_at, past_allocation_view, past_claim_view,
+};
+use super::past_pools::{PoolAt, blocks_around, replaced_after, root_at, values_known_from};
+use super::watch::tenant_is_known;
 
 /// A lookup at a revision.
 #[derive(Clone, Copy)]
@@ -34,403 +39,419 @@ struct PastChain<'s> {
     ends_in_child: bool,
 }
 
-impl Store {
-    /// Implements [`State::lookup_at`](crate::State::lookup_at).
-    pub(crate) fn lookup_at(
-        &self,
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
-        moment: Moment,
-    ) -> Result<PastView, PastError> {
-        if !self.tenant_is_known(tenant) {
-            let tenant = tenant.clone();
-            let refused = Rejection::TenantNotFound { tenant };
-            return Err(PastError::Refused(Box::new(refused)));
-        }
-        let revision = self.resolve_history_point(moment)?;
-        let asked = PastQuery {
-            tenant,
-            space,
-            block: query,
+/// Implements [`State::lookup_at`](crate::State::lookup_at).
+pub(crate) fn lookup_at(
+    store: &Store,
+    tenant: &Name,
+    space: &Name,
+    query: Prefix,
+    moment: Moment,
+) -> Result<PastView, PastError> {
+    if !tenant_is_known(store, tenant) {
+        let tenant = tenant.clone();
+        let refused = Rejection::TenantNotFound { tenant };
+        return Err(PastError::Refused(Box::new(refused)));
+    }
+    let revision = resolve_history_point(store, moment)?;
+    let asked = PastQuery {
+        tenant,
+        space,
+        block: query,
+        revision,
+    };
+    let chain = if revision < values_known_from(store) {
+        chain_from_allocations(store, asked)
+    } else {
+        chain_from_pools(store, asked)
+    };
+    let innermost = chain
+        .allocations
+        .last()
+        .filter(|it| !chain.ends_in_child || it.then.block == query);
+    if let Moment::Time(_) = moment
+        && let Some(restore) = restore_making_holder_unknown(store, asked, innermost)
+    {
+        return Err(PastError::Compacted(store.lost_history_error(restore)));
+    }
+    let held_in_part = innermost.is_none()
+        && !query.is_single()
+        && had_allocation_inside(store, asked, chain.pools.last())?;
+    let generation = innermost.map(|it| it.then.generation);
+    let active = innermost.filter(|it| it.then.grace_period().is_none());
+    Ok(PastView {
+        revision,
+        values_unknown_before_ms: last_unrecorded_edit_ms(
+            store,
+            generation,
+            &chain.pools,
             revision,
-        };
-        let chain = if revision < self.values_known_from() {
-            self.chain_from_allocations(asked)
-        } else {
-            self.chain_from_pools(asked)
-        };
-        let innermost = chain
-            .allocations
-            .last()
-            .filter(|it| !chain.ends_in_child || it.then.block == query);
-        if let Moment::Time(_) = moment
-            && let Some(restore) = self.restore_making_holder_unknown(asked, innermost)
-        {
-            return Err(PastError::Compacted(self.lost_history_error(restore)));
-        }
-        let held_in_part = innermost.is_none()
-            && !query.is_single()
-            && self.had_allocation_inside(asked, chain.pools.last())?;
-        let generation = innermost.map(|it| it.then.generation);
-        let active = innermost.filter(|it| it.then.grace_period().is_none());
-        Ok(PastView {
-            revision,
-            values_unknown_before_ms: self.last_unrecorded_edit_ms(
-                generation,
-                &chain.pools,
-                revision,
-            ),
-            lookup: LookupView {
-                query,
-                by: generation.and_then(|it| self.allocation_start_requester(it)),
-                allocation: innermost.map(|it| self.past_allocation_view(it)),
-                held_in_part,
-                claim: active.and_then(|it| self.past_claim_view(it)).map(Box::new),
-                pools: chain.pools,
-            },
+        ),
+        lookup: LookupView {
+            query,
+            by: generation.and_then(|it| store.allocation_start_requester(it)),
+            allocation: innermost.map(|it| past_allocation_view(store, it)),
+            held_in_part,
+            claim: active
+                .and_then(|it| past_claim_view(store, it))
+                .map(Box::new),
+            pools: chain.pools,
+        },
+    })
+}
+
+/// Implements [`State::former_spaces`](crate::State::former_spaces).
+pub(crate) fn former_spaces(
+    store: &Store,
+    tenant: &Name,
+    query: Prefix,
+    limit: usize,
+) -> Vec<Name> {
+    let moves = store.space_moves_in_revisions(0..u64::MAX).rev();
+    let left = moves.filter(|it| it.covers(tenant, query));
+    let left = left.map(|it| it.from.clone());
+    let (index, tenant) = (
+        &store.index().ended,
+        store.interner().find(store.tables(), tenant.as_str()),
+    );
+    let has_ended = |space: &_| {
+        blocks_around(query).any(|block| {
+            index
+                .sequence_numbers_of_block((tenant, *space), block, 0)
+                .next()
+                .is_some()
         })
-    }
+    };
+    let spaces = index
+        .spaces_of_tenant(tenant)
+        .take(LIST_ROWS_EXAMINED_MAX)
+        .filter(has_ended);
+    let spaces = spaces.map(|space| store.interned_name(space));
+    spaces.chain(left).take(limit).collect()
+}
 
-    /// Implements [`State::former_spaces`](crate::State::former_spaces).
-    pub(crate) fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
-        let moves = self.space_moves_in_revisions(0..u64::MAX).rev();
-        let left = moves.filter(|it| it.covers(tenant, query));
-        let left = left.map(|it| it.from.clone());
-        let (index, tenant) = (
-            &self.index().ended,
-            self.interner().find(self.tables(), tenant.as_str()),
-        );
-        let has_ended = |space: &_| {
-            blocks_around(query).any(|block| {
-                index
-                    .sequence_numbers_of_block((tenant, *space), block, 0)
-                    .next()
-                    .is_some()
-            })
+/// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
+/// state then showed the backup's holder, who may have lost the block before.
+fn restore_making_holder_unknown<'s>(
+    store: &'s Store,
+    asked: PastQuery<'_>,
+    holder: Option<&PastAllocation<'_>>,
+) -> Option<&'s Restore> {
+    let restore = store.meta().restores.last()?;
+    let tenant = store.tenant_find_or_reject(asked.tenant).ok()?;
+    let pool = later_spaces(store, asked)
+        .find_map(|space| store.containment_chain(tenant, space, asked.block).0.pop())?;
+    let was_closed = asked.revision >= restore.revision
+        && match store.pool(pool).closure {
+            Closure::Never => false,
+            Closure::Closed { .. } => true,
+            Closure::Reopened { revision, .. } => asked.revision < revision,
         };
-        let spaces = index
-            .spaces_of_tenant(tenant)
-            .take(LIST_ROWS_EXAMINED_MAX)
-            .filter(has_ended);
-        let spaces = spaces.map(|space| self.interned_name(space));
-        spaces.chain(left).take(limit).collect()
-    }
+    let is_confirmed = holder.is_some_and(|past| {
+        past.then.generation > restore.backup_generation
+            || matches!(past.record, AllocationRecord::Live(it) if store.is_confirmed_since_restore(it))
+    });
+    (was_closed && !is_confirmed).then_some(restore)
+}
 
-    /// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
-    /// state then showed the backup's holder, who may have lost the block before.
-    fn restore_making_holder_unknown(
-        &self,
-        asked: PastQuery<'_>,
-        holder: Option<&PastAllocation<'_>>,
-    ) -> Option<&Restore> {
-        let restore = self.meta().restores.last()?;
-        let tenant = self.tenant_find_or_reject(asked.tenant).ok()?;
-        let pool = self
-            .later_spaces(asked)
-            .find_map(|space| self.containment_chain(tenant, space, asked.block).0.pop())?;
-        let was_closed = asked.revision >= restore.revision
-            && match self.pool(pool).closure {
-                Closure::Never => false,
-                Closure::Closed { .. } => true,
-                Closure::Reopened { revision, .. } => asked.revision < revision,
-            };
-        let is_confirmed = holder.is_some_and(|past| {
-            past.then.generation > restore.backup_generation
-                || matches!(past.record, AllocationRecord::Live(it) if self.is_confirmed_since_restore(it))
-        });
-        (was_closed && !is_confirmed).then_some(restore)
-    }
+fn later_spaces<'q>(store: &'q Store, asked: PastQuery<'q>) -> impl Iterator<Item = &'q Name> {
+    store
+        .spaces_block_moved_through(asked.space, asked.block, asked.revision)
+        .into_iter()
+}
 
-    fn later_spaces<'q>(&'q self, asked: PastQuery<'q>) -> impl Iterator<Item = &'q Name> {
-        self.spaces_block_moved_through(asked.space, asked.block, asked.revision)
-            .into_iter()
-    }
+/// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
+fn allocations_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<PastAllocation<'s>> {
+    let records = records_around(store, asked);
+    let then = |it| allocation_at(store, it, asked.revision);
+    let guests = guests_among(store, &records, asked.tenant);
+    let of_guests = guests
+        .iter()
+        .flat_map(|tenant| records_around(store, PastQuery { tenant, ..asked }));
+    let moved = of_guests
+        .filter_map(then)
+        .filter(|it| it.pool_name.0 == *asked.tenant);
+    let existing = records.into_iter().filter_map(then).chain(moved);
+    let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
+    // If both have the same block, the child pool encloses the claim.
+    found.sort_by_key(|it| {
+        (
+            it.then.block.length(),
+            !it.is_of_child(),
+            it.then.generation,
+        )
+    });
+    found.dedup_by_key(|it| it.then.generation);
+    found
+}
 
-    /// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
-    fn allocations_around(&self, asked: PastQuery<'_>) -> Vec<PastAllocation<'_>> {
-        let records = self.records_around(asked);
-        let then = |it| self.allocation_at(it, asked.revision);
-        let guests = self.guests_among(&records, asked.tenant);
-        let of_guests = guests
-            .iter()
-            .flat_map(|tenant| self.records_around(PastQuery { tenant, ..asked }));
-        let moved = of_guests
-            .filter_map(then)
-            .filter(|it| it.pool_name.0 == *asked.tenant);
-        let existing = records.into_iter().filter_map(then).chain(moved);
-        let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
-        // If both have the same block, the child pool encloses the claim.
-        found.sort_by_key(|it| {
-            (
-                it.then.block.length(),
-                !it.is_of_child(),
-                it.then.generation,
-            )
-        });
-        found.dedup_by_key(|it| it.then.generation);
-        found
-    }
-
-    /// The records around the block that the tenant sees now, or whose end after the revision it has seen.
-    fn records_around(&self, asked: PastQuery<'_>) -> Vec<AllocationRecord<'_>> {
-        let (tenant, revision) = (asked.tenant, asked.revision);
-        let mut records = Vec::new();
-        for space in self.later_spaces(asked) {
-            if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
-                let ids = self
-                    .containment_chains(tenant, space, asked.block)
-                    .flat_map(|(_, ids)| ids);
-                records.extend(ids.map(|id| AllocationRecord::Live(self.allocation(id))));
-            }
-            for block in blocks_around(asked.block) {
-                let ended = self.allocations_ended_after(tenant, space, block, revision);
-                records.extend(ended.into_iter().map(AllocationRecord::Ended));
-                let key = ReplacedKey::Reservation(tenant.clone(), space.clone(), block);
-                let removed = self
-                    .replaced_after(key, revision)
-                    .take(LIST_ROWS_EXAMINED_MAX);
-                records.extend(
-                    removed
-                        .filter_map(Replaced::allocation)
-                        .map(AllocationRecord::Live),
-                );
-            }
+/// The records around the block that the tenant sees now, or whose end after the revision it has seen.
+fn records_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<AllocationRecord<'s>> {
+    let (tenant, revision) = (asked.tenant, asked.revision);
+    let mut records = Vec::new();
+    for space in later_spaces(store, asked) {
+        if let Ok(tenant) = store.tenant_find_or_reject(tenant) {
+            let ids = store
+                .containment_chains(tenant, space, asked.block)
+                .flat_map(|(_, ids)| ids);
+            records.extend(ids.map(|id| AllocationRecord::Live(store.allocation(id))));
         }
-        records
-    }
-
-    /// The other tenants whose child pools hold these records. A guest may have moved a child pool below another of its own, where
-    /// only the guest finds the allocation.
-    fn guests_among(&self, records: &[AllocationRecord<'_>], owner: &Name) -> BTreeSet<Name> {
-        let holders = records
-            .iter()
-            .filter_map(|it| self.tenant_of_child_pool(*it));
-        holders.filter(|it| it != owner).collect()
-    }
-
-    fn tenant_of_child_pool(&self, record: AllocationRecord<'_>) -> Option<Name> {
-        match record {
-            AllocationRecord::Live(it) => Some(self.tenant_and_pool_name(child_block(it)?.1).0),
-            AllocationRecord::Ended(it) => matches!(it.holder, EndedHolder::Child { .. })
-                .then(|| self.interned_name(it.tenant)),
-        }
-    }
-
-    /// Like [`State::containment_chain`], with the pools of that time and their sharing.
-    fn chain_from_pools(&self, asked: PastQuery<'_>) -> PastChain<'_> {
-        let own = self.allocations_around(asked);
-        let root = self.root_at(asked.tenant, asked.space, asked.block, asked.revision);
-        let mut deepest = self.descend(asked, &own, PastChain::default(), root);
-        let depth =
-            |chain: &PastChain<'_>| chain.allocations.last().map(|it| it.then.block.length());
-        for first in own.iter().filter(|it| it.is_of_guest(asked.tenant)) {
-            let begun = PastChain {
-                pools: Vec::from([first.pool_name.clone()]),
-                allocations: Vec::from([first.clone()]),
-                ends_in_child: false,
-            };
-            let chain = self.descend(asked, &own, begun, first.child);
-            if depth(&chain) > depth(&deepest) {
-                deepest = chain;
-            }
-        }
-        deepest
-    }
-
-    fn descend<'s>(
-        &'s self,
-        asked: PastQuery<'_>,
-        own: &[PastAllocation<'s>],
-        mut chain: PastChain<'s>,
-        mut next: Option<PoolAt<'s>>,
-    ) -> PastChain<'s> {
-        while let Some((_, pool)) = next {
-            let (tenant, name) = (
-                &pool.spec.tenant,
-                (pool.spec.tenant.clone(), pool.spec.name.clone()),
-            );
-            let shared = (tenant != asked.tenant)
-                .then(|| self.allocations_around(PastQuery { tenant, ..asked }));
-            let held = shared
-                .as_deref()
-                .unwrap_or(own)
-                .iter()
-                .find(|it| it.pool_name == name);
-            // The contents of another tenant's child pool are private.
-            next = held.and_then(|it| it.child).filter(|(_, it)| {
-                it.spec.tenant == *asked.tenant || it.spec.shared_with.allows(asked.tenant)
-            });
-            chain.ends_in_child = held.is_none();
-            chain.allocations.extend(held.cloned());
-            chain.pools.push(name);
-        }
-        chain
-    }
-
-    /// The chain at a time whose pools are not known. It has those that the allocations name, or else the root that has existed
-    /// since then.
-    fn chain_from_allocations(&self, asked: PastQuery<'_>) -> PastChain<'_> {
-        let allocations = self.allocations_around(asked);
-        let mut pools = Vec::new();
-        for past in &allocations {
-            pools.push(past.pool_name.clone());
-            // Another tenant's child pool is known only through the visible allocations in it.
-            pools.extend(
-                past.holder
-                    .clone()
-                    .filter(|it| past.is_of_child() && it.0 == *asked.tenant),
+        for block in blocks_around(asked.block) {
+            let ended = allocations_ended_after(store, tenant, space, block, revision);
+            records.extend(ended.into_iter().map(AllocationRecord::Ended));
+            let key = ReplacedKey::Reservation(tenant.clone(), space.clone(), block);
+            let removed = replaced_after(store, key, revision).take(LIST_ROWS_EXAMINED_MAX);
+            records.extend(
+                removed
+                    .filter_map(Replaced::allocation)
+                    .map(AllocationRecord::Live),
             );
         }
-        pools.dedup();
-        if pools.is_empty() {
-            let known = self.values_known_from();
-            let mut roots = self
-                .later_spaces(asked)
-                .filter_map(|it| self.root_at(asked.tenant, it, asked.block, known));
-            let root = roots.find(|(_, it)| {
-                let moves = asked.revision.saturating_add(1)..known.saturating_add(1);
-                it.created_revision <= asked.revision
-                    && self.space_before_moves(moves, asked.tenant, asked.block, it.space.clone())
-                        == *asked.space
-            });
-            pools.extend(root.map(|(_, it)| (it.spec.tenant.clone(), it.spec.name.clone())));
-        }
-        let last = allocations.last().filter(|it| it.is_of_child());
-        PastChain {
-            ends_in_child: last.is_some_and(|it| it.holder.as_ref() == pools.last()),
-            pools,
-            allocations,
+    }
+    records
+}
+
+/// The other tenants whose child pools hold these records. A guest may have moved a child pool below another of its own, where
+/// only the guest finds the allocation.
+fn guests_among(store: &Store, records: &[AllocationRecord<'_>], owner: &Name) -> BTreeSet<Name> {
+    let holders = records
+        .iter()
+        .filter_map(|it| tenant_of_child_pool(store, *it));
+    holders.filter(|it| it != owner).collect()
+}
+
+fn tenant_of_child_pool(store: &Store, record: AllocationRecord<'_>) -> Option<Name> {
+    match record {
+        AllocationRecord::Live(it) => Some(store.tenant_and_pool_name(child_block(it)?.1).0),
+        AllocationRecord::Ended(it) => {
+            matches!(it.holder, EndedHolder::Child { .. }).then(|| store.interned_name(it.tenant))
         }
     }
+}
 
-    /// Whether anything inside the block was allocated: in its innermost pool, or to the tenant in another tenant's pool.
-    fn had_allocation_inside(
-        &self,
-        asked: PastQuery<'_>,
-        innermost: Option<&(Name, Name)>,
-    ) -> Result<bool, PastError> {
-        let (block, revision) = (asked.block, asked.revision);
-        let owner = innermost.map_or(asked.tenant, |it| &it.0);
-        let innermost = innermost.filter(|_| revision >= self.values_known_from());
-        let (mut live, mut of_guests, mut removed) = (Vec::new(), Vec::new(), Vec::new());
-        let around = self.records_around(PastQuery {
+/// Like [`State::containment_chain`], with the pools of that time and their sharing.
+fn chain_from_pools<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
+    let own = allocations_around(store, asked);
+    let root = root_at(
+        store,
+        asked.tenant,
+        asked.space,
+        asked.block,
+        asked.revision,
+    );
+    let mut deepest = descend(store, asked, &own, PastChain::default(), root);
+    let depth = |chain: &PastChain<'_>| chain.allocations.last().map(|it| it.then.block.length());
+    for first in own.iter().filter(|it| it.is_of_guest(asked.tenant)) {
+        let begun = PastChain {
+            pools: Vec::from([first.pool_name.clone()]),
+            allocations: Vec::from([first.clone()]),
+            ends_in_child: false,
+        };
+        let chain = descend(store, asked, &own, begun, first.child);
+        if depth(&chain) > depth(&deepest) {
+            deepest = chain;
+        }
+    }
+    deepest
+}
+
+fn descend<'s>(
+    store: &'s Store,
+    asked: PastQuery<'_>,
+    own: &[PastAllocation<'s>],
+    mut chain: PastChain<'s>,
+    mut next: Option<PoolAt<'s>>,
+) -> PastChain<'s> {
+    while let Some((_, pool)) = next {
+        let (tenant, name) = (
+            &pool.spec.tenant,
+            (pool.spec.tenant.clone(), pool.spec.name.clone()),
+        );
+        let shared = (tenant != asked.tenant)
+            .then(|| allocations_around(store, PastQuery { tenant, ..asked }));
+        let held = shared
+            .as_deref()
+            .unwrap_or(own)
+            .iter()
+            .find(|it| it.pool_name == name);
+        // The contents of another tenant's child pool are private.
+        next = held.and_then(|it| it.child).filter(|(_, it)| {
+            it.spec.tenant == *asked.tenant || it.spec.shared_with.allows(asked.tenant)
+        });
+        chain.ends_in_child = held.is_none();
+        chain.allocations.extend(held.cloned());
+        chain.pools.push(name);
+    }
+    chain
+}
+
+/// The chain at a time whose pools are not known. It has those that the allocations name, or else the root that has existed
+/// since then.
+fn chain_from_allocations<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
+    let allocations = allocations_around(store, asked);
+    let mut pools = Vec::new();
+    for past in &allocations {
+        pools.push(past.pool_name.clone());
+        // Another tenant's child pool is known only through the visible allocations in it.
+        pools.extend(
+            past.holder
+                .clone()
+                .filter(|it| past.is_of_child() && it.0 == *asked.tenant),
+        );
+    }
+    pools.dedup();
+    if pools.is_empty() {
+        let known = values_known_from(store);
+        let mut roots = later_spaces(store, asked)
+            .filter_map(|it| root_at(store, asked.tenant, it, asked.block, known));
+        let root = roots.find(|(_, it)| {
+            let moves = asked.revision.saturating_add(1)..known.saturating_add(1);
+            it.created_revision <= asked.revision
+                && store.space_before_moves(moves, asked.tenant, asked.block, it.space.clone())
+                    == *asked.space
+        });
+        pools.extend(root.map(|(_, it)| (it.spec.tenant.clone(), it.spec.name.clone())));
+    }
+    let last = allocations.last().filter(|it| it.is_of_child());
+    PastChain {
+        ends_in_child: last.is_some_and(|it| it.holder.as_ref() == pools.last()),
+        pools,
+        allocations,
+    }
+}
+
+/// Whether anything inside the block was allocated: in its innermost pool, or to the tenant in another tenant's pool.
+fn had_allocation_inside(
+    store: &Store,
+    asked: PastQuery<'_>,
+    innermost: Option<&(Name, Name)>,
+) -> Result<bool, PastError> {
+    let (block, revision) = (asked.block, asked.revision);
+    let owner = innermost.map_or(asked.tenant, |it| &it.0);
+    let innermost = innermost.filter(|_| revision >= values_known_from(store));
+    let (mut live, mut of_guests, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    let around = records_around(
+        store,
+        PastQuery {
             tenant: owner,
             ..asked
-        });
-        let guests = self.guests_among(&around, owner);
-        for space in self.later_spaces(asked) {
-            self.collect_allocations_inside(PastQuery { space, ..asked }, owner, &mut live);
-            for tenant in &guests {
-                self.collect_allocations_inside(
-                    PastQuery {
-                        tenant,
-                        space,
-                        ..asked
-                    },
+        },
+    );
+    let guests = guests_among(store, &around, owner);
+    for space in later_spaces(store, asked) {
+        collect_allocations_inside(store, PastQuery { space, ..asked }, owner, &mut live);
+        for tenant in &guests {
+            collect_allocations_inside(
+                store,
+                PastQuery {
                     tenant,
-                    &mut of_guests,
-                );
-            }
-            let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
-            let found = self
-                .index()
-                .edits
-                .replaced
-                .range((key(block), 0)..=(key(Prefix::single(block.last())), u64::MAX));
-            removed.extend(
-                found
-                    .take(LIST_ROWS_EXAMINED_MAX)
-                    .filter_map(|(_, it)| self.tables().replaced.get(*it)),
+                    space,
+                    ..asked
+                },
+                tenant,
+                &mut of_guests,
             );
         }
-        let ring = &self.tables().ended;
-        let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
-        let count = numbers.end.saturating_sub(numbers.start).max(len_to_u64(
-            live.len().max(of_guests.len()).max(removed.len()),
-        ));
-        let ended = numbers
-            .take(LIST_ROWS_EXAMINED_MAX)
-            .filter_map(|number| ring.get(number));
-        let ended = ended
-            .filter(|it| block.contains(it.block) && !it.is_range_claim())
-            .map(AllocationRecord::Ended);
-        let removed = removed
-            .into_iter()
-            .filter(|it| it.revision > revision)
-            .filter_map(Replaced::allocation);
-        let records = live
-            .into_iter()
-            .chain(of_guests)
-            .chain(removed)
-            .map(AllocationRecord::Live)
-            .chain(ended);
-        let was_held = records
-            .filter_map(|it| self.allocation_at(it, revision))
-            .any(|it| {
-                let is_in_pool =
-                    innermost.map_or(it.pool_name.0 == *owner, |pool| it.pool_name == *pool);
-                it.space == *asked.space && (is_in_pool || it.is_of_guest(asked.tenant))
-            });
-        let limit = len_to_u64(LIST_ROWS_EXAMINED_MAX);
-        if was_held || count < limit {
-            return Ok(was_held);
-        }
-        let what = "cidr".into();
-        Err(PastError::Refused(Box::new(Rejection::TooMany {
-            what,
-            count,
-            limit,
-        })))
+        let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
+        let found = store
+            .index()
+            .edits
+            .replaced
+            .range((key(block), 0)..=(key(Prefix::single(block.last())), u64::MAX));
+        removed.extend(
+            found
+                .take(LIST_ROWS_EXAMINED_MAX)
+                .filter_map(|(_, it)| store.tables().replaced.get(*it)),
+        );
     }
+    let ring = &store.tables().ended;
+    let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
+    let count = numbers.end.saturating_sub(numbers.start).max(len_to_u64(
+        live.len().max(of_guests.len()).max(removed.len()),
+    ));
+    let ended = numbers
+        .take(LIST_ROWS_EXAMINED_MAX)
+        .filter_map(|number| ring.get(number));
+    let ended = ended
+        .filter(|it| block.contains(it.block) && !it.is_range_claim())
+        .map(AllocationRecord::Ended);
+    let removed = removed
+        .into_iter()
+        .filter(|it| it.revision > revision)
+        .filter_map(Replaced::allocation);
+    let records = live
+        .into_iter()
+        .chain(of_guests)
+        .chain(removed)
+        .map(AllocationRecord::Live)
+        .chain(ended);
+    let was_held = records
+        .filter_map(|it| allocation_at(store, it, revision))
+        .any(|it| {
+            let is_in_pool =
+                innermost.map_or(it.pool_name.0 == *owner, |pool| it.pool_name == *pool);
+            it.space == *asked.space && (is_in_pool || it.is_of_guest(asked.tenant))
+        });
+    let limit = len_to_u64(LIST_ROWS_EXAMINED_MAX);
+    if was_held || count < limit {
+        return Ok(was_held);
+    }
+    let what = "cidr".into();
+    Err(PastError::Refused(Box::new(Rejection::TooMany {
+        what,
+        count,
+        limit,
+    })))
+}
 
-    /// Adds a limited number of the current allocations inside the block: the tenant's own, and those in the pools of `owner`.
-    fn collect_allocations_inside<'s>(
-        &'s self,
-        PastQuery {
-            tenant,
-            space,
-            block,
-            ..
-        }: PastQuery<'_>,
-        owner: &Name,
-        found: &mut Vec<&'s Allocation>,
-    ) {
-        let mut pending: Vec<(Prefix, PoolId)> = Vec::new();
-        if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
-            found.extend(
-                self.cross_tenant_allocations_in(tenant, space, block)
-                    .map(|id| self.allocation(id)),
-            );
-            pending.extend(found.iter().filter_map(|it| child_block(it)));
-        }
-        if let Ok(owner) = self.tenant_find_or_reject(owner) {
-            pending.extend(
-                self.containment_chains(owner, space, block)
-                    .filter_map(|mut it| Some((block, it.0.pop()?))),
-            );
-            pending.extend(
-                self.index()
-                    .roots_inside(owner, space, block)
-                    .take(LIST_ROWS_EXAMINED_MAX),
-            );
-        }
-        while let Some((cidr, pool)) = pending.pop() {
-            let Some(trie) = self.pool_index(pool).trie_containing(cidr) else {
-                continue;
-            };
-            let _end =
-                trie.visit_allocations_from(&self.index().nodes, Some(cidr.first()), &mut |id| {
-                    let allocation = self.allocation(id);
-                    if !cidr.contains(allocation.block) || found.len() >= LIST_ROWS_EXAMINED_MAX {
-                        return ControlFlow::Break(());
-                    }
-                    // A pool may have been inserted around older allocations.
-                    pending.extend(child_block(allocation));
-                    found.push(allocation);
-                    ControlFlow::Continue(())
-                });
-        }
+/// Adds a limited number of the current allocations inside the block: the tenant's own, and those in the pools of `owner`.
+fn collect_allocations_inside<'s>(
+    store: &'s Store,
+    PastQuery {
+        tenant,
+        space,
+        block,
+        ..
+    }: PastQuery<'_>,
+    owner: &Name,
+    found: &mut Vec<&'s Allocation>,
+) {
+    let mut pending: Vec<(Prefix, PoolId)> = Vec::new();
+    if let Ok(tenant) = store.tenant_find_or_reject(tenant) {
+        found.extend(
+            store
+                .cross_tenant_allocations_in(tenant, space, block)
+                .map(|id| store.allocation(id)),
+        );
+        pending.extend(found.iter().filter_map(|it| child_block(it)));
+    }
+    if let Ok(owner) = store.tenant_find_or_reject(owner) {
+        pending.extend(
+            store
+                .containment_chains(owner, space, block)
+                .filter_map(|mut it| Some((block, it.0.pop()?))),
+        );
+        pending.extend(
+            store
+                .index()
+                .roots_inside(owner, space, block)
+                .take(LIST_ROWS_EXAMINED_MAX),
+        );
+    }
+    while let Some((cidr, pool)) = pending.pop() {
+        let Some(trie) = store.pool_index(pool).trie_containing(cidr) else {
+            continue;
+        };
+        let _end =
+            trie.visit_allocations_from(&store.index().nodes, Some(cidr.first()), &mut |id| {
+                let allocation = store.allocation(id);
+                if !cidr.contains(allocation.block) || found.len() >= LIST_ROWS_EXAMINED_MAX {
+                    return ControlFlow::Break(());
+                }
+                // A pool may have been inserted around older allocations.
+                pending.extend(child_block(allocation));
+                found.push(allocation);
+                ControlFlow::Continue(())
+            });
     }
 }
 

@@ -11,6 +11,6 @@ pub(super) mod lookup;
 mod past_allocations;
 mod past_pools;
 pub(super) mod past_search;
-mod released;
+pub(super) mod released;
 pub(super) mod retention;
 pub(super) mod watch;

@@ -18,7 +18,11 @@ use crate::types::{
     AllocationView, ClaimView, FreedBy, Name, Owner, Phase, ReservedAs, Succession,
 };
 
-use super::past_pools::PoolAt;
+use super::edits::{claim_edit_events, instant_of_revision};
+use super::past_pools::{
+    PoolAt, pool_and_ancestors_at, pool_at, pool_named_at, pool_of_claim_at, replaced_after,
+    values_known_from,
+};
 
 /// The latest record of an allocation.
 #[derive(Clone, Copy)]
@@ -94,255 +98,258 @@ impl PastAllocation<'_> {
     }
 }
 
-impl Store {
-    /// The allocation that an event affects.
-    pub(super) fn event_record(&self, event: &Event) -> Option<AllocationRecord<'_>> {
-        let live = self.tables().allocations.get(event.allocation);
-        let live = live.filter(|it| it.generation == event.generation);
-        let ended = || {
-            self.index()
-                .ended
-                .find_by_generation(self.tables(), event.generation)
-        };
-        live.map(AllocationRecord::Live)
-            .or_else(|| ended().map(AllocationRecord::Ended))
-    }
+/// The allocation that an event affects.
+pub(super) fn event_record<'s>(store: &'s Store, event: &Event) -> Option<AllocationRecord<'s>> {
+    let live = store.tables().allocations.get(event.allocation);
+    let live = live.filter(|it| it.generation == event.generation);
+    let ended = || {
+        store
+            .index()
+            .ended
+            .find_by_generation(store.tables(), event.generation)
+    };
+    live.map(AllocationRecord::Live)
+        .or_else(|| ended().map(AllocationRecord::Ended))
+}
 
-    /// The change that has replaced a claim's allocation, if it was not released.
-    pub(super) fn succession_of_record(&self, record: AllocationRecord<'_>) -> Option<Succession> {
-        let ended = match record {
-            AllocationRecord::Live(it) => {
-                return self
-                    .is_old_block_of_moved_claim(it)
-                    .then_some(Succession::Move);
-            }
-            AllocationRecord::Ended(it) => it,
-        };
-        let is_annotated = |it: &Extras| it.annotations.get(legacy::MOVED_ANNOTATION.0).is_some();
-        let is_untyped_move = ended.gone <= self.values_known_from()
-            && ended.optional_fields().is_some_and(is_annotated);
-        match ended.freed? {
-            FreedBy::Growth => Some(Succession::Growth),
-            FreedBy::Handover => Some(Succession::Handover),
-            FreedBy::Rename => Some(Succession::Rename),
-            FreedBy::Reclaim | FreedBy::Return | FreedBy::PlanChange => {
-                (ended.lifecycle()?.kept?.moved || is_untyped_move).then_some(Succession::Move)
-            }
+/// The change that has replaced a claim's allocation, if it was not released.
+pub(super) fn succession_of_record(
+    store: &Store,
+    record: AllocationRecord<'_>,
+) -> Option<Succession> {
+    let ended = match record {
+        AllocationRecord::Live(it) => {
+            return store
+                .is_old_block_of_moved_claim(it)
+                .then_some(Succession::Move);
+        }
+        AllocationRecord::Ended(it) => it,
+    };
+    let is_annotated = |it: &Extras| it.annotations.get(legacy::MOVED_ANNOTATION.0).is_some();
+    let is_untyped_move =
+        ended.gone <= values_known_from(store) && ended.optional_fields().is_some_and(is_annotated);
+    match ended.freed? {
+        FreedBy::Growth => Some(Succession::Growth),
+        FreedBy::Handover => Some(Succession::Handover),
+        FreedBy::Rename => Some(Succession::Rename),
+        FreedBy::Reclaim | FreedBy::Return | FreedBy::PlanChange => {
+            (ended.lifecycle()?.kept?.moved || is_untyped_move).then_some(Succession::Move)
         }
     }
+}
 
-    /// An allocation at a revision; `None` if it began later. After its end it has its last values.
-    pub(super) fn allocation_at<'s>(
-        &'s self,
-        record: AllocationRecord<'s>,
-        revision: u64,
-    ) -> Option<PastAllocation<'s>> {
-        let start = match record {
-            AllocationRecord::Live(it) if it.is_pool_reservation() => Some(it.revision),
-            _ => self.allocation_start_revision(record.generation()),
-        };
-        if start > Some(revision) {
-            return None;
+/// An allocation at a revision; `None` if it began later. After its end it has its last values.
+pub(super) fn allocation_at<'s>(
+    store: &'s Store,
+    record: AllocationRecord<'s>,
+    revision: u64,
+) -> Option<PastAllocation<'s>> {
+    let start = match record {
+        AllocationRecord::Live(it) if it.is_pool_reservation() => Some(it.revision),
+        _ => store.allocation_start_revision(record.generation()),
+    };
+    if start > Some(revision) {
+        return None;
+    }
+    let known = revision.max(values_known_from(store));
+    let then = rewind_allocation(store, record, start, revision);
+    let (pool, child) = pools_of_allocation_at(store, record, &then, known).unzip();
+    let child = child.flatten();
+    let names = |(_, it): PoolAt<'_>| (it.spec.tenant.clone(), it.spec.name.clone());
+    let (pool_name, holder, space) = match record {
+        AllocationRecord::Live(it) => {
+            let claim = it
+                .claim()
+                .map(|it| (store.tenant_name(it.tenant).clone(), it.name.clone()));
+            (
+                names(pool?),
+                claim,
+                (pool?.1.space.clone(), known.saturating_add(1)),
+            )
         }
-        let known = revision.max(self.values_known_from());
-        let then = self.rewind_allocation(record, start, revision);
-        let (pool, child) = self.pools_of_allocation_at(record, &then, known).unzip();
-        let child = child.flatten();
-        let names = |(_, it): PoolAt<'_>| (it.spec.tenant.clone(), it.spec.name.clone());
-        let (pool_name, holder, space) = match record {
-            AllocationRecord::Live(it) => {
-                let claim = it
-                    .claim()
-                    .map(|it| (self.tenant_name(it.tenant).clone(), it.name.clone()));
+        AllocationRecord::Ended(it) => {
+            let last = || {
                 (
-                    names(pool?),
-                    claim,
-                    (pool?.1.space.clone(), known.saturating_add(1)),
+                    store.interned_name(it.pool_tenant),
+                    store.interned_name(it.pool),
                 )
-            }
-            AllocationRecord::Ended(it) => {
-                let last = || {
-                    (
-                        self.interned_name(it.pool_tenant),
-                        self.interned_name(it.pool),
-                    )
-                };
-                let space = match pool {
-                    Some((_, pool)) => (pool.space.clone(), known.saturating_add(1)),
-                    None => (self.interned_name(it.space), it.gone),
-                };
-                let holder = (self.interned_name(it.tenant), it.holder_name().clone());
-                (pool.map_or_else(last, names), Some(holder), space)
-            }
-        };
-        let unrecorded = revision.saturating_add(1)..space.1;
-        Some(PastAllocation {
-            space: self.space_before_moves(unrecorded, &pool_name.0, then.block, space.0),
-            holder: child.map(names).or(holder),
-            record,
-            revision,
-            then,
-            pool_name,
-            pool,
-            child,
-        })
-    }
-
-    /// The pool of an allocation, and the child pool that held it.
-    fn pools_of_allocation_at(
-        &self,
-        record: AllocationRecord<'_>,
-        then: &Allocation,
-        revision: u64,
-    ) -> Option<(PoolAt<'_>, Option<PoolAt<'_>>)> {
-        let last_named = |it: &EndedAllocation, tenant, name: &Name| {
-            let last = it.gone.checked_sub(1).filter(|last| *last >= revision)?;
-            self.pool_named_at(&self.interned_name(tenant), name, last)
-        };
-        let of_claim = |last| Some((self.pool_of_claim_at(last, then.block, revision)?, None));
-        let of_child = |id| {
-            let child = self.pool_at(id, revision)?;
-            Some((self.pool_at(child.1.parent_id()?, revision)?, Some(child)))
-        };
-        match (record, &then.holder) {
-            (_, Holder::Reservation { .. }) => Some((self.pool_at(then.pool, revision)?, None)),
-            (AllocationRecord::Live(_), Holder::Child { pool }) => of_child(*pool),
-            (AllocationRecord::Live(it), Holder::Claim(_)) => {
-                of_claim((it.pool, self.pool(it.pool)))
-            }
-            (AllocationRecord::Ended(it), Holder::Child { .. }) => {
-                of_child(last_named(it, it.tenant, it.holder_name())?.0)
-            }
-            (AllocationRecord::Ended(it), Holder::Claim(_)) => of_claim(last_named(
-                it,
-                it.pool_tenant,
-                &self.interned_name(it.pool),
-            )?),
-        }
-    }
-
-    /// The first record after a revision, without the confirmation, renewal or release that came in between.
-    fn rewind_allocation(
-        &self,
-        record: AllocationRecord<'_>,
-        start: Option<u64>,
-        revision: u64,
-    ) -> Allocation {
-        let mut replaced =
-            self.replaced_after(ReplacedKey::Generation(record.generation()), revision);
-        let mut then = match (replaced.find_map(Replaced::allocation), record) {
-            (Some(it), _) | (None, AllocationRecord::Live(it)) => it.clone(),
-            (None, AllocationRecord::Ended(it)) => it.to_allocation(),
-        };
-        if then.revision <= revision {
-            return then;
-        }
-        // A later event of a revision may only repeat the claim for watches.
-        let edit = self
-            .claim_edit_events(then.generation, 0..revision.saturating_add(1))
-            .rfind(|it| it.ordinal == 0);
-        let mut changed = start.max(edit.map(|it| it.revision));
-        then.phase = Phase::Allocated;
-        if let Holder::Claim(claim) = &mut then.holder
-            && let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut)
-        {
-            if lifecycle.was_confirmed_by_revision(revision) {
-                (then.phase, changed) = (Phase::InUse, changed.max(lifecycle.in_use_revision));
-            } else {
-                lifecycle.in_use_at_ms = None;
-            }
-            let at = self.instant_of_revision(revision);
-            lifecycle.kept = None;
-            if let Some(lease) = &mut lifecycle.lease {
-                lease.told_at_ms.take_if(|it| *it > at.wall_ms);
-            }
-        }
-        then.revision = changed.unwrap_or(revision);
-        then
-    }
-
-    pub(super) fn past_claim_view(&self, past: &PastAllocation<'_>) -> Option<ClaimView> {
-        let (claim, (tenant, name)) = (past.then.claim()?, past.holder.as_ref()?);
-        let (pool_tenant, pool) = &past.pool_name;
-        let named = ClaimAndPoolNames {
-            tenant,
-            name,
-            pool_tenant,
-            pool,
-        };
-        let link = match (past.pool, past.record) {
-            (None, AllocationRecord::Ended(ended)) => ended.subnet_and_gateway(),
-            (pool, _) => holder_subnet_and_gateway(pool?.1, past.then.block),
-        };
-        let mut view = self.claim_view_without_pool(&past.then, claim, &named, link);
-        (view.expires_at_ms, view.reclaim_at_ms) = self.past_deadlines(past);
-        if let Some((id, pool)) = past.pool {
-            let lineage = || self.pool_and_ancestors_at(pool, past.revision);
-            view.network_config = inherited_network_config(lineage());
-            view.vlan = self.vlan_for_view(lineage());
-            // A later change of the plan may have rewritten the mark.
-            let has_stayed = match past.record {
-                AllocationRecord::Live(it) => it.pool == id,
-                AllocationRecord::Ended(it) => it.pool == pool.text,
             };
-            let is_same = |it: &Pool| it.replanned_revision == pool.replanned_revision;
-            let is_known = has_stayed
-                && !pool.spec.taken_from.is_empty()
-                && self.tables().pools.get(id).is_some_and(is_same);
-            view.taken_in = is_known.then_some(claim.asked.marks.taken_in);
+            let space = match pool {
+                Some((_, pool)) => (pool.space.clone(), known.saturating_add(1)),
+                None => (store.interned_name(it.space), it.gone),
+            };
+            let holder = (store.interned_name(it.tenant), it.holder_name().clone());
+            (pool.map_or_else(last, names), Some(holder), space)
         }
-        Some(view)
-    }
+    };
+    let unrecorded = revision.saturating_add(1)..space.1;
+    Some(PastAllocation {
+        space: store.space_before_moves(unrecorded, &pool_name.0, then.block, space.0),
+        holder: child.map(names).or(holder),
+        record,
+        revision,
+        then,
+        pool_name,
+        pool,
+        child,
+    })
+}
 
-    pub(super) fn past_allocation_view(&self, past: &PastAllocation<'_>) -> AllocationView {
-        let then = &past.then;
-        let (reason, reserved_as) = match (&then.holder, past.pool) {
-            (Holder::Reservation { reason }, Some((_, pool))) => {
-                let reserved = pool_reserved_blocks(pool);
-                let why = reserved
-                    .iter()
-                    .find(|(block, _)| block.overlaps(then.block));
-                (
-                    &**reason,
-                    Some(why.map_or(ReservedAs::Exclusion, |(_, it)| it.kind)),
-                )
-            }
-            _ => ("", None),
+/// The pool of an allocation, and the child pool that held it.
+fn pools_of_allocation_at<'s>(
+    store: &'s Store,
+    record: AllocationRecord<'_>,
+    then: &Allocation,
+    revision: u64,
+) -> Option<(PoolAt<'s>, Option<PoolAt<'s>>)> {
+    let last_named = |it: &EndedAllocation, tenant, name: &Name| {
+        let last = it.gone.checked_sub(1).filter(|last| *last >= revision)?;
+        pool_named_at(store, &store.interned_name(tenant), name, last)
+    };
+    let of_claim = |last| Some((pool_of_claim_at(store, last, then.block, revision)?, None));
+    let of_child = |id| {
+        let child = pool_at(store, id, revision)?;
+        Some((pool_at(store, child.1.parent_id()?, revision)?, Some(child)))
+    };
+    match (record, &then.holder) {
+        (_, Holder::Reservation { .. }) => Some((pool_at(store, then.pool, revision)?, None)),
+        (AllocationRecord::Live(_), Holder::Child { pool }) => of_child(*pool),
+        (AllocationRecord::Live(it), Holder::Claim(_)) => of_claim((it.pool, store.pool(it.pool))),
+        (AllocationRecord::Ended(it), Holder::Child { .. }) => {
+            of_child(last_named(it, it.tenant, it.holder_name())?.0)
+        }
+        (AllocationRecord::Ended(it), Holder::Claim(_)) => of_claim(last_named(
+            it,
+            it.pool_tenant,
+            &store.interned_name(it.pool),
+        )?),
+    }
+}
+
+/// The first record after a revision, without the confirmation, renewal or release that came in between.
+fn rewind_allocation(
+    store: &Store,
+    record: AllocationRecord<'_>,
+    start: Option<u64>,
+    revision: u64,
+) -> Allocation {
+    let mut replaced = replaced_after(
+        store,
+        ReplacedKey::Generation(record.generation()),
+        revision,
+    );
+    let mut then = match (replaced.find_map(Replaced::allocation), record) {
+        (Some(it), _) | (None, AllocationRecord::Live(it)) => it.clone(),
+        (None, AllocationRecord::Ended(it)) => it.to_allocation(),
+    };
+    if then.revision <= revision {
+        return then;
+    }
+    // A later event of a revision may only repeat the claim for watches.
+    let edit = claim_edit_events(store, then.generation, 0..revision.saturating_add(1))
+        .rfind(|it| it.ordinal == 0);
+    let mut changed = start.max(edit.map(|it| it.revision));
+    then.phase = Phase::Allocated;
+    if let Holder::Claim(claim) = &mut then.holder
+        && let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut)
+    {
+        if lifecycle.was_confirmed_by_revision(revision) {
+            (then.phase, changed) = (Phase::InUse, changed.max(lifecycle.in_use_revision));
+        } else {
+            lifecycle.in_use_at_ms = None;
+        }
+        let at = instant_of_revision(store, revision);
+        lifecycle.kept = None;
+        if let Some(lease) = &mut lifecycle.lease {
+            lease.told_at_ms.take_if(|it| *it > at.wall_ms);
+        }
+    }
+    then.revision = changed.unwrap_or(revision);
+    then
+}
+
+pub(super) fn past_claim_view(store: &Store, past: &PastAllocation<'_>) -> Option<ClaimView> {
+    let (claim, (tenant, name)) = (past.then.claim()?, past.holder.as_ref()?);
+    let (pool_tenant, pool) = &past.pool_name;
+    let named = ClaimAndPoolNames {
+        tenant,
+        name,
+        pool_tenant,
+        pool,
+    };
+    let link = match (past.pool, past.record) {
+        (None, AllocationRecord::Ended(ended)) => ended.subnet_and_gateway(),
+        (pool, _) => holder_subnet_and_gateway(pool?.1, past.then.block),
+    };
+    let mut view = store.claim_view_without_pool(&past.then, claim, &named, link);
+    (view.expires_at_ms, view.reclaim_at_ms) = past_deadlines(store, past);
+    if let Some((id, pool)) = past.pool {
+        let lineage = || pool_and_ancestors_at(store, pool, past.revision);
+        view.network_config = inherited_network_config(lineage());
+        view.vlan = store.vlan_for_view(lineage());
+        // A later change of the plan may have rewritten the mark.
+        let has_stayed = match past.record {
+            AllocationRecord::Live(it) => it.pool == id,
+            AllocationRecord::Ended(it) => it.pool == pool.text,
         };
-        let (expires_at_ms, reclaim_at_ms) = self.past_deadlines(past);
-        AllocationView {
-            cidr: then.block,
-            space: past.space.clone(),
-            tenant: past.pool_name.0.clone(),
-            pool: past.pool_name.1.clone(),
-            purpose: then.purpose(),
-            claim: past.holder.clone().filter(|_| !past.is_of_child()),
-            child: past.holder.clone().filter(|_| past.is_of_child()),
-            reason: (!reason.is_empty()).then(|| String::from(reason)),
-            owner: past.owner(),
-            phase: then.phase,
-            generation: then.generation,
-            allocated_at_ms: then.allocated_at_ms,
-            expires_at_ms,
-            released_at_ms: then.grace_period().map(|kept| kept.released_at_ms),
-            reclaim_at_ms,
-            revision: then.revision,
-            reserved_as,
-        }
+        let is_same = |it: &Pool| it.replanned_revision == pool.replanned_revision;
+        let is_known = has_stayed
+            && !pool.spec.taken_from.is_empty()
+            && store.tables().pools.get(id).is_some_and(is_same);
+        view.taken_in = is_known.then_some(claim.asked.marks.taken_in);
     }
+    Some(view)
+}
 
-    /// The wall times at which its lease and its grace period were to end.
-    fn past_deadlines(&self, past: &PastAllocation<'_>) -> (Option<u64>, Option<u64>) {
-        let at = self.instant_of_revision(past.revision);
-        // The deadline before a renewal is not known.
-        let is_renewed = past.then.lease().is_some_and(|it| {
-            it.expires_ms > at.now_ms.saturating_add(seconds_to_ms(it.ttl_seconds))
-        });
-        let end = past.then.lease_or_grace_end_ms().filter(|_| !is_renewed);
-        let end = end.map(|end| at.wall_ms.saturating_add(end.saturating_sub(at.now_ms)));
-        match past.then.grace_period() {
-            None => (end, None),
-            Some(_) => (None, end),
+pub(super) fn past_allocation_view(store: &Store, past: &PastAllocation<'_>) -> AllocationView {
+    let then = &past.then;
+    let (reason, reserved_as) = match (&then.holder, past.pool) {
+        (Holder::Reservation { reason }, Some((_, pool))) => {
+            let reserved = pool_reserved_blocks(pool);
+            let why = reserved
+                .iter()
+                .find(|(block, _)| block.overlaps(then.block));
+            (
+                &**reason,
+                Some(why.map_or(ReservedAs::Exclusion, |(_, it)| it.kind)),
+            )
         }
+        _ => ("", None),
+    };
+    let (expires_at_ms, reclaim_at_ms) = past_deadlines(store, past);
+    AllocationView {
+        cidr: then.block,
+        space: past.space.clone(),
+        tenant: past.pool_name.0.clone(),
+        pool: past.pool_name.1.clone(),
+        purpose: then.purpose(),
+        claim: past.holder.clone().filter(|_| !past.is_of_child()),
+        child: past.holder.clone().filter(|_| past.is_of_child()),
+        reason: (!reason.is_empty()).then(|| String::from(reason)),
+        owner: past.owner(),
+        phase: then.phase,
+        generation: then.generation,
+        allocated_at_ms: then.allocated_at_ms,
+        expires_at_ms,
+        released_at_ms: then.grace_period().map(|kept| kept.released_at_ms),
+        reclaim_at_ms,
+        revision: then.revision,
+        reserved_as,
+    }
+}
+
+/// The wall times at which its lease and its grace period were to end.
+fn past_deadlines(store: &Store, past: &PastAllocation<'_>) -> (Option<u64>, Option<u64>) {
+    let at = instant_of_revision(store, past.revision);
+    // The deadline before a renewal is not known.
+    let is_renewed = past
+        .then
+        .lease()
+        .is_some_and(|it| it.expires_ms > at.now_ms.saturating_add(seconds_to_ms(it.ttl_seconds)));
+    let end = past.then.lease_or_grace_end_ms().filter(|_| !is_renewed);
+    let end = end.map(|end| at.wall_ms.saturating_add(end.saturating_sub(at.now_ms)));
+    match past.then.grace_period() {
+        None => (end, None),
+        Some(_) => (None, end),
     }
 }

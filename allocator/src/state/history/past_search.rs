@@ -10,7 +10,10 @@ use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
 use crate::state::store::Store;
 use crate::types::{ChangeView, Name};
 
-use super::past_allocations::AllocationRecord;
+use super::change_log::claim_of_event_at;
+use super::changes::audit_change_view;
+use super::edits::{events_of_revision, pool_events};
+use super::past_allocations::{AllocationRecord, allocation_at, past_claim_view};
 
 /// The tables of a [`SearchCursor`] that follow those of the current objects.
 const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
@@ -93,79 +96,80 @@ impl SearchedHistory {
     }
 }
 
-impl Store {
-    /// Implements [`State::searched_history`](crate::State::searched_history).
-    pub(crate) fn searched_history(&self) -> SearchedHistory {
-        let (ended, replaced) = (&self.tables().ended, &self.tables().replaced);
-        SearchedHistory {
-            ended: (
-                ended.snapshot_pages(),
-                ended.first_sequence_number()..ended.next_sequence_number(),
-            ),
-            replaced: (
-                replaced.snapshot_pages(),
-                replaced.first_sequence_number()..replaced.next_sequence_number(),
-            ),
-        }
+/// Implements [`State::searched_history`](crate::State::searched_history).
+pub(crate) fn searched_history(store: &Store) -> SearchedHistory {
+    let (ended, replaced) = (&store.tables().ended, &store.tables().replaced);
+    SearchedHistory {
+        ended: (
+            ended.snapshot_pages(),
+            ended.first_sequence_number()..ended.next_sequence_number(),
+        ),
+        replaced: (
+            replaced.snapshot_pages(),
+            replaced.first_sequence_number()..replaced.next_sequence_number(),
+        ),
     }
+}
 
-    /// Implements [`State::found_in_history`](crate::State::found_in_history).
-    pub(crate) fn found_in_history(
-        &self,
-        tenant: Option<&Name>,
-        place: SearchCursor,
-        matches: impl FnOnce(&Seen<'_>) -> bool,
-    ) -> Option<(Found, Option<ChangeView>)> {
-        let tables = self.tables();
-        let number_before =
-            |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
-        let event_of = |generation, revision| {
-            self.events_of_revision(revision)
-                .rfind(|it| it.generation == generation)
-        };
-        let released = |record: AllocationRecord<'_>| {
-            let (revision, _) = record.end()?;
-            let view = self.past_claim_view(&self.allocation_at(record, self.meta().revision)?)?;
-            Some((
-                Found::Claim(Box::new(view)),
-                event_of(record.generation(), revision),
-            ))
-        };
-        let (found, event) = match place.table {
-            STAGE_KEPT => {
-                // The id may have been reused since the snapshot.
-                let kept = tables.allocations.get(place.index)?;
-                let claim = kept
-                    .claim()
-                    .filter(|it| tenant.is_none_or(|name| name == self.tenant_name(it.tenant)))?;
-                let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
-                released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
+/// Implements [`State::found_in_history`](crate::State::found_in_history).
+pub(crate) fn found_in_history(
+    store: &Store,
+    tenant: Option<&Name>,
+    place: SearchCursor,
+    matches: impl FnOnce(&Seen<'_>) -> bool,
+) -> Option<(Found, Option<ChangeView>)> {
+    let tables = store.tables();
+    let number_before =
+        |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
+    let event_of = |generation, revision| {
+        events_of_revision(store, revision).rfind(|it| it.generation == generation)
+    };
+    let released = |record: AllocationRecord<'_>| {
+        let (revision, _) = record.end()?;
+        let view = past_claim_view(store, &allocation_at(store, record, store.meta().revision)?)?;
+        Some((
+            Found::Claim(Box::new(view)),
+            event_of(record.generation(), revision),
+        ))
+    };
+    let (found, event) = match place.table {
+        STAGE_KEPT => {
+            // The id may have been reused since the snapshot.
+            let kept = tables.allocations.get(place.index)?;
+            let claim = kept
+                .claim()
+                .filter(|it| tenant.is_none_or(|name| name == store.tenant_name(it.tenant)))?;
+            let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
+            released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
+        }
+        STAGE_ENDED => released(AllocationRecord::Ended(
+            tables
+                .ended
+                .get(number_before(tables.ended.next_sequence_number()))?,
+        ))?,
+        _ => {
+            let replaced = tables
+                .replaced
+                .get(number_before(tables.replaced.next_sequence_number()))?;
+            let revision = replaced.revision;
+            if let Some((_, pool)) = replaced.pool() {
+                let event = pool_events(
+                    store,
+                    &pool.spec.tenant,
+                    &pool.spec.name,
+                    revision..u64::MAX,
+                )
+                .next();
+                (
+                    Found::Pool(Box::new(store.pool_view_without_usage(pool))),
+                    event,
+                )
+            } else {
+                let event = event_of(replaced.allocation()?.generation, revision)?;
+                let view = claim_of_event_at(store, event, revision.saturating_sub(1))?;
+                (Found::Claim(Box::new(view)), Some(event))
             }
-            STAGE_ENDED => released(AllocationRecord::Ended(
-                tables
-                    .ended
-                    .get(number_before(tables.ended.next_sequence_number()))?,
-            ))?,
-            _ => {
-                let replaced = tables
-                    .replaced
-                    .get(number_before(tables.replaced.next_sequence_number()))?;
-                let revision = replaced.revision;
-                if let Some((_, pool)) = replaced.pool() {
-                    let event = self
-                        .pool_events(&pool.spec.tenant, &pool.spec.name, revision..u64::MAX)
-                        .next();
-                    (
-                        Found::Pool(Box::new(self.pool_view_without_usage(pool))),
-                        event,
-                    )
-                } else {
-                    let event = event_of(replaced.allocation()?.generation, revision)?;
-                    let view = self.claim_of_event_at(event, revision.saturating_sub(1))?;
-                    (Found::Claim(Box::new(view)), Some(event))
-                }
-            }
-        };
-        Some((found, event.map(|it| self.audit_change_view(it))))
-    }
+        }
+    };
+    Some((found, event.map(|it| audit_change_view(store, it))))
 }

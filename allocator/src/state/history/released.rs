@@ -12,192 +12,190 @@ use crate::types::{
     ClaimFrom, ClaimSpec, ClaimView, Name, Placement, PoolRef, Rejection, Succession,
 };
 
-use super::past_allocations::AllocationRecord;
+use super::change_log::records_of_claim;
+use super::past_allocations::{AllocationRecord, succession_of_record};
+use super::past_pools::{pool_at, pool_named_at, pool_of_claim_at, values_known_from};
 
-impl Store {
-    /// Implements [`State::claim_to_restore`](crate::State::claim_to_restore).
-    pub(crate) fn claim_to_restore(
-        &self,
-        (tenant, name): (&Name, &Name),
-        generation: Option<u64>,
-        is_not_leased: bool,
-    ) -> Result<ClaimView, Rejection> {
-        let own = self.tenant_find_or_reject(tenant)?;
-        let not_found = || Rejection::ClaimNotFound {
-            tenant: tenant.clone(),
-            claim: name.clone(),
-            ended: None,
-        };
-        let blocked =
-            |problem: &str| plan_blocked_rejection(format!("The claim {name} {problem}."));
-        let active = self
-            .claim_find(own, name)
-            .map(|id| self.claim_view_by_id(id));
-        let records = self
-            .records_of_claim(own, name)
-            .filter(|it| generation.is_none_or(|wanted| wanted == it.generation()));
-        // A real release goes before a later rename or move, which may have made way for this restore.
-        let rank = |it: &AllocationRecord<'_>| {
-            (
-                it.end().is_some() && self.succession_of_record(*it).is_none(),
-                it.end(),
-                it.generation(),
-            )
-        };
-        let record = records.max_by_key(rank).ok_or_else(not_found)?;
-        match (record.end(), self.succession_of_record(record)) {
-            (Some(_), None) => {}
-            (_, Some(Succession::Rename)) => {
-                return Err(blocked(
-                    "was renamed, not released. Its change log has the new name",
-                ));
-            }
-            (_, Some(Succession::Move)) => return Err(blocked("was moved, not released")),
-            _ => return Err(blocked("was not released")),
-        }
-        let mut view = self
-            .ended_claim_view(own, name, record.generation())
-            .ok_or_else(not_found)?;
-        if let Some(other) = active
-            .as_ref()
-            .filter(|it| (it.block, &it.spec.owner) != (view.block, &view.spec.owner))
-        {
-            return Err(blocked(&format!(
-                "cannot be restored: another claim has that name now, and holds {}. Rename that one first",
-                other.block
-            )));
-        }
-        if active.is_some_and(|it| {
-            (&it.spec.labels, &it.spec.description) != (&view.spec.labels, &view.spec.description)
-        }) {
+/// Implements [`State::claim_to_restore`](crate::State::claim_to_restore).
+pub(crate) fn claim_to_restore(
+    store: &Store,
+    (tenant, name): (&Name, &Name),
+    generation: Option<u64>,
+    is_not_leased: bool,
+) -> Result<ClaimView, Rejection> {
+    let own = store.tenant_find_or_reject(tenant)?;
+    let not_found = || Rejection::ClaimNotFound {
+        tenant: tenant.clone(),
+        claim: name.clone(),
+        ended: None,
+    };
+    let blocked = |problem: &str| plan_blocked_rejection(format!("The claim {name} {problem}."));
+    let active = store
+        .claim_find(own, name)
+        .map(|id| store.claim_view_by_id(id));
+    let records = records_of_claim(store, own, name)
+        .filter(|it| generation.is_none_or(|wanted| wanted == it.generation()));
+    // A real release goes before a later rename or move, which may have made way for this restore.
+    let rank = |it: &AllocationRecord<'_>| {
+        (
+            it.end().is_some() && succession_of_record(store, *it).is_none(),
+            it.end(),
+            it.generation(),
+        )
+    };
+    let record = records.max_by_key(rank).ok_or_else(not_found)?;
+    match (record.end(), succession_of_record(store, record)) {
+        (Some(_), None) => {}
+        (_, Some(Succession::Rename)) => {
             return Err(blocked(
-                "has its block again, but other labels or another description. Its change log has the released ones",
+                "was renamed, not released. Its change log has the new name",
             ));
         }
-        if view.spec.is_range() {
-            return Err(blocked(
-                "held the range of a class. Claim it again with its class and scope",
-            ));
-        }
-        let id = match record {
-            AllocationRecord::Live(it) => it.pool,
-            AllocationRecord::Ended(it) => self.pool_for_restore(own, it, &view)?,
-        };
-        let pool = self.pool(id);
-        let reference = PoolRef {
-            tenant: (pool.tenant != own).then(|| pool.spec.tenant.clone()),
-            name: pool.spec.name.clone(),
-        };
-        // A guest that may no longer use the pool must not learn its name or its holders.
-        self.resolve_pools_for_block((own, tenant), &reference, Some(view.block))
-            .map_err(|_| blocked("was in a pool that is no longer shared with its tenant"))?;
-        let holder = self
-            .allocation_covering(id, view.block)
-            .map(|it| self.allocation_view(it));
-        let holder = holder.filter(|it| it.claim.is_some());
-        let is_kept = holder.is_some();
-        // An exact claim would also get a block that is kept for another claim of its owner, or a wider one.
-        if let Some(held) = holder
-            .filter(|it| it.cidr != view.block || it.claim != Some((tenant.clone(), name.clone())))
-        {
-            return Err(Rejection::AddressTaken {
-                cidr: view.block,
-                held: Box::new(held),
-            });
-        }
-        let is_leasable = pool.leased_range_overlapping(view.block).is_some();
-        let placement = match view.spec.placement {
-            Placement::Router if self.is_current_gateway(id, view.block.first()) => {
-                Placement::Router
-            }
-            was if is_leasable && (is_not_leased || (is_kept && was == Placement::InDhcpRange)) => {
-                Placement::InDhcpRange
-            }
-            _ => Placement::Ordinary,
-        };
-        let from = match view.spec.from {
-            ClaimFrom::Class(mut choice) => {
-                choice.pool = Some(reference.name);
-                ClaimFrom::Class(choice)
-            }
-            // The selector is only recorded, because it might now choose a pool of another space.
-            ClaimFrom::Selector(selector) => {
-                view.spec.exported_marks.selector = Some(selector);
-                ClaimFrom::Pool(reference)
-            }
-            ClaimFrom::Pool(_) => ClaimFrom::Pool(reference),
-        };
-        view.spec = ClaimSpec {
-            from,
-            cidr: Some(view.block),
-            prefix_length: None,
-            grown_from: view.grown_from,
-            placement,
-            ..view.spec
-        };
-        Ok(view)
+        (_, Some(Succession::Move)) => return Err(blocked("was moved, not released")),
+        _ => return Err(blocked("was not released")),
     }
-
-    /// The pool that has taken the place of a freed block's pool: itself, the one with its name or alias, or the one to which
-    /// changes of the plan would have transferred the claim.
-    fn pool_for_restore(
-        &self,
-        tenant: TenantId,
-        ended: &EndedAllocation,
-        view: &ClaimView,
-    ) -> Result<PoolId, Rejection> {
-        let last = ended.gone.saturating_sub(1);
-        let then = self.pool_named_at(&view.pool_tenant, &view.pool, last);
-        let same = then.filter(|(id, it)| {
-            self.tables()
-                .pools
-                .get(*id)
-                .is_some_and(|now| now.created_revision == it.created_revision)
+    let mut view = store
+        .ended_claim_view(own, name, record.generation())
+        .ok_or_else(not_found)?;
+    if let Some(other) = active
+        .as_ref()
+        .filter(|it| (it.block, &it.spec.owner) != (view.block, &view.spec.owner))
+    {
+        return Err(blocked(&format!(
+            "cannot be restored: another claim has that name now, and holds {}. Rename that one first",
+            other.block
+        )));
+    }
+    if active.is_some_and(|it| {
+        (&it.spec.labels, &it.spec.description) != (&view.spec.labels, &view.spec.description)
+    }) {
+        return Err(blocked(
+            "has its block again, but other labels or another description. Its change log has the released ones",
+        ));
+    }
+    if view.spec.is_range() {
+        return Err(blocked(
+            "held the range of a class. Claim it again with its class and scope",
+        ));
+    }
+    let id = match record {
+        AllocationRecord::Live(it) => it.pool,
+        AllocationRecord::Ended(it) => pool_for_restore(store, own, it, &view)?,
+    };
+    let pool = store.pool(id);
+    let reference = PoolRef {
+        tenant: (pool.tenant != own).then(|| pool.spec.tenant.clone()),
+        name: pool.spec.name.clone(),
+    };
+    // A guest that may no longer use the pool must not learn its name or its holders.
+    store
+        .resolve_pools_for_block((own, tenant), &reference, Some(view.block))
+        .map_err(|_| blocked("was in a pool that is no longer shared with its tenant"))?;
+    let holder = store
+        .allocation_covering(id, view.block)
+        .map(|it| store.allocation_view(it));
+    let holder = holder.filter(|it| it.claim.is_some());
+    let is_kept = holder.is_some();
+    // An exact claim would also get a block that is kept for another claim of its owner, or a wider one.
+    if let Some(held) = holder
+        .filter(|it| it.cidr != view.block || it.claim != Some((tenant.clone(), name.clone())))
+    {
+        return Err(Rejection::AddressTaken {
+            cidr: view.block,
+            held: Box::new(held),
         });
-        let space = self.interned_name(ended.space);
-        let spaces = self.spaces_block_moved_through(&space, ended.block, last);
-        let named = self
-            .pools_by_name_or_alias(&view.pool_tenant, &view.pool)
-            .unwrap_or_default();
-        let owner = self.tenant_find_or_reject(&view.pool_tenant).ok();
-        let chains = spaces
-            .iter()
-            .filter_map(|it| Some(self.containment_chains(owner?, it, ended.block)));
-        let known = ended.gone.max(self.values_known_from());
-        let successors = chains
-            .flatten()
-            .flat_map(|(pools, _)| pools.into_iter().rev())
-            .filter(|id| {
-                let then = self.pool_of_claim_at((*id, self.pool(*id)), ended.block, known);
-                then.is_some_and(|(_, it)| {
-                    (&it.spec.tenant, &it.spec.name) == (&view.pool_tenant, &view.pool)
-                })
-            });
-        let found = same
-            .map(|(id, _)| id)
-            .into_iter()
-            .chain(named)
-            .chain(successors)
-            .find(|id| {
-                let pool = self.pool(*id);
-                pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
-            });
-        let (pool, block) = (&view.pool, ended.block);
-        let mut id = found.ok_or_else(|| {
-            plan_blocked_rejection(format!(
-                "The pool {pool} is gone, or no longer has {block} in the space {space}. Create or resize it first."
-            ))
-        })?;
-        // A pool that was carved from the free block, and not inserted, is its new holder.
-        while let Some(held) = self.allocation_covering(id, ended.block)
-            && let Holder::Child { pool } = self.allocation(held).holder
-            && let child = self.pool(pool)
-            && child.tenant == tenant
-            && let Some((_, new)) = self.pool_at(pool, child.created_revision)
-            && new.replanned_revision == new.created_revision
-        {
-            id = pool;
-        }
-        Ok(id)
     }
+    let is_leasable = pool.leased_range_overlapping(view.block).is_some();
+    let placement = match view.spec.placement {
+        Placement::Router if store.is_current_gateway(id, view.block.first()) => Placement::Router,
+        was if is_leasable && (is_not_leased || (is_kept && was == Placement::InDhcpRange)) => {
+            Placement::InDhcpRange
+        }
+        _ => Placement::Ordinary,
+    };
+    let from = match view.spec.from {
+        ClaimFrom::Class(mut choice) => {
+            choice.pool = Some(reference.name);
+            ClaimFrom::Class(choice)
+        }
+        // The selector is only recorded, because it might now choose a pool of another space.
+        ClaimFrom::Selector(selector) => {
+            view.spec.exported_marks.selector = Some(selector);
+            ClaimFrom::Pool(reference)
+        }
+        ClaimFrom::Pool(_) => ClaimFrom::Pool(reference),
+    };
+    view.spec = ClaimSpec {
+        from,
+        cidr: Some(view.block),
+        prefix_length: None,
+        grown_from: view.grown_from,
+        placement,
+        ..view.spec
+    };
+    Ok(view)
+}
+
+/// The pool that has taken the place of a freed block's pool: itself, the one with its name or alias, or the one to which
+/// changes of the plan would have transferred the claim.
+fn pool_for_restore(
+    store: &Store,
+    tenant: TenantId,
+    ended: &EndedAllocation,
+    view: &ClaimView,
+) -> Result<PoolId, Rejection> {
+    let last = ended.gone.saturating_sub(1);
+    let then = pool_named_at(store, &view.pool_tenant, &view.pool, last);
+    let same = then.filter(|(id, it)| {
+        store
+            .tables()
+            .pools
+            .get(*id)
+            .is_some_and(|now| now.created_revision == it.created_revision)
+    });
+    let space = store.interned_name(ended.space);
+    let spaces = store.spaces_block_moved_through(&space, ended.block, last);
+    let named = store
+        .pools_by_name_or_alias(&view.pool_tenant, &view.pool)
+        .unwrap_or_default();
+    let owner = store.tenant_find_or_reject(&view.pool_tenant).ok();
+    let chains = spaces
+        .iter()
+        .filter_map(|it| Some(store.containment_chains(owner?, it, ended.block)));
+    let known = ended.gone.max(values_known_from(store));
+    let successors = chains
+        .flatten()
+        .flat_map(|(pools, _)| pools.into_iter().rev())
+        .filter(|id| {
+            let then = pool_of_claim_at(store, (*id, store.pool(*id)), ended.block, known);
+            then.is_some_and(|(_, it)| {
+                (&it.spec.tenant, &it.spec.name) == (&view.pool_tenant, &view.pool)
+            })
+        });
+    let found = same
+        .map(|(id, _)| id)
+        .into_iter()
+        .chain(named)
+        .chain(successors)
+        .find(|id| {
+            let pool = store.pool(*id);
+            pool.block_containing(ended.block).is_some() && spaces.contains(&pool.space)
+        });
+    let (pool, block) = (&view.pool, ended.block);
+    let mut id = found.ok_or_else(|| {
+        plan_blocked_rejection(format!(
+            "The pool {pool} is gone, or no longer has {block} in the space {space}. Create or resize it first."
+        ))
+    })?;
+    // A pool that was carved from the free block, and not inserted, is its new holder.
+    while let Some(held) = store.allocation_covering(id, ended.block)
+        && let Holder::Child { pool } = store.allocation(held).holder
+        && let child = store.pool(pool)
+        && child.tenant == tenant
+        && let Some((_, new)) = pool_at(store, pool, child.created_revision)
+        && new.replanned_revision == new.created_revision
+    {
+        id = pool;
+    }
+    Ok(id)
 }

@@ -3,49 +3,47 @@
 use crate::state::store::Store;
 use crate::types::{Compacted, EventId, Reach};
 
-impl Store {
-    /// Implements [`State::history_reach`](crate::State::history_reach).
-    pub(crate) fn history_reach(&self) -> Reach {
-        let (meta, ring) = (self.meta(), &self.tables().events);
-        let wall_ms = meta.clock.wall_ms();
-        let oldest = ring.get(ring.first_sequence_number());
-        let Some(dropped) = meta.dropped else {
-            return Reach {
-                since_ms: oldest.map_or(wall_ms, |event| event.at_ms),
-                dropped: None,
-                shortfall_ms: 0,
-            };
+/// Implements [`State::history_reach`](crate::State::history_reach).
+pub(crate) fn history_reach(store: &Store) -> Reach {
+    let (meta, ring) = (store.meta(), &store.tables().events);
+    let wall_ms = meta.clock.wall_ms();
+    let oldest = ring.get(ring.first_sequence_number());
+    let Some(dropped) = meta.dropped else {
+        return Reach {
+            since_ms: oldest.map_or(wall_ms, |event| event.at_ms),
+            dropped: None,
+            shortfall_ms: 0,
         };
-        // The newest dropped event is at least as old as the oldest one that is kept, by either clock.
-        let by_wall = wall_ms.saturating_sub(meta.dropped_at_ms);
-        let by_log = oldest.map_or(0, |event| meta.clock.now_ms().saturating_sub(event.now_ms));
-        let shortfall_ms = meta.bounds.age_ms.saturating_sub(by_wall.max(by_log));
-        // After a limit was raised, the history grows again and nothing cuts it.
-        let is_near = |used: u64, limit: u64| used >= limit.saturating_sub(limit >> 3_u32);
-        let is_full = is_near(ring.len(), meta.bounds.count)
-            || is_near(self.history_bytes_used(), self.events_bytes_max());
-        Reach {
-            since_ms: meta.dropped_at_ms,
-            dropped: Some(dropped),
-            shortfall_ms: if is_full { shortfall_ms } else { 0 },
-        }
+    };
+    // The newest dropped event is at least as old as the oldest one that is kept, by either clock.
+    let by_wall = wall_ms.saturating_sub(meta.dropped_at_ms);
+    let by_log = oldest.map_or(0, |event| meta.clock.now_ms().saturating_sub(event.now_ms));
+    let shortfall_ms = meta.bounds.age_ms.saturating_sub(by_wall.max(by_log));
+    // After a limit was raised, the history grows again and nothing cuts it.
+    let is_near = |used: u64, limit: u64| used >= limit.saturating_sub(limit >> 3_u32);
+    let is_full = is_near(ring.len(), meta.bounds.count)
+        || is_near(store.history_bytes_used(), store.events_bytes_max());
+    Reach {
+        since_ms: meta.dropped_at_ms,
+        dropped: Some(dropped),
+        shortfall_ms: if is_full { shortfall_ms } else { 0 },
     }
+}
 
-    /// Implements [`State::events_end`](crate::State::events_end).
-    pub(crate) fn events_end(&self) -> EventId {
-        EventId::end_of(self.meta().revision)
+/// Implements [`State::events_end`](crate::State::events_end).
+pub(crate) fn events_end(store: &Store) -> EventId {
+    EventId::end_of(store.meta().revision)
+}
+
+/// Implements [`State::events_reach`](crate::State::events_reach).
+pub(crate) fn events_reach(store: &Store, after: EventId) -> Result<(), Compacted> {
+    if let Some(restore) = store.restore_that_lost(after.revision) {
+        return Err(store.lost_history_error(restore));
     }
-
-    /// Implements [`State::events_reach`](crate::State::events_reach).
-    pub(crate) fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
-        if let Some(restore) = self.restore_that_lost(after.revision) {
-            return Err(self.lost_history_error(restore));
-        }
-        match self.meta().dropped {
-            Some(dropped) if after < dropped => Err(Compacted {
-                oldest: dropped.revision.saturating_add(1),
-            }),
-            Some(_) | None => Ok(()),
-        }
+    match store.meta().dropped {
+        Some(dropped) if after < dropped => Err(Compacted {
+            oldest: dropped.revision.saturating_add(1),
+        }),
+        Some(_) | None => Ok(()),
     }
 }

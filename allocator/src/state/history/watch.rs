@@ -11,203 +11,208 @@ use crate::types::{
     WatchedEvent, WatchedKind, WatchedObject,
 };
 
+use super::changes::succession_of_event;
+use super::events::{event_allocation_record, event_view};
+use super::retention::{events_end, events_reach};
+
 /// The interned strings that an event must have; `None` matches any.
 struct InternedEventFilter {
     tenant: Option<InternedStringId>,
     pool: Option<InternedStringId>,
 }
 
-impl Store {
-    /// Implements [`State::watch`](crate::State::watch).
-    pub(crate) fn watch_page(
-        &self,
-        after: EventId,
-        filter: &EventFilter,
-        limit: usize,
-    ) -> Result<WatchPage, Compacted> {
-        self.events_reach(after)?;
-        let ring = &self.tables().events;
-        let mut page = WatchPage {
-            items: Vec::new(),
-            reached: after,
-            is_end: false,
+/// Implements [`State::watch`](crate::State::watch).
+pub(crate) fn watch_page(
+    store: &Store,
+    after: EventId,
+    filter: &EventFilter,
+    limit: usize,
+) -> Result<WatchPage, Compacted> {
+    events_reach(store, after)?;
+    let ring = &store.tables().events;
+    let mut page = WatchPage {
+        items: Vec::new(),
+        reached: after,
+        is_end: false,
+    };
+    let wanted = resolve_interned_filter(store, filter);
+    let (mut built, mut bytes) = (0_usize, 0_u64);
+    let first = store
+        .tables()
+        .events
+        .partition_point(|event| event.id() <= after);
+    let numbers = first..ring.next_sequence_number();
+    for number in numbers.take(LIST_ROWS_EXAMINED_MAX) {
+        let Some(event) = ring.get(number) else {
+            break;
         };
-        let wanted = self.resolve_interned_filter(filter);
-        let (mut built, mut bytes) = (0_usize, 0_u64);
-        let first = self
-            .tables()
-            .events
-            .partition_point(|event| event.id() <= after);
-        let numbers = first..ring.next_sequence_number();
-        for number in numbers.take(LIST_ROWS_EXAMINED_MAX) {
-            let Some(event) = ring.get(number) else {
-                break;
-            };
-            if built >= limit || bytes >= PAGE_VIEW_BYTES {
-                return Ok(page);
-            }
-            page.reached = event.id();
-            if let Some(wanted) = &wanted
-                && wanted.matches(event)
-                && self.event_holder_matches(event, filter)
-            {
-                built = built.saturating_add(1);
-                let event = self.to_watched_event(event);
-                bytes = bytes.saturating_add(event.view_bytes());
-                page.items.extend(filter.passes(&event).then_some(event));
-            }
+        if built >= limit || bytes >= PAGE_VIEW_BYTES {
+            return Ok(page);
         }
-        let rows = ring.next_sequence_number().saturating_sub(first);
-        if rows <= u64::try_from(LIST_ROWS_EXAMINED_MAX).unwrap_or(u64::MAX) {
-            page.reached = after.max(self.events_end());
-            page.is_end = true;
-        }
-        Ok(page)
-    }
-
-    /// Implements [`State::tenant_is_known`](crate::State::tenant_is_known).
-    pub(crate) fn tenant_is_known(&self, tenant: &Name) -> bool {
-        // Pool, space and actor names are interned too, and must not look different from unused names.
-        let text = self.interner().find(self.tables(), tenant.as_str());
-        self.tenant_find_or_reject(tenant).is_ok()
-            || self.interner().history_tenant_use_count(text) > 0
-    }
-
-    /// Resolves the filter's names to interned strings; `None` if one is unknown, so that no event can match.
-    fn resolve_interned_filter(&self, filter: &EventFilter) -> Option<InternedEventFilter> {
-        let text = |name: &Option<Name>| match name {
-            None => Some(None),
-            Some(name) => {
-                let id = self.interner().find(self.tables(), name.as_str());
-                id.is_some().then_some(Some(id))
-            }
-        };
-        Some(InternedEventFilter {
-            tenant: text(&filter.tenant)?,
-            // An alias stands for events under other names, which only their views reveal.
-            pool: if self.index().aliases.is_empty() {
-                text(&filter.pool)?
-            } else {
-                None
-            },
-        })
-    }
-
-    /// Filters by the kind of object and by a claim's owner and labels, before a view is built.
-    fn event_holder_matches(&self, event: &Event, filter: &EventFilter) -> bool {
-        let Some(concerned) = event.kind.concerns() else {
-            return false;
-        };
-        if filter.kind.is_some_and(|kind| kind != concerned) {
-            return false;
-        }
-        if concerned != WatchedKind::Claim || filter.ignores_owner_and_labels() {
-            return true;
-        }
-        let Some(holding) = self.event_allocation_record(event) else {
-            return true;
-        };
-        let extras = holding.optional_fields();
-        filter.matches_owner_and_labels(extras.and_then(|extras| extras.owner.as_ref()), |key| {
-            extras.and_then(|extras| extras.labels.get(key))
-        })
-    }
-
-    pub(super) fn to_watched_event(&self, event: &Event) -> WatchedEvent {
-        let view = self.event_view(event);
-        let object = match view.claim {
-            Some(claim) => {
-                let holding = self.event_allocation_record(event);
-                let was_in_use = holding
-                    .is_some_and(|holding| holding.was_confirmed_by_revision(event.revision));
-                WatchedObject::Claim(Box::new(
-                    claim.rewind_to_event(view.id, view.kind, was_in_use),
-                ))
-            }
-            None => self.find_watched_object(&view.tenant, view.pool.as_ref(), event),
-        };
-        WatchedEvent {
-            aliases: self.watched_object_aliases(&object),
-            part_of: self.succession_of_event(event),
-            id: view.id,
-            kind: view.kind,
-            at_ms: view.at_ms,
-            tenant: view.tenant,
-            pool: view.pool,
-            object,
+        page.reached = event.id();
+        if let Some(wanted) = &wanted
+            && wanted.matches(event)
+            && event_holder_matches(store, event, filter)
+        {
+            built = built.saturating_add(1);
+            let event = to_watched_event(store, event);
+            bytes = bytes.saturating_add(event.view_bytes());
+            page.items.extend(filter.passes(&event).then_some(event));
         }
     }
-
-    /// The other names under which a watch finds the object.
-    fn watched_object_aliases(&self, object: &WatchedObject) -> Vec<Name> {
-        match object {
-            WatchedObject::Claim(claim) if !self.index().aliases.is_empty() => {
-                let pool = self
-                    .pool_find_or_reject(&claim.pool_tenant, &claim.pool)
-                    .ok();
-                let names = pool.into_iter().flat_map(|id| {
-                    let spec = &self.pool(id).spec;
-                    let names = spec.aliases.iter().map(|alias| &alias.name);
-                    names.filter(|name| spec.matches_name_or_alias(name, claim.block))
-                });
-                names.cloned().collect()
-            }
-            WatchedObject::Pool(pool) => {
-                let aliases = pool.spec.aliases.iter();
-                aliases.map(|alias| alias.name.clone()).collect()
-            }
-            WatchedObject::Claim(_)
-            | WatchedObject::Tenant(_)
-            | WatchedObject::Class(_)
-            | WatchedObject::Gone => Vec::new(),
-        }
+    let rows = ring.next_sequence_number().saturating_sub(first);
+    if rows <= u64::try_from(LIST_ROWS_EXAMINED_MAX).unwrap_or(u64::MAX) {
+        page.reached = after.max(events_end(store));
+        page.is_end = true;
     }
+    Ok(page)
+}
 
-    /// The pool, class or tenant of an event, if it still exists. A later object with the same name does not count.
-    fn find_watched_object(
-        &self,
-        tenant: &Name,
-        pool: Option<&Name>,
-        event: &Event,
-    ) -> WatchedObject {
-        let deleted = matches!(
-            event.kind,
-            EventKind::PoolDeleted | EventKind::TenantDeleted | EventKind::ClassDeleted
-        );
-        let Some(tenant) = self.tenant_find_or_reject(tenant).ok().filter(|_| !deleted) else {
-            return WatchedObject::Gone;
+/// Implements [`State::tenant_is_known`](crate::State::tenant_is_known).
+pub(crate) fn tenant_is_known(store: &Store, tenant: &Name) -> bool {
+    // Pool, space and actor names are interned too, and must not look different from unused names.
+    let text = store.interner().find(store.tables(), tenant.as_str());
+    store.tenant_find_or_reject(tenant).is_ok()
+        || store.interner().history_tenant_use_count(text) > 0
+}
+
+/// Resolves the filter's names to interned strings; `None` if one is unknown, so that no event can match.
+fn resolve_interned_filter(store: &Store, filter: &EventFilter) -> Option<InternedEventFilter> {
+    let text = |name: &Option<Name>| match name {
+        None => Some(None),
+        Some(name) => {
+            let id = store.interner().find(store.tables(), name.as_str());
+            id.is_some().then_some(Some(id))
+        }
+    };
+    Some(InternedEventFilter {
+        tenant: text(&filter.tenant)?,
+        // An alias stands for events under other names, which only their views reveal.
+        pool: if store.index().aliases.is_empty() {
+            text(&filter.pool)?
+        } else {
+            None
+        },
+    })
+}
+
+/// Filters by the kind of object and by a claim's owner and labels, before a view is built.
+fn event_holder_matches(store: &Store, event: &Event, filter: &EventFilter) -> bool {
+    let Some(concerned) = event.kind.concerns() else {
+        return false;
+    };
+    if filter.kind.is_some_and(|kind| kind != concerned) {
+        return false;
+    }
+    if concerned != WatchedKind::Claim || filter.ignores_owner_and_labels() {
+        return true;
+    }
+    let Some(holding) = event_allocation_record(store, event) else {
+        return true;
+    };
+    let extras = holding.optional_fields();
+    filter.matches_owner_and_labels(extras.and_then(|extras| extras.owner.as_ref()), |key| {
+        extras.and_then(|extras| extras.labels.get(key))
+    })
+}
+
+pub(super) fn to_watched_event(store: &Store, event: &Event) -> WatchedEvent {
+    let view = event_view(store, event);
+    let object = match view.claim {
+        Some(claim) => {
+            let holding = event_allocation_record(store, event);
+            let was_in_use =
+                holding.is_some_and(|holding| holding.was_confirmed_by_revision(event.revision));
+            WatchedObject::Claim(Box::new(
+                claim.rewind_to_event(view.id, view.kind, was_in_use),
+            ))
+        }
+        None => find_watched_object(store, &view.tenant, view.pool.as_ref(), event),
+    };
+    WatchedEvent {
+        aliases: watched_object_aliases(store, &object),
+        part_of: succession_of_event(store, event),
+        id: view.id,
+        kind: view.kind,
+        at_ms: view.at_ms,
+        tenant: view.tenant,
+        pool: view.pool,
+        object,
+    }
+}
+
+/// The other names under which a watch finds the object.
+fn watched_object_aliases(store: &Store, object: &WatchedObject) -> Vec<Name> {
+    match object {
+        WatchedObject::Claim(claim) if !store.index().aliases.is_empty() => {
+            let pool = store
+                .pool_find_or_reject(&claim.pool_tenant, &claim.pool)
+                .ok();
+            let names = pool.into_iter().flat_map(|id| {
+                let spec = &store.pool(id).spec;
+                let names = spec.aliases.iter().map(|alias| &alias.name);
+                names.filter(|name| spec.matches_name_or_alias(name, claim.block))
+            });
+            names.cloned().collect()
+        }
+        WatchedObject::Pool(pool) => {
+            let aliases = pool.spec.aliases.iter();
+            aliases.map(|alias| alias.name.clone()).collect()
+        }
+        WatchedObject::Claim(_)
+        | WatchedObject::Tenant(_)
+        | WatchedObject::Class(_)
+        | WatchedObject::Gone => Vec::new(),
+    }
+}
+
+/// The pool, class or tenant of an event, if it still exists. A later object with the same name does not count.
+fn find_watched_object(
+    store: &Store,
+    tenant: &Name,
+    pool: Option<&Name>,
+    event: &Event,
+) -> WatchedObject {
+    let deleted = matches!(
+        event.kind,
+        EventKind::PoolDeleted | EventKind::TenantDeleted | EventKind::ClassDeleted
+    );
+    let Some(tenant) = store
+        .tenant_find_or_reject(tenant)
+        .ok()
+        .filter(|_| !deleted)
+    else {
+        return WatchedObject::Gone;
+    };
+    if event.kind.concerns() == Some(WatchedKind::Tenant) {
+        let same = store.tenant(tenant).created_revision <= event.revision;
+        return if same {
+            WatchedObject::Tenant(Box::new(store.tenant_view(tenant)))
+        } else {
+            WatchedObject::Gone
         };
-        if event.kind.concerns() == Some(WatchedKind::Tenant) {
-            let same = self.tenant(tenant).created_revision <= event.revision;
-            return if same {
-                WatchedObject::Tenant(Box::new(self.tenant_view(tenant)))
-            } else {
-                WatchedObject::Gone
-            };
-        }
-        if event.kind.concerns() == Some(WatchedKind::Class) {
-            let id = pool.and_then(|class| self.index().classes.find(tenant, class));
-            return match id.filter(|id| self.tables().class(*id).created_revision <= event.revision)
-            {
-                Some(id) => WatchedObject::Class(Box::new(self.class_view(id))),
-                None => WatchedObject::Gone,
-            };
-        }
-        if let Some(name) = pool {
-            let pools: Vec<PoolId> = self
-                .index()
-                .aliases
-                .pools_with_alias(tenant, name)
-                .collect();
-            if !pools.is_empty() {
-                return WatchedObject::Pool(Box::new(self.pool_or_alias_view(name, &pools)));
-            }
-        }
-        let id = pool.and_then(|pool| self.pool_find(tenant, pool));
-        match id.filter(|id| self.pool(*id).created_revision <= event.revision) {
-            Some(id) => WatchedObject::Pool(Box::new(self.pool_view(id))),
+    }
+    if event.kind.concerns() == Some(WatchedKind::Class) {
+        let id = pool.and_then(|class| store.index().classes.find(tenant, class));
+        return match id.filter(|id| store.tables().class(*id).created_revision <= event.revision) {
+            Some(id) => WatchedObject::Class(Box::new(store.class_view(id))),
             None => WatchedObject::Gone,
+        };
+    }
+    if let Some(name) = pool {
+        let pools: Vec<PoolId> = store
+            .index()
+            .aliases
+            .pools_with_alias(tenant, name)
+            .collect();
+        if !pools.is_empty() {
+            return WatchedObject::Pool(Box::new(store.pool_or_alias_view(name, &pools)));
         }
+    }
+    let id = pool.and_then(|pool| store.pool_find(tenant, pool));
+    match id.filter(|id| store.pool(*id).created_revision <= event.revision) {
+        Some(id) => WatchedObject::Pool(Box::new(store.pool_view(id))),
+        None => WatchedObject::Gone,
     }
 }
 

@@ -5,8 +5,22 @@ use alloc::vec::Vec;
 
 use ipam_types::cells::GridView;
 
-use crate::state::reads::list_by_claim::ListKey;
-use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
+use crate::state::reads::cells::pool_cells;
+use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
+use crate::state::reads::list::{
+    claim_get, claims_list, pool_get, pools_list, tenant_get, tenants_among, tenants_list,
+};
+use crate::state::reads::list_allocations::{allocation_get, allocations_list};
+use crate::state::reads::list_by_claim::{ListKey, allocations_by_claim, released_claim};
+use crate::state::reads::list_everywhere::{
+    allocations_everywhere, claims_everywhere, pools_everywhere,
+};
+use crate::state::reads::lookup::address_lookup;
+use crate::state::reads::map::pool_map;
+use crate::state::reads::search::{
+    Found, SearchCursor, Searched, Seen, found_objects, searched_snapshot,
+};
+use crate::state::reads::tree::pool_tree;
 use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, ClaimBlock, ClaimFilter, ClaimView,
     ClassView, ComingFree, Count, Family, LabelSelector, LookupView, MapView, Name, Operation,
@@ -88,7 +102,7 @@ impl State {
         within: Option<Prefix>,
         length: Option<u8>,
     ) -> Result<GridView, Rejection> {
-        self.store.pool_cells(tenant, pool, within, length)
+        pool_cells(&self.store, tenant, pool, within, length)
     }
 
     /// The family of a pool.
@@ -96,7 +110,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
-        self.store.pool_family(tenant, pool)
+        pool_family(&self.store, tenant, pool)
     }
 
     /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
@@ -111,7 +125,7 @@ impl State {
         prefix_length: Option<u8>,
         limit: usize,
     ) -> Result<Vec<Prefix>, Rejection> {
-        self.store.free_blocks(tenant, pool, prefix_length, limit)
+        free_blocks(&self.store, tenant, pool, prefix_length, limit)
     }
 
     /// How many free blocks a pool has: of one length, or maximal ones.
@@ -124,7 +138,7 @@ impl State {
         pool: &Name,
         prefix_length: Option<u8>,
     ) -> Result<Count, Rejection> {
-        self.store.free_count(tenant, pool, prefix_length)
+        free_count(&self.store, tenant, pool, prefix_length)
     }
 
     /// One tenant.
@@ -132,7 +146,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`].
     pub fn tenant(&self, tenant: &Name) -> Result<TenantView, Rejection> {
-        self.store.tenant_get(tenant)
+        tenant_get(&self.store, tenant)
     }
 
     /// Tenants by name.
@@ -142,7 +156,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Page<TenantView, Name> {
-        self.store.tenants_list(filter, after, limit)
+        tenants_list(&self.store, filter, after, limit)
     }
 
     /// Lists only the given tenants, by name.
@@ -153,7 +167,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Page<TenantView, Name> {
-        self.store.tenants_among(among, filter, after, limit)
+        tenants_among(&self.store, among, filter, after, limit)
     }
 
     /// One pool, or an alias as a pool.
@@ -161,7 +175,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn pool(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
-        self.store.pool_get(tenant, pool)
+        pool_get(&self.store, tenant, pool)
     }
 
     /// Pools of a tenant by name.
@@ -175,7 +189,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<PoolView, Name>, Rejection> {
-        self.store.pools_list(tenant, filter, after, limit)
+        pools_list(&self.store, tenant, filter, after, limit)
     }
 
     /// One claim.
@@ -183,7 +197,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
     pub fn claim(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
-        self.store.claim_get(tenant, claim)
+        claim_get(&self.store, tenant, claim)
     }
 
     /// Claims of a tenant by name. With the phase `Released`, its blocks in a grace period, by generation.
@@ -197,7 +211,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<ClaimView, Name>, Rejection> {
-        self.store.claims_list(tenant, filter, after, limit)
+        claims_list(&self.store, tenant, filter, after, limit)
     }
 
     /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
@@ -212,7 +226,7 @@ impl State {
         after: Option<&AllocationKey>,
         limit: usize,
     ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-        self.store.allocations_list(tenant, filter, after, limit)
+        allocations_list(&self.store, tenant, filter, after, limit)
     }
 
     /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, the innermost.
@@ -225,12 +239,12 @@ impl State {
         space: &Name,
         cidr: Prefix,
     ) -> Result<AllocationView, Rejection> {
-        self.store.allocation_get(tenant, space, cidr)
+        allocation_get(&self.store, tenant, space, cidr)
     }
 
     /// The most recently released claim of that name whose block is retained or in its grace period.
     pub fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
-        self.store.released_claim(tenant, claim)
+        released_claim(&self.store, tenant, claim)
     }
 
     /// The blocks of the wanted claim names, by name: the active one, and then the released ones, the latest first. With
@@ -247,8 +261,7 @@ impl State {
         after: Option<&ListKey>,
         limit: usize,
     ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-        self.store
-            .allocations_by_claim(tenant, is_wanted, replanned_at, after, limit)
+        allocations_by_claim(&self.store, tenant, is_wanted, replanned_at, after, limit)
     }
 
     /// Pools of all tenants, by name of the tenant and of the pool.
@@ -258,7 +271,7 @@ impl State {
         after: Option<&TenantKey<Name>>,
         limit: usize,
     ) -> Page<PoolView, TenantKey<Name>> {
-        self.store.pools_everywhere(filter, after, limit)
+        pools_everywhere(&self.store, filter, after, limit)
     }
 
     /// Claims of all tenants, by name of the tenant and of the claim.
@@ -268,7 +281,7 @@ impl State {
         after: Option<&TenantKey<Name>>,
         limit: usize,
     ) -> Page<ClaimView, TenantKey<Name>> {
-        self.store.claims_everywhere(filter, after, limit)
+        claims_everywhere(&self.store, filter, after, limit)
     }
 
     /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
@@ -279,7 +292,7 @@ impl State {
         after: Option<&TenantKey<AllocationKey>>,
         limit: usize,
     ) -> Page<AllocationView, TenantKey<AllocationKey>> {
-        self.store.allocations_everywhere(filter, after, limit)
+        allocations_everywhere(&self.store, filter, after, limit)
     }
 
     /// Looks up an address or block: the pools that contain it, root first, and its allocation in the innermost pool. A
@@ -294,7 +307,7 @@ impl State {
         space: &Name,
         query: Prefix,
     ) -> Result<LookupView, Rejection> {
-        self.store.address_lookup(tenant, space, query)
+        address_lookup(&self.store, tenant, space, query)
     }
 
     /// The layout of a pool in cells of prefix length `length`, starting at `from`. Adjacent cells of
@@ -312,7 +325,7 @@ impl State {
         from: Option<Address>,
         limit: usize,
     ) -> Result<MapView, Rejection> {
-        self.store.pool_map(tenant, pool, length, from, limit)
+        pool_map(&self.store, tenant, pool, length, from, limit)
     }
 
     /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
@@ -320,7 +333,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`].
     pub fn searched(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
-        self.store.searched_snapshot(tenant)
+        searched_snapshot(&self.store, tenant)
     }
 
     /// The object that is currently at a cursor, if it belongs to that tenant and matches.
@@ -330,7 +343,7 @@ impl State {
         place: SearchCursor,
         matches: impl FnOnce(&Seen<'_>) -> bool,
     ) -> Option<Found> {
-        self.store.found_objects(tenant, place, matches)
+        found_objects(&self.store, tenant, place, matches)
     }
 
     /// A pool with its descendants, truncated to the 1,000 pools nearest to the root. `children_total` has each pool's
@@ -339,6 +352,6 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
-        self.store.pool_tree(tenant, pool)
+        pool_tree(&self.store, tenant, pool)
     }
 }

@@ -7,6 +7,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, PoolId, TenantId,
 };
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::reads::list::{pools_after, tenants_after};
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::store::Store;
 use crate::types::{
@@ -169,10 +170,10 @@ fn list_live_history(
     };
     let rest = tenant_begun
         .into_iter()
-        .flat_map(|(tenant, pool)| store.pools_after(tenant, pool));
+        .flat_map(|(tenant, pool)| pools_after(store, tenant, pool));
     let others = own.is_none().then(|| {
-        let tenants = store.tenants_after(after.map(|(tenant, ..)| tenant));
-        tenants.flat_map(|tenant| store.pools_after(tenant, None))
+        let tenants = tenants_after(store, after.map(|(tenant, ..)| tenant));
+        tenants.flat_map(|tenant| pools_after(store, tenant, None))
     });
     let pools = rest
         .chain(others.into_iter().flatten())

@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::record::{EndedAllocation, Event, Pool};
+use crate::state::reads::list::pools_after;
+use crate::state::reads::list_by_claim::released_blocks_after;
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::Store;
 use crate::types::{
@@ -75,7 +77,7 @@ pub(crate) fn pools_by_last_change(
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
     let mut builder = ListPageBuilder::new(limit);
-    for id in store.pools_after(store.tenant_find_or_reject(tenant)?, after) {
+    for id in pools_after(store, store.tenant_find_or_reject(tenant)?, after) {
         if builder.is_full() {
             return Ok(builder.into_page(true));
         }
@@ -206,7 +208,7 @@ impl<'s> EventRef<'s> {
         };
         let tenant = store.tenant_find_or_reject(&store.interned_name(self.event.tenant));
         let live = tenant.into_iter().flat_map(|tenant| {
-            let released = store.released_blocks_after(tenant, name.as_str(), 0);
+            let released = released_blocks_after(store, tenant, name.as_str(), 0);
             let released = released.map_while(|(other, _, id)| (other == name).then_some(id));
             released.chain(store.claim_find(tenant, name))
         });

@@ -20,144 +20,142 @@ use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 /// allocated takes about 1,040.
 const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
 
-impl Store {
-    /// Implements [`State::cells`](crate::State::cells).
-    pub(crate) fn pool_cells(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-        within: Option<Prefix>,
-        length: Option<u8>,
-    ) -> Result<GridView, Rejection> {
-        let id = self.pool_by_name_or_full_alias(tenant, pool)?;
-        let index = self.pool_index(id);
-        let cidr = within
-            .or_else(|| index.tries.first().map(CidrTrie::cidr))
-            .filter(|cidr| index.trie_containing(*cidr).is_some())
-            .ok_or_else(|| {
-                let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");
-                invalid_field_rejection("within", "is outside the pool", allowed)
-            })?;
-        let shortest = cidr.length();
-        let longest = shortest
-            .saturating_add(GRID_BITS_MAX)
-            .min(cidr.family().bits());
-        let length = length.unwrap_or(longest & !7);
-        if !(shortest..=longest).contains(&length) {
-            let allowed = format!("{shortest} to {longest}");
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "must give 1 to 256 cells",
-                allowed,
-            ));
-        }
-        let mut pools = BTreeMap::new();
-        let cells = subnets(cidr, length).map(|cell| self.map_cell_view(id, cell, &mut pools));
-        let cells: Vec<CellView> = cells.collect();
-        let pools = pools.into_iter().map(|((block, _), name)| (block, name));
-        Ok(GridView {
-            cidr,
-            prefix_length: length,
-            cells,
-            pools: pools.collect(),
-        })
+/// Implements [`State::cells`](crate::State::cells).
+pub(crate) fn pool_cells(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+    within: Option<Prefix>,
+    length: Option<u8>,
+) -> Result<GridView, Rejection> {
+    let id = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let index = store.pool_index(id);
+    let cidr = within
+        .or_else(|| index.tries.first().map(CidrTrie::cidr))
+        .filter(|cidr| index.trie_containing(*cidr).is_some())
+        .ok_or_else(|| {
+            let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");
+            invalid_field_rejection("within", "is outside the pool", allowed)
+        })?;
+    let shortest = cidr.length();
+    let longest = shortest
+        .saturating_add(GRID_BITS_MAX)
+        .min(cidr.family().bits());
+    let length = length.unwrap_or(longest & !7);
+    if !(shortest..=longest).contains(&length) {
+        let allowed = format!("{shortest} to {longest}");
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "must give 1 to 256 cells",
+            allowed,
+        ));
     }
+    let mut pools = BTreeMap::new();
+    let cells = subnets(cidr, length).map(|cell| map_cell_view(store, id, cell, &mut pools));
+    let cells: Vec<CellView> = cells.collect();
+    let pools = pools.into_iter().map(|((block, _), name)| (block, name));
+    Ok(GridView {
+        cidr,
+        prefix_length: length,
+        cells,
+        pools: pools.collect(),
+    })
+}
 
-    /// Descends through the child pools that cover a cell, and adds them to `pools` by block and depth.
-    fn map_cell_view(
-        &self,
-        mut pool: PoolId,
-        cidr: Prefix,
-        pools: &mut BTreeMap<(Prefix, u8), Name>,
-    ) -> CellView {
-        let tenant = self.pool(pool).tenant;
-        let nodes = &self.index().nodes;
-        let mut depth = 0_u8;
-        let content = loop {
-            let trie = self.pool_index(pool).trie_containing(cidr);
-            let trie = trie.expect("a pool contains the cells of its blocks");
-            let Some(id) = trie.covering_allocation(nodes, cidr) else {
-                break match trie.overlapping_allocation(nodes, cidr) {
-                    Some(_) => CellContent::Mixed(self.cell_usage(pool, cidr)),
-                    None => CellContent::Free,
-                };
+/// Descends through the child pools that cover a cell, and adds them to `pools` by block and depth.
+fn map_cell_view(
+    store: &Store,
+    mut pool: PoolId,
+    cidr: Prefix,
+    pools: &mut BTreeMap<(Prefix, u8), Name>,
+) -> CellView {
+    let tenant = store.pool(pool).tenant;
+    let nodes = &store.index().nodes;
+    let mut depth = 0_u8;
+    let content = loop {
+        let trie = store.pool_index(pool).trie_containing(cidr);
+        let trie = trie.expect("a pool contains the cells of its blocks");
+        let Some(id) = trie.covering_allocation(nodes, cidr) else {
+            break match trie.overlapping_allocation(nodes, cidr) {
+                Some(_) => CellContent::Mixed(cell_usage(store, pool, cidr)),
+                None => CellContent::Free,
             };
-            let allocation = self.allocation(id);
-            let block = allocation.block;
-            match &allocation.holder {
-                Holder::Child { pool: child } if self.pool(*child).tenant == tenant => {
-                    (pool, depth) = (*child, depth.saturating_add(1));
-                    pools.insert((block, depth), self.pool(pool).spec.name.clone());
-                }
-                Holder::Child { .. } => break CellContent::ForeignPool(block),
-                Holder::Reservation { reason } => {
-                    let reason = reason.clone();
-                    let reserved_as = self.reservation_kind(allocation);
-                    break CellContent::Excluded {
-                        block,
-                        reason,
-                        reserved_as,
-                    };
-                }
-                Holder::Claim(claim) => {
-                    break CellContent::Claim {
-                        block,
-                        name: (claim.tenant == tenant).then(|| claim.name.clone()),
-                        phase: allocation.phase,
-                        reservation: claim.asked.reservation,
-                    };
-                }
-            }
         };
-        CellView {
-            cidr,
-            pool: self.pool(pool).spec.name.clone(),
-            content,
+        let allocation = store.allocation(id);
+        let block = allocation.block;
+        match &allocation.holder {
+            Holder::Child { pool: child } if store.pool(*child).tenant == tenant => {
+                (pool, depth) = (*child, depth.saturating_add(1));
+                pools.insert((block, depth), store.pool(pool).spec.name.clone());
+            }
+            Holder::Child { .. } => break CellContent::ForeignPool(block),
+            Holder::Reservation { reason } => {
+                let reason = reason.clone();
+                let reserved_as = store.reservation_kind(allocation);
+                break CellContent::Excluded {
+                    block,
+                    reason,
+                    reserved_as,
+                };
+            }
+            Holder::Claim(claim) => {
+                break CellContent::Claim {
+                    block,
+                    name: (claim.tenant == tenant).then(|| claim.name.clone()),
+                    phase: allocation.phase,
+                    reservation: claim.asked.reservation,
+                };
+            }
         }
+    };
+    CellView {
+        cidr,
+        pool: store.pool(pool).spec.name.clone(),
+        content,
     }
+}
 
-    fn cell_usage(&self, pool: PoolId, cell: Prefix) -> CellUsage {
-        let mut budget = StepBudget::new(TRIE_STEPS_PER_CELL_MAX);
-        let (used, excluded) = self.used_and_excluded_counts(pool, cell, &mut budget);
-        CellUsage {
-            used,
-            excluded: excluded.min(used),
-            approximate: budget.is_exceeded(),
-        }
+fn cell_usage(store: &Store, pool: PoolId, cell: Prefix) -> CellUsage {
+    let mut budget = StepBudget::new(TRIE_STEPS_PER_CELL_MAX);
+    let (used, excluded) = used_and_excluded_counts(store, pool, cell, &mut budget);
+    CellUsage {
+        used,
+        excluded: excluded.min(used),
+        approximate: budget.is_exceeded(),
     }
+}
 
-    /// The used and the excluded addresses of a block that no single allocation of the pool exceeds.
-    /// The recursion is as deep as the pool tree, at most 16 levels.
-    fn used_and_excluded_counts(
-        &self,
-        pool: PoolId,
-        block: Prefix,
-        budget: &mut StepBudget,
-    ) -> (Count, Count) {
-        let index = self.pool_index(pool);
-        let mut used = index.trie_containing(block).map_or(Count::ZERO, |trie| {
-            trie.used_address_count(&self.index().nodes, block, budget)
-        });
-        let mut excluded = Count::ZERO;
-        for (part, _) in index.excluded_blocks.range(block..) {
-            if !block.contains(*part) || !budget.try_take_step() {
-                break;
-            }
-            excluded = add_counts(excluded, part.size());
+/// The used and the excluded addresses of a block that no single allocation of the pool exceeds.
+/// The recursion is as deep as the pool tree, at most 16 levels.
+fn used_and_excluded_counts(
+    store: &Store,
+    pool: PoolId,
+    block: Prefix,
+    budget: &mut StepBudget,
+) -> (Count, Count) {
+    let index = store.pool_index(pool);
+    let mut used = index.trie_containing(block).map_or(Count::ZERO, |trie| {
+        trie.used_address_count(&store.index().nodes, block, budget)
+    });
+    let mut excluded = Count::ZERO;
+    for (part, _) in index.excluded_blocks.range(block..) {
+        if !block.contains(*part) || !budget.try_take_step() {
+            break;
         }
-        let tenant = self.pool(pool).tenant;
-        for (part, child) in index.usage.children.range((block, PoolId::MIN)..) {
-            // If a step is left, the count above was complete and includes the child's whole block.
-            if !block.contains(*part) || !budget.try_take_step() {
-                break;
-            }
-            if self.pool(*child).tenant == tenant {
-                let (used_below, excluded_below) =
-                    self.used_and_excluded_counts(*child, *part, budget);
-                used = add_counts(subtract_counts(used, part.size()), used_below);
-                excluded = add_counts(excluded, excluded_below);
-            }
-        }
-        (used, excluded)
+        excluded = add_counts(excluded, part.size());
     }
+    let tenant = store.pool(pool).tenant;
+    for (part, child) in index.usage.children.range((block, PoolId::MIN)..) {
+        // If a step is left, the count above was complete and includes the child's whole block.
+        if !block.contains(*part) || !budget.try_take_step() {
+            break;
+        }
+        if store.pool(*child).tenant == tenant {
+            let (used_below, excluded_below) =
+                used_and_excluded_counts(store, *child, *part, budget);
+            used = add_counts(subtract_counts(used, part.size()), used_below);
+            excluded = add_counts(excluded, excluded_below);
+        }
+    }
+    (used, excluded)
 }

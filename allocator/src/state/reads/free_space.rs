@@ -11,96 +11,98 @@ use crate::types::{
     Address, Count, Family, Name, Prefix, Rejection, add_counts, address_number, address_of_number,
 };
 
-impl Store {
-    /// Implements [`State::pool_family`](crate::State::pool_family).
-    pub(crate) fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
-        let pools = self.pools_by_name_or_alias(tenant, pool)?;
-        let first = pools.first().expect("a name that resolves has a pool");
-        Ok(self.pool(*first).family)
-    }
+/// Implements [`State::pool_family`](crate::State::pool_family).
+pub(crate) fn pool_family(store: &Store, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
+    let pools = store.pools_by_name_or_alias(tenant, pool)?;
+    let first = pools.first().expect("a name that resolves has a pool");
+    Ok(store.pool(*first).family)
+}
 
-    /// Implements [`State::free_blocks`](crate::State::free_blocks).
-    pub(crate) fn free_blocks(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-        prefix_length: Option<u8>,
-        limit: usize,
-    ) -> Result<Vec<Prefix>, Rejection> {
-        let index = self.pool_index(self.pool_by_name_or_full_alias(tenant, pool)?);
-        let limit = limit.min(LIST_ROWS_EXAMINED_MAX);
-        Ok(match prefix_length {
-            Some(length) => self.free_blocks_of_length(index, length, limit),
-            None => self.maximal_free_blocks(index, limit),
+/// Implements [`State::free_blocks`](crate::State::free_blocks).
+pub(crate) fn free_blocks(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+    prefix_length: Option<u8>,
+    limit: usize,
+) -> Result<Vec<Prefix>, Rejection> {
+    let index = store.pool_index(store.pool_by_name_or_full_alias(tenant, pool)?);
+    let limit = limit.min(LIST_ROWS_EXAMINED_MAX);
+    Ok(match prefix_length {
+        Some(length) => free_blocks_of_length(store, index, length, limit),
+        None => maximal_free_blocks(store, index, limit),
+    })
+}
+
+/// Implements [`State::free_count`](crate::State::free_count).
+pub(crate) fn free_count(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+    prefix_length: Option<u8>,
+) -> Result<Count, Rejection> {
+    let index = store.pool_index(store.pool_by_name_or_full_alias(tenant, pool)?);
+    Ok(if let Some(length) = prefix_length {
+        index.count_allocatable_blocks(length)
+    } else {
+        let counts = index.tries.iter().flat_map(|trie| {
+            possible_prefix_lengths(trie).map(|length| trie.maximal_free_block_count(length))
+        });
+        counts.fold(Count::ZERO, |sum, count| {
+            add_counts(sum, Count::from(u64::from(count)))
         })
-    }
+    })
+}
 
-    /// Implements [`State::free_count`](crate::State::free_count).
-    pub(crate) fn free_count(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-        prefix_length: Option<u8>,
-    ) -> Result<Count, Rejection> {
-        let index = self.pool_index(self.pool_by_name_or_full_alias(tenant, pool)?);
-        Ok(if let Some(length) = prefix_length {
-            index.count_allocatable_blocks(length)
-        } else {
-            let counts = index.tries.iter().flat_map(|trie| {
-                possible_prefix_lengths(trie).map(|length| trie.maximal_free_block_count(length))
-            });
-            counts.fold(Count::ZERO, |sum, count| {
-                add_counts(sum, Count::from(u64::from(count)))
-            })
-        })
-    }
-
-    fn maximal_free_blocks(&self, index: &PoolIndex, limit: usize) -> Vec<Prefix> {
-        let mut blocks = Vec::new();
-        for length in 0..=128 {
-            for trie in index
-                .tries
-                .iter()
-                .filter(|trie| trie.maximal_free_block_count(length) > 0)
-            {
-                let full = trie.visit_free_blocks(
-                    &self.index().nodes,
-                    Wanted::Exactly(length),
-                    &mut |block| push_within_limit(&mut blocks, block, limit),
-                );
-                if full.is_break() {
-                    return blocks;
-                }
-            }
-        }
-        blocks
-    }
-
-    fn free_blocks_of_length(&self, index: &PoolIndex, length: u8, limit: usize) -> Vec<Prefix> {
-        let mut blocks = Vec::new();
-        // Every visited free block contains a block of this length, so the limit bounds the walk. A length beyond the
-        // family's would visit them all and find none.
-        let tries = index
+fn maximal_free_blocks(store: &Store, index: &PoolIndex, limit: usize) -> Vec<Prefix> {
+    let mut blocks = Vec::new();
+    for length in 0..=128 {
+        for trie in index
             .tries
             .iter()
-            .filter(|trie| length <= trie.cidr().family().bits());
-        for trie in tries {
-            let full =
-                trie.visit_free_blocks(&self.index().nodes, Wanted::UpTo(length), &mut |whole| {
-                    let mut next = Prefix::around(whole.first(), length);
-                    while let Some(block) = next.filter(|block| whole.contains(*block)) {
-                        push_within_limit(&mut blocks, block, limit)?;
-                        next = address_after(block)
-                            .and_then(|address| Prefix::around(address, length));
-                    }
-                    ControlFlow::Continue(())
-                });
+            .filter(|trie| trie.maximal_free_block_count(length) > 0)
+        {
+            let full = trie.visit_free_blocks(
+                &store.index().nodes,
+                Wanted::Exactly(length),
+                &mut |block| push_within_limit(&mut blocks, block, limit),
+            );
             if full.is_break() {
-                break;
+                return blocks;
             }
         }
-        blocks
     }
+    blocks
+}
+
+fn free_blocks_of_length(
+    store: &Store,
+    index: &PoolIndex,
+    length: u8,
+    limit: usize,
+) -> Vec<Prefix> {
+    let mut blocks = Vec::new();
+    // Every visited free block contains a block of this length, so the limit bounds the walk. A length beyond the
+    // family's would visit them all and find none.
+    let tries = index
+        .tries
+        .iter()
+        .filter(|trie| length <= trie.cidr().family().bits());
+    for trie in tries {
+        let full =
+            trie.visit_free_blocks(&store.index().nodes, Wanted::UpTo(length), &mut |whole| {
+                let mut next = Prefix::around(whole.first(), length);
+                while let Some(block) = next.filter(|block| whole.contains(*block)) {
+                    push_within_limit(&mut blocks, block, limit)?;
+                    next = address_after(block).and_then(|address| Prefix::around(address, length));
+                }
+                ControlFlow::Continue(())
+            });
+        if full.is_break() {
+            break;
+        }
+    }
+    blocks
 }
 
 /// Lengths that a block in a CIDR can have.

@@ -16,308 +16,320 @@ use crate::types::{
     PoolView, Prefix, Rejection, TenantFilter, TenantView,
 };
 
+use super::list_owned::{claims_via_owner_index, pools_via_owner_index};
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
-impl Store {
-    /// Implements [`State::tenant`](crate::State::tenant).
-    pub(crate) fn tenant_get(&self, tenant: &Name) -> Result<TenantView, Rejection> {
-        Ok(self.tenant_view(self.tenant_find_or_reject(tenant)?))
-    }
+/// Implements [`State::tenant`](crate::State::tenant).
+pub(crate) fn tenant_get(store: &Store, tenant: &Name) -> Result<TenantView, Rejection> {
+    Ok(store.tenant_view(store.tenant_find_or_reject(tenant)?))
+}
 
-    /// Implements [`State::tenants`](crate::State::tenants).
-    pub(crate) fn tenants_list(
-        &self,
-        filter: &TenantFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Page<TenantView, Name> {
-        let mut builder = ListPageBuilder::new(limit);
-        let mut ids = self.tenants_after(after);
-        let more = loop {
-            match ids.next() {
-                None => break false,
-                Some(_) if builder.is_full() => break true,
-                Some(id) => {
-                    let spec = &self.tenant(id).spec;
-                    let passes = filter.labels.matches_labels(&spec.labels);
-                    builder
-                        .add_examined_row(spec.name.clone(), passes.then(|| self.tenant_view(id)));
-                }
+/// Implements [`State::tenants`](crate::State::tenants).
+pub(crate) fn tenants_list(
+    store: &Store,
+    filter: &TenantFilter,
+    after: Option<&Name>,
+    limit: usize,
+) -> Page<TenantView, Name> {
+    let mut builder = ListPageBuilder::new(limit);
+    let mut ids = tenants_after(store, after);
+    let more = loop {
+        match ids.next() {
+            None => break false,
+            Some(_) if builder.is_full() => break true,
+            Some(id) => {
+                let spec = &store.tenant(id).spec;
+                let passes = filter.labels.matches_labels(&spec.labels);
+                builder.add_examined_row(spec.name.clone(), passes.then(|| store.tenant_view(id)));
             }
-        };
-        builder.into_page(more)
-    }
+        }
+    };
+    builder.into_page(more)
+}
 
-    /// Implements [`State::tenants_among`](crate::State::tenants_among).
-    pub(crate) fn tenants_among(
-        &self,
-        among: &BTreeSet<&Name>,
-        filter: &TenantFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Page<TenantView, Name> {
-        let mut builder = ListPageBuilder::new(limit);
-        let mut names = among.iter().filter(|name| Some(**name) > after);
-        let more = loop {
-            match names.next() {
-                None => break false,
-                Some(_) if builder.is_full() => break true,
-                Some(name) => {
-                    let tenant = self.tenant_get(name).ok();
-                    let passes =
-                        |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
-                    builder.add_examined_row(Name::clone(name), tenant.filter(passes));
-                }
+/// Implements [`State::tenants_among`](crate::State::tenants_among).
+pub(crate) fn tenants_among(
+    store: &Store,
+    among: &BTreeSet<&Name>,
+    filter: &TenantFilter,
+    after: Option<&Name>,
+    limit: usize,
+) -> Page<TenantView, Name> {
+    let mut builder = ListPageBuilder::new(limit);
+    let mut names = among.iter().filter(|name| Some(**name) > after);
+    let more = loop {
+        match names.next() {
+            None => break false,
+            Some(_) if builder.is_full() => break true,
+            Some(name) => {
+                let tenant = tenant_get(store, name).ok();
+                let passes =
+                    |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
+                builder.add_examined_row(Name::clone(name), tenant.filter(passes));
             }
-        };
-        builder.into_page(more)
-    }
+        }
+    };
+    builder.into_page(more)
+}
 
-    pub(crate) fn tenants_after(&self, after: Option<&Name>) -> impl Iterator<Item = TenantId> {
-        let key = IndexKey::from_text(0, after.map_or("", Name::as_str));
-        self.index()
-            .tenant_names
-            .iter_after(key, self.tables().tenant_keys())
-    }
+pub(crate) fn tenants_after(store: &Store, after: Option<&Name>) -> impl Iterator<Item = TenantId> {
+    let key = IndexKey::from_text(0, after.map_or("", Name::as_str));
+    store
+        .index()
+        .tenant_names
+        .iter_after(key, store.tables().tenant_keys())
+}
 
-    /// Implements [`State::pool`](crate::State::pool).
-    pub(crate) fn pool_get(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
-        Ok(self.pool_or_alias_view(pool, &self.pools_by_name_or_alias(tenant, pool)?))
-    }
+/// Implements [`State::pool`](crate::State::pool).
+pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
+    Ok(store.pool_or_alias_view(pool, &store.pools_by_name_or_alias(tenant, pool)?))
+}
 
-    /// Implements [`State::pools`](crate::State::pools).
-    pub(crate) fn pools_list(
-        &self,
-        tenant: &Name,
-        filter: &PoolFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<PoolView, Name>, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let mut builder = ListPageBuilder::new(limit);
-        let flow =
-            self.list_tenant_pools(tenant, ListTenantScope::Tenant, filter, after, &mut builder);
-        Ok(builder.into_page(flow.is_break()))
-    }
+/// Implements [`State::pools`](crate::State::pools).
+pub(crate) fn pools_list(
+    store: &Store,
+    tenant: &Name,
+    filter: &PoolFilter,
+    after: Option<&Name>,
+    limit: usize,
+) -> Result<Page<PoolView, Name>, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let mut builder = ListPageBuilder::new(limit);
+    let flow = list_tenant_pools(
+        store,
+        tenant,
+        ListTenantScope::Tenant,
+        filter,
+        after,
+        &mut builder,
+    );
+    Ok(builder.into_page(flow.is_break()))
+}
 
-    /// Adds a tenant's pools after a name, until the page is full.
-    pub(crate) fn list_tenant_pools(
-        &self,
-        tenant: TenantId,
-        visibility: ListTenantScope,
-        filter: &PoolFilter,
-        after: Option<&Name>,
-        builder: &mut ListPageBuilder<PoolView, Name>,
-    ) -> ControlFlow<()> {
-        let ids: Box<dyn Iterator<Item = PoolId>> = match self.pools_via_owner_index(tenant, filter)
-        {
+/// Adds a tenant's pools after a name, until the page is full.
+pub(super) fn list_tenant_pools(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &PoolFilter,
+    after: Option<&Name>,
+    builder: &mut ListPageBuilder<PoolView, Name>,
+) -> ControlFlow<()> {
+    let ids: Box<dyn Iterator<Item = PoolId>> = match pools_via_owner_index(store, tenant, filter) {
+        Some(few) => Box::new(few.into_iter().filter(move |id| {
+            let name = &store.pool(*id).spec.name;
+            after.is_none_or(|after| name > after)
+        })),
+        None => Box::new(pools_after(store, tenant, after)),
+    };
+    for id in ids {
+        if builder.is_full() {
+            return ControlFlow::Break(());
+        }
+        let pool = store.pool(id);
+        let passes = pool_matches_filter(store, id, pool, visibility, filter);
+        let item = passes.then(|| store.pool_view(id));
+        builder.add_examined_row(pool.spec.name.clone(), item);
+    }
+    ControlFlow::Continue(())
+}
+
+pub(crate) fn pools_after(
+    store: &Store,
+    tenant: TenantId,
+    after: Option<&Name>,
+) -> impl Iterator<Item = PoolId> {
+    let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
+    let ids = store
+        .index()
+        .pool_names
+        .iter_after(key, store.tables().pool_keys());
+    ids.take_while(move |id| store.pool(*id).tenant == tenant)
+}
+
+fn pool_matches_filter(
+    store: &Store,
+    id: PoolId,
+    pool: &Pool,
+    visibility: ListTenantScope,
+    filter: &PoolFilter,
+) -> bool {
+    let parent = pool
+        .parent
+        .map(|(parent, _)| &*store.pool(parent).spec)
+        .filter(|parent| visibility == ListTenantScope::All || parent.tenant == pool.spec.tenant)
+        .zip(pool.blocks.first());
+    let owner = pool.spec.owner.as_ref();
+    passes_optional_filter(filter.parent.as_ref(), |name| {
+        parent.is_some_and(|(parent, block)| parent.matches_name_or_alias(name, block.cidr))
+    }) && passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
+        && passes_optional_filter(filter.class.as_ref(), |class| {
+            pool.spec.classes.contains(class) || pool.spec.carved_for.as_ref() == Some(class)
+        })
+        && passes_optional_filter(filter.family, |family| pool.family == family)
+        && passes_optional_filter(filter.phase, |phase| pool_phase(store, id) == phase)
+        && owner_matches_filter(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
+        && passes_optional_filter(filter.within, |within| {
+            pool.blocks.iter().any(|block| within.contains(block.cidr))
+        })
+        && passes_optional_filter(filter.contains, |address| {
+            pool.blocks
+                .iter()
+                .any(|block| block.cidr.contains_address(address))
+        })
+        && filter.labels.matches_labels(&pool.spec.labels)
+}
+
+fn pool_phase(store: &Store, id: PoolId) -> PoolPhase {
+    let exhausted = store.tables().pool_statuses.get(id);
+    PoolPhase::of(
+        store.pool(id).not_allocating_since_ms(),
+        exhausted.and_then(|content| content.exhausted_since_ms),
+    )
+}
+
+/// Implements [`State::claim`](crate::State::claim).
+pub(crate) fn claim_get(
+    store: &Store,
+    tenant: &Name,
+    claim: &Name,
+) -> Result<ClaimView, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    match store.claim_find(tenant, claim) {
+        Some(id) => Ok(store.claim_view_by_id(id)),
+        None => Err(store.claim_not_found_rejection(tenant, claim)),
+    }
+}
+
+/// Implements [`State::claims`](crate::State::claims).
+pub(crate) fn claims_list(
+    store: &Store,
+    tenant: &Name,
+    filter: &ClaimFilter,
+    after: Option<&Name>,
+    limit: usize,
+) -> Result<Page<ClaimView, Name>, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let mut builder = ListPageBuilder::new(limit);
+    let flow = list_tenant_claims(
+        store,
+        tenant,
+        ListTenantScope::Tenant,
+        filter,
+        after,
+        &mut builder,
+    );
+    Ok(builder.into_page(flow.is_break()))
+}
+
+/// Adds a tenant's claims after a name, until the page is full.
+pub(super) fn list_tenant_claims(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &ClaimFilter,
+    after: Option<&Name>,
+    builder: &mut ListPageBuilder<ClaimView, Name>,
+) -> ControlFlow<()> {
+    if filter.phase == Some(Phase::Released) {
+        return list_tenant_released_claims(store, tenant, visibility, filter, after, builder);
+    }
+    let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
+    let ids: Box<dyn Iterator<Item = AllocationId>> =
+        match claims_via_owner_index(store, tenant, filter) {
             Some(few) => Box::new(few.into_iter().filter(move |id| {
-                let name = &self.pool(*id).spec.name;
-                after.is_none_or(|after| name > after)
+                let name = store.allocation(*id).claim().map(|claim| &claim.name);
+                after.is_none_or(|after| name > Some(after))
             })),
-            None => Box::new(self.pools_after(tenant, after)),
+            None => Box::new(
+                store
+                    .index()
+                    .claim_names
+                    .iter_after(key, store.tables().claim_keys()),
+            ),
         };
-        for id in ids {
-            if builder.is_full() {
-                return ControlFlow::Break(());
-            }
-            let pool = self.pool(id);
-            let passes = self.pool_matches_filter(id, pool, visibility, filter);
-            let item = passes.then(|| self.pool_view(id));
-            builder.add_examined_row(pool.spec.name.clone(), item);
+    for id in ids {
+        let allocation = store.allocation(id);
+        let claim = allocation
+            .claim()
+            .expect("the claim index refers to claims");
+        if claim.tenant != tenant {
+            break;
         }
-        ControlFlow::Continue(())
+        if builder.is_full() {
+            return ControlFlow::Break(());
+        }
+        let item = claim_matches_filter(store, allocation, claim, visibility, filter)
+            .then(|| store.claim_view(allocation, claim));
+        builder.add_examined_row(claim.name.clone(), item);
     }
+    ControlFlow::Continue(())
+}
 
-    pub(crate) fn pools_after(
-        &self,
-        tenant: TenantId,
-        after: Option<&Name>,
-    ) -> impl Iterator<Item = PoolId> {
-        let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
-        let ids = self
-            .index()
-            .pool_names
-            .iter_after(key, self.tables().pool_keys());
-        ids.take_while(move |id| self.pool(*id).tenant == tenant)
+/// Several of these may have one name, so the key is the generation.
+fn list_tenant_released_claims(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &ClaimFilter,
+    after: Option<&Name>,
+    builder: &mut ListPageBuilder<ClaimView, Name>,
+) -> ControlFlow<()> {
+    let after: u64 = after.and_then(|key| key.as_str().parse().ok()).unwrap_or(0);
+    for (generation, id) in store
+        .index()
+        .lifecycle
+        .generations
+        .range(after.saturating_add(1)..)
+    {
+        if builder.is_full() {
+            return ControlFlow::Break(());
+        }
+        let allocation = store.allocation(*id);
+        let claim = allocation.claim().filter(|claim| {
+            claim.tenant == tenant
+                && claim_matches_filter(store, allocation, claim, visibility, filter)
+        });
+        let key = Name::new(&generation.to_string()).expect("a number is a name");
+        builder.add_examined_row(key, claim.map(|claim| store.claim_view(allocation, claim)));
     }
+    ControlFlow::Continue(())
+}
 
-    fn pool_matches_filter(
-        &self,
-        id: PoolId,
-        pool: &Pool,
-        visibility: ListTenantScope,
-        filter: &PoolFilter,
-    ) -> bool {
-        let parent = pool
-            .parent
-            .map(|(parent, _)| &*self.pool(parent).spec)
-            .filter(|parent| {
-                visibility == ListTenantScope::All || parent.tenant == pool.spec.tenant
-            })
-            .zip(pool.blocks.first());
-        let owner = pool.spec.owner.as_ref();
-        passes_optional_filter(filter.parent.as_ref(), |name| {
-            parent.is_some_and(|(parent, block)| parent.matches_name_or_alias(name, block.cidr))
-        }) && passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
-            && passes_optional_filter(filter.class.as_ref(), |class| {
-                pool.spec.classes.contains(class) || pool.spec.carved_for.as_ref() == Some(class)
-            })
-            && passes_optional_filter(filter.family, |family| pool.family == family)
-            && passes_optional_filter(filter.phase, |phase| self.pool_phase(id) == phase)
-            && owner_matches_filter(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
-            && passes_optional_filter(filter.within, |within| {
-                pool.blocks.iter().any(|block| within.contains(block.cidr))
-            })
-            && passes_optional_filter(filter.contains, |address| {
-                pool.blocks
-                    .iter()
-                    .any(|block| block.cidr.contains_address(address))
-            })
-            && filter.labels.matches_labels(&pool.spec.labels)
-    }
-
-    fn pool_phase(&self, id: PoolId) -> PoolPhase {
-        let exhausted = self.tables().pool_statuses.get(id);
-        PoolPhase::of(
-            self.pool(id).not_allocating_since_ms(),
-            exhausted.and_then(|content| content.exhausted_since_ms),
+fn claim_matches_filter(
+    store: &Store,
+    allocation: &Allocation,
+    claim: &Claim,
+    visibility: ListTenantScope,
+    filter: &ClaimFilter,
+) -> bool {
+    let pool = store.pool(allocation.pool);
+    passes_optional_filter(filter.pool.as_ref(), |name| {
+        pool.spec.matches_name_or_alias(name, allocation.block)
+            && (visibility == ListTenantScope::All || pool.tenant == claim.tenant)
+    }) && passes_optional_filter(filter.purpose, |purpose| allocation.purpose() == purpose)
+        && passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
+        && passes_optional_filter(filter.phase, |phase| allocation.phase == phase)
+        && passes_optional_filter(filter.class.as_ref(), |class| {
+            claim
+                .class_choice()
+                .is_some_and(|it| it.name.as_ref() == Some(class))
+        })
+        && block_matches_filter(
+            allocation.block,
+            filter.family,
+            filter.within,
+            filter.contains,
         )
-    }
-
-    /// Implements [`State::claim`](crate::State::claim).
-    pub(crate) fn claim_get(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        match self.claim_find(tenant, claim) {
-            Some(id) => Ok(self.claim_view_by_id(id)),
-            None => Err(self.claim_not_found_rejection(tenant, claim)),
-        }
-    }
-
-    /// Implements [`State::claims`](crate::State::claims).
-    pub(crate) fn claims_list(
-        &self,
-        tenant: &Name,
-        filter: &ClaimFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<ClaimView, Name>, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let mut builder = ListPageBuilder::new(limit);
-        let flow =
-            self.list_tenant_claims(tenant, ListTenantScope::Tenant, filter, after, &mut builder);
-        Ok(builder.into_page(flow.is_break()))
-    }
-
-    /// Adds a tenant's claims after a name, until the page is full.
-    pub(crate) fn list_tenant_claims(
-        &self,
-        tenant: TenantId,
-        visibility: ListTenantScope,
-        filter: &ClaimFilter,
-        after: Option<&Name>,
-        builder: &mut ListPageBuilder<ClaimView, Name>,
-    ) -> ControlFlow<()> {
-        if filter.phase == Some(Phase::Released) {
-            return self.list_tenant_released_claims(tenant, visibility, filter, after, builder);
-        }
-        let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
-        let ids: Box<dyn Iterator<Item = AllocationId>> =
-            match self.claims_via_owner_index(tenant, filter) {
-                Some(few) => Box::new(few.into_iter().filter(move |id| {
-                    let name = self.allocation(*id).claim().map(|claim| &claim.name);
-                    after.is_none_or(|after| name > Some(after))
-                })),
-                None => Box::new(
-                    self.index()
-                        .claim_names
-                        .iter_after(key, self.tables().claim_keys()),
-                ),
-            };
-        for id in ids {
-            let allocation = self.allocation(id);
-            let claim = allocation
-                .claim()
-                .expect("the claim index refers to claims");
-            if claim.tenant != tenant {
-                break;
-            }
-            if builder.is_full() {
-                return ControlFlow::Break(());
-            }
-            let item = self
-                .claim_matches_filter(allocation, claim, visibility, filter)
-                .then(|| self.claim_view(allocation, claim));
-            builder.add_examined_row(claim.name.clone(), item);
-        }
-        ControlFlow::Continue(())
-    }
-
-    /// Several of these may have one name, so the key is the generation.
-    fn list_tenant_released_claims(
-        &self,
-        tenant: TenantId,
-        visibility: ListTenantScope,
-        filter: &ClaimFilter,
-        after: Option<&Name>,
-        builder: &mut ListPageBuilder<ClaimView, Name>,
-    ) -> ControlFlow<()> {
-        let after: u64 = after.and_then(|key| key.as_str().parse().ok()).unwrap_or(0);
-        for (generation, id) in self
-            .index()
-            .lifecycle
-            .generations
-            .range(after.saturating_add(1)..)
-        {
-            if builder.is_full() {
-                return ControlFlow::Break(());
-            }
-            let allocation = self.allocation(*id);
-            let claim = allocation.claim().filter(|claim| {
-                claim.tenant == tenant
-                    && self.claim_matches_filter(allocation, claim, visibility, filter)
-            });
-            let key = Name::new(&generation.to_string()).expect("a number is a name");
-            builder.add_examined_row(key, claim.map(|claim| self.claim_view(allocation, claim)));
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn claim_matches_filter(
-        &self,
-        allocation: &Allocation,
-        claim: &Claim,
-        visibility: ListTenantScope,
-        filter: &ClaimFilter,
-    ) -> bool {
-        let pool = self.pool(allocation.pool);
-        passes_optional_filter(filter.pool.as_ref(), |name| {
-            pool.spec.matches_name_or_alias(name, allocation.block)
-                && (visibility == ListTenantScope::All || pool.tenant == claim.tenant)
-        }) && passes_optional_filter(filter.purpose, |purpose| allocation.purpose() == purpose)
-            && passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
-            && passes_optional_filter(filter.phase, |phase| allocation.phase == phase)
-            && passes_optional_filter(filter.class.as_ref(), |class| {
-                claim
-                    .class_choice()
-                    .is_some_and(|it| it.name.as_ref() == Some(class))
-            })
-            && block_matches_filter(
-                allocation.block,
-                filter.family,
-                filter.within,
-                filter.contains,
-            )
-            && owner_matches_filter(
-                claim.owner(),
-                filter.owner.as_ref(),
-                filter.owner_prefix.as_ref(),
-            )
-            && passes_optional_filter(filter.allocated_before_ms, |before| {
-                allocation.allocated_at_ms < before
-            })
-            && filter.labels.matches(|key| claim.label(key))
-    }
+        && owner_matches_filter(
+            claim.owner(),
+            filter.owner.as_ref(),
+            filter.owner_prefix.as_ref(),
+        )
+        && passes_optional_filter(filter.allocated_before_ms, |before| {
+            allocation.allocated_at_ms < before
+        })
+        && filter.labels.matches(|key| claim.label(key))
 }
 
 pub(super) fn block_matches_filter(

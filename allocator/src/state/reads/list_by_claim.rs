@@ -29,99 +29,95 @@ impl From<Name> for ListKey {
     }
 }
 
-impl Store {
-    /// Implements [`State::released_claim`](crate::State::released_claim).
-    pub(crate) fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
-        let tenant = self.tenant_find_or_reject(tenant).ok()?;
-        let id = self
-            .index()
-            .lifecycle
-            .grace_block_by_claim_name(self.tables(), tenant, claim)?;
-        Some(self.claim_view_by_id(id))
-    }
+/// Implements [`State::released_claim`](crate::State::released_claim).
+pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Option<ClaimView> {
+    let tenant = store.tenant_find_or_reject(tenant).ok()?;
+    let id = store
+        .index()
+        .lifecycle
+        .grace_block_by_claim_name(store.tables(), tenant, claim)?;
+    Some(store.claim_view_by_id(id))
+}
 
-    /// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
-    pub(crate) fn allocations_by_claim(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(&Name) -> bool,
-        replanned_at: Option<u64>,
-        after: Option<&ListKey>,
-        limit: usize,
-    ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let last_name = after.map_or("", |key| key.name.as_str());
-        let start = IndexKey::from_text(u64::from(tenant), last_name);
-        let active = self
-            .index()
-            .claim_names
-            .iter_after(start, self.tables().claim_keys());
-        let mut active = active
-            .map_while(|id| Some((self.claim_name_in(tenant, id)?, 0, id)))
-            .peekable();
-        let last_rank = after.and_then(|key| key.rank).unwrap_or(u64::MAX);
-        let mut released = self
-            .released_blocks_after(tenant, last_name, last_rank)
-            .peekable();
-        let mut builder = ListPageBuilder::new(limit);
-        while let Some((name, rank, id)) = active
-            .next_if(|row| released.peek().is_none_or(|other| row < other))
-            .or_else(|| released.next())
-        {
-            if builder.is_full() {
-                return Ok(builder.into_page(true));
-            }
-            let allocation = self.allocation(id);
-            let is_superseded = allocation.grace_period().is_some()
-                && (self.claim_find(tenant, name).is_some()
-                    || self.index().lifecycle.grace_block_by_claim_name(
-                        self.tables(),
-                        tenant,
-                        name,
-                    ) != Some(id));
-            // The previous page had the block that the name stood for at that time.
-            let is_repeated = !is_superseded && name.as_str() == last_name;
-            let is_affected = replanned_at.is_none_or(|revision| {
-                allocation.revision < revision
-                    && revision <= self.pool(allocation.pool).replanned_revision
-            });
-            let key = ListKey {
-                name: name.clone(),
-                rank: released
-                    .peek()
-                    .filter(|(next, ..)| *next == name)
-                    .map(|_| rank),
-            };
-            let block = (is_affected && !is_repeated && is_wanted(name)).then(|| ClaimBlock {
-                view: self.claim_view_by_id(id),
-                is_superseded,
-            });
-            builder.add_examined_row(key, block);
+/// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
+pub(crate) fn allocations_by_claim(
+    store: &Store,
+    tenant: &Name,
+    is_wanted: &dyn Fn(&Name) -> bool,
+    replanned_at: Option<u64>,
+    after: Option<&ListKey>,
+    limit: usize,
+) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let last_name = after.map_or("", |key| key.name.as_str());
+    let start = IndexKey::from_text(u64::from(tenant), last_name);
+    let active = store
+        .index()
+        .claim_names
+        .iter_after(start, store.tables().claim_keys());
+    let mut active = active
+        .map_while(|id| Some((claim_name_in(store, tenant, id)?, 0, id)))
+        .peekable();
+    let last_rank = after.and_then(|key| key.rank).unwrap_or(u64::MAX);
+    let mut released = released_blocks_after(store, tenant, last_name, last_rank).peekable();
+    let mut builder = ListPageBuilder::new(limit);
+    while let Some((name, rank, id)) = active
+        .next_if(|row| released.peek().is_none_or(|other| row < other))
+        .or_else(|| released.next())
+    {
+        if builder.is_full() {
+            return Ok(builder.into_page(true));
         }
-        Ok(builder.into_page(false))
-    }
-
-    /// A tenant's released blocks after a name and rank, each with its own name and rank. Ranks are above 0.
-    pub(crate) fn released_blocks_after<'s>(
-        &'s self,
-        tenant: TenantId,
-        name: &'s str,
-        rank: u64,
-    ) -> impl Iterator<Item = (&'s Name, u64, AllocationId)> {
-        let start = IndexKey {
-            tail: rank,
-            ..IndexKey::from_text(u64::from(tenant), name)
+        let allocation = store.allocation(id);
+        let is_superseded = allocation.grace_period().is_some()
+            && (store.claim_find(tenant, name).is_some()
+                || store
+                    .index()
+                    .lifecycle
+                    .grace_block_by_claim_name(store.tables(), tenant, name)
+                    != Some(id));
+        // The previous page had the block that the name stood for at that time.
+        let is_repeated = !is_superseded && name.as_str() == last_name;
+        let is_affected = replanned_at.is_none_or(|revision| {
+            allocation.revision < revision
+                && revision <= store.pool(allocation.pool).replanned_revision
+        });
+        let key = ListKey {
+            name: name.clone(),
+            rank: released
+                .peek()
+                .filter(|(next, ..)| *next == name)
+                .map(|_| rank),
         };
-        let names = &self.index().lifecycle.names;
-        let ids = names.iter_after(start, self.tables().kept_name_keys());
-        ids.map_while(move |id| {
-            let rank = grace_block_name_key(self.allocation(id)).tail;
-            Some((self.claim_name_in(tenant, id)?, rank, id))
-        })
+        let block = (is_affected && !is_repeated && is_wanted(name)).then(|| ClaimBlock {
+            view: store.claim_view_by_id(id),
+            is_superseded,
+        });
+        builder.add_examined_row(key, block);
     }
+    Ok(builder.into_page(false))
+}
 
-    fn claim_name_in(&self, tenant: TenantId, id: AllocationId) -> Option<&Name> {
-        let claim = self.allocation(id).claim()?;
-        (claim.tenant == tenant).then_some(&claim.name)
-    }
+/// A tenant's released blocks after a name and rank, each with its own name and rank. Ranks are above 0.
+pub(crate) fn released_blocks_after<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    name: &'s str,
+    rank: u64,
+) -> impl Iterator<Item = (&'s Name, u64, AllocationId)> {
+    let start = IndexKey {
+        tail: rank,
+        ..IndexKey::from_text(u64::from(tenant), name)
+    };
+    let names = &store.index().lifecycle.names;
+    let ids = names.iter_after(start, store.tables().kept_name_keys());
+    ids.map_while(move |id| {
+        let rank = grace_block_name_key(store.allocation(id)).tail;
+        Some((claim_name_in(store, tenant, id)?, rank, id))
+    })
+}
+
+fn claim_name_in(store: &Store, tenant: TenantId, id: AllocationId) -> Option<&Name> {
+    let claim = store.allocation(id).claim()?;
+    (claim.tenant == tenant).then_some(&claim.name)
 }

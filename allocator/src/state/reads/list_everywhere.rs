@@ -14,80 +14,78 @@ use crate::types::{
     PoolFilter, PoolView, TenantKey,
 };
 
+use super::list::{list_tenant_claims, list_tenant_pools, tenants_after};
+use super::list_allocations::list_tenant_allocations;
 use super::page::{ListPageBuilder, ListTenantScope};
 
-impl Store {
-    /// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
-    pub(crate) fn pools_everywhere(
-        &self,
-        filter: &PoolFilter,
-        after: Option<&TenantKey<Name>>,
-        limit: usize,
-    ) -> Page<PoolView, TenantKey<Name>> {
-        self.list_across_tenants(after, limit, |tenant, after, builder| {
-            self.list_tenant_pools(tenant, ListTenantScope::All, filter, after, builder)
-        })
-    }
+/// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
+pub(crate) fn pools_everywhere(
+    store: &Store,
+    filter: &PoolFilter,
+    after: Option<&TenantKey<Name>>,
+    limit: usize,
+) -> Page<PoolView, TenantKey<Name>> {
+    list_across_tenants(store, after, limit, |tenant, after, builder| {
+        list_tenant_pools(store, tenant, ListTenantScope::All, filter, after, builder)
+    })
+}
 
-    /// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
-    pub(crate) fn claims_everywhere(
-        &self,
-        filter: &ClaimFilter,
-        after: Option<&TenantKey<Name>>,
-        limit: usize,
-    ) -> Page<ClaimView, TenantKey<Name>> {
-        self.list_across_tenants(after, limit, |tenant, after, builder| {
-            self.list_tenant_claims(tenant, ListTenantScope::All, filter, after, builder)
-        })
-    }
+/// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
+pub(crate) fn claims_everywhere(
+    store: &Store,
+    filter: &ClaimFilter,
+    after: Option<&TenantKey<Name>>,
+    limit: usize,
+) -> Page<ClaimView, TenantKey<Name>> {
+    list_across_tenants(store, after, limit, |tenant, after, builder| {
+        list_tenant_claims(store, tenant, ListTenantScope::All, filter, after, builder)
+    })
+}
 
-    /// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
-    pub(crate) fn allocations_everywhere(
-        &self,
-        filter: &AllocationFilter,
-        after: Option<&TenantKey<AllocationKey>>,
-        limit: usize,
-    ) -> Page<AllocationView, TenantKey<AllocationKey>> {
-        self.list_across_tenants(after, limit, |tenant, after, builder| {
-            self.list_tenant_allocations(tenant, ListTenantScope::All, filter, after, builder)
-        })
-    }
+/// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
+pub(crate) fn allocations_everywhere(
+    store: &Store,
+    filter: &AllocationFilter,
+    after: Option<&TenantKey<AllocationKey>>,
+    limit: usize,
+) -> Page<AllocationView, TenantKey<AllocationKey>> {
+    list_across_tenants(store, after, limit, |tenant, after, builder| {
+        list_tenant_allocations(store, tenant, ListTenantScope::All, filter, after, builder)
+    })
+}
 
-    /// Builds a page from per-tenant lists. `part` adds one tenant's items after a key, until the page is full.
-    fn list_across_tenants<T, K>(
-        &self,
-        after: Option<&TenantKey<K>>,
-        limit: usize,
-        part: impl Fn(TenantId, Option<&K>, &mut ListPageBuilder<T, K>) -> ControlFlow<()>,
-    ) -> Page<T, TenantKey<K>> {
-        let begun = after.and_then(|at| {
-            let key = at.key.as_ref()?;
-            Some((self.tenant_find_or_reject(&at.tenant).ok()?, Some(key)))
-        });
-        let rest = self
-            .tenants_after(after.map(|at| &at.tenant))
-            .map(|tenant| (tenant, None));
-        let mut builder = ListPageBuilder::new(limit);
-        let mut ended = None;
-        for (tenant, from) in begun.into_iter().chain(rest) {
-            if builder.is_full() || part(tenant, from, &mut builder).is_break() {
-                let (items, key) = builder.into_items_and_last_key();
-                let (tenant, key) = match key {
-                    Some(key) => (tenant, Some(key)),
-                    None => (ended.expect("a full page has a row"), None),
-                };
-                let tenant = self.tenant_name(tenant).clone();
-                return Page {
-                    items,
-                    next: Some(TenantKey { tenant, key }),
-                };
-            }
-            builder.count_sublist_end_as_row();
-            ended = Some(tenant);
+/// Builds a page from per-tenant lists. `part` adds one tenant's items after a key, until the page is full.
+fn list_across_tenants<T, K>(
+    store: &Store,
+    after: Option<&TenantKey<K>>,
+    limit: usize,
+    part: impl Fn(TenantId, Option<&K>, &mut ListPageBuilder<T, K>) -> ControlFlow<()>,
+) -> Page<T, TenantKey<K>> {
+    let begun = after.and_then(|at| {
+        let key = at.key.as_ref()?;
+        Some((store.tenant_find_or_reject(&at.tenant).ok()?, Some(key)))
+    });
+    let rest = tenants_after(store, after.map(|at| &at.tenant)).map(|tenant| (tenant, None));
+    let mut builder = ListPageBuilder::new(limit);
+    let mut ended = None;
+    for (tenant, from) in begun.into_iter().chain(rest) {
+        if builder.is_full() || part(tenant, from, &mut builder).is_break() {
+            let (items, key) = builder.into_items_and_last_key();
+            let (tenant, key) = match key {
+                Some(key) => (tenant, Some(key)),
+                None => (ended.expect("a full page has a row"), None),
+            };
+            let tenant = store.tenant_name(tenant).clone();
+            return Page {
+                items,
+                next: Some(TenantKey { tenant, key }),
+            };
         }
-        Page {
-            items: builder.into_items_and_last_key().0,
-            next: None,
-        }
+        builder.count_sublist_end_as_row();
+        ended = Some(tenant);
+    }
+    Page {
+        items: builder.into_items_and_last_key().0,
+        next: None,
     }
 }

@@ -28,96 +28,94 @@ fn collect_ids_unless_too_many(ids: impl Iterator<Item = u32>) -> Option<Vec<u32
     (ids.len() <= LIST_ROWS_EXAMINED_MAX).then_some(ids)
 }
 
-impl Store {
-    /// The claims of the filter's owners, by name; `None` if there are too many or the filter has no owner.
-    pub(crate) fn claims_via_owner_index(
-        &self,
-        tenant: TenantId,
-        filter: &ClaimFilter,
-    ) -> Option<Vec<AllocationId>> {
-        let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let mut ids = collect_ids_unless_too_many(self.allocations_of_owners(tenant, &owners))?;
-        let name = |id: &AllocationId| self.allocation(*id).claim().map(|claim| &claim.name);
-        ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
-        Some(ids)
-    }
+/// The claims of the filter's owners, by name; `None` if there are too many or the filter has no owner.
+pub(super) fn claims_via_owner_index(
+    store: &Store,
+    tenant: TenantId,
+    filter: &ClaimFilter,
+) -> Option<Vec<AllocationId>> {
+    let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
+    let mut ids = collect_ids_unless_too_many(store.allocations_of_owners(tenant, &owners))?;
+    let name = |id: &AllocationId| store.allocation(*id).claim().map(|claim| &claim.name);
+    ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
+    Some(ids)
+}
 
-    /// The pools of the filter's owners, by name; `None` if there are too many or the filter has no owner.
-    pub(crate) fn pools_via_owner_index(
-        &self,
-        tenant: TenantId,
-        filter: &PoolFilter,
-    ) -> Option<Vec<PoolId>> {
-        let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let mut ids = collect_ids_unless_too_many(self.child_pools_of_owners(tenant, &owners))?;
-        let name = |id: &PoolId| &self.pool(*id).spec.name;
-        ids.sort_unstable_by(|one, other| name(one).cmp(name(other)));
-        Some(ids)
-    }
+/// The pools of the filter's owners, by name; `None` if there are too many or the filter has no owner.
+pub(super) fn pools_via_owner_index(
+    store: &Store,
+    tenant: TenantId,
+    filter: &PoolFilter,
+) -> Option<Vec<PoolId>> {
+    let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
+    let mut ids = collect_ids_unless_too_many(child_pools_of_owners(store, tenant, &owners))?;
+    let name = |id: &PoolId| &store.pool(*id).spec.name;
+    ids.sort_unstable_by(|one, other| name(one).cmp(name(other)));
+    Some(ids)
+}
 
-    /// Those owners' allocations after a key: of claims, grace periods and child pools.
-    pub(crate) fn allocations_via_owner_index(
-        &self,
-        tenant: TenantId,
-        visibility: ListTenantScope,
-        filter: &AllocationFilter,
-        after: Option<&AllocationKey>,
-    ) -> Option<Vec<AllocationId>> {
-        let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let index = &self.index().owners;
-        let kept = index
-            .grace_blocks
-            .ids_matching_owners(self.tables(), tenant, &owners);
-        let carved = self.child_pools_of_owners(tenant, &owners).flat_map(|id| {
-            let carved = self.pool(id).allocations_in_parent();
-            carved.map(|(_, allocation)| allocation)
-        });
-        let all = self
-            .allocations_of_owners(tenant, &owners)
-            .chain(kept)
-            .chain(carved);
-        let mut ids = collect_ids_unless_too_many(all)?;
-        let key = |id: &AllocationId| self.allocation_pagination_key(tenant, *id);
-        ids.retain(|id| {
-            let key = key(id);
-            let is_listed = visibility == ListTenantScope::All
-                || filter.pool.is_none()
-                || matches!(key, AllocationKey::Own { .. });
-            is_listed && after.is_none_or(|after| key > *after)
-        });
-        ids.sort_by_cached_key(key);
-        Some(ids)
-    }
+/// Those owners' allocations after a key: of claims, grace periods and child pools.
+pub(super) fn allocations_via_owner_index(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &AllocationFilter,
+    after: Option<&AllocationKey>,
+) -> Option<Vec<AllocationId>> {
+    let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
+    let index = &store.index().owners;
+    let kept = index
+        .grace_blocks
+        .ids_matching_owners(store.tables(), tenant, &owners);
+    let carved = child_pools_of_owners(store, tenant, &owners).flat_map(|id| {
+        let carved = store.pool(id).allocations_in_parent();
+        carved.map(|(_, allocation)| allocation)
+    });
+    let all = store
+        .allocations_of_owners(tenant, &owners)
+        .chain(kept)
+        .chain(carved);
+    let mut ids = collect_ids_unless_too_many(all)?;
+    let key = |id: &AllocationId| allocation_pagination_key(store, tenant, *id);
+    ids.retain(|id| {
+        let key = key(id);
+        let is_listed = visibility == ListTenantScope::All
+            || filter.pool.is_none()
+            || matches!(key, AllocationKey::Own { .. });
+        is_listed && after.is_none_or(|after| key > *after)
+    });
+    ids.sort_by_cached_key(key);
+    Some(ids)
+}
 
-    /// The pagination key of an allocation.
-    pub(crate) fn allocation_pagination_key(
-        &self,
-        viewer: TenantId,
-        id: AllocationId,
-    ) -> AllocationKey {
-        let allocation = self.allocation(id);
-        let pool = self.pool(allocation.pool);
-        let cidr = allocation.block;
-        if pool.tenant == viewer {
-            let pool = pool.spec.name.clone();
-            AllocationKey::Own { pool, cidr }
-        } else {
-            AllocationKey::Foreign {
-                cidr,
-                allocation: id,
-            }
+/// The pagination key of an allocation.
+pub(super) fn allocation_pagination_key(
+    store: &Store,
+    viewer: TenantId,
+    id: AllocationId,
+) -> AllocationKey {
+    let allocation = store.allocation(id);
+    let pool = store.pool(allocation.pool);
+    let cidr = allocation.block;
+    if pool.tenant == viewer {
+        let pool = pool.spec.name.clone();
+        AllocationKey::Own { pool, cidr }
+    } else {
+        AllocationKey::Foreign {
+            cidr,
+            allocation: id,
         }
     }
+}
 
-    /// The child pools of those owners.
-    fn child_pools_of_owners<'s>(
-        &'s self,
-        tenant: TenantId,
-        owners: &OwnerMatch,
-    ) -> Box<dyn Iterator<Item = PoolId> + 's> {
-        let index = &self.index().owners;
-        index
-            .pools
-            .ids_matching_owners(self.tables(), tenant, owners)
-    }
+/// The child pools of those owners.
+fn child_pools_of_owners<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    owners: &OwnerMatch,
+) -> Box<dyn Iterator<Item = PoolId> + 's> {
+    let index = &store.index().owners;
+    index
+        .pools
+        .ids_matching_owners(store.tables(), tenant, owners)
 }

@@ -7,71 +7,69 @@ use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::store::Store;
 use crate::types::{LookupView, Name, Prefix, Rejection};
 
-impl Store {
-    /// Implements [`State::lookup`](crate::State::lookup).
-    pub(crate) fn address_lookup(
-        &self,
-        tenant: &Name,
-        space: &Name,
-        query: Prefix,
-    ) -> Result<LookupView, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let (pools, allocations) = self.containment_chain(tenant, space, query);
-        // If a child pool contains the block, return the allocation inside the child rather than the child's own
-        // allocation, unless the query is exactly the child's block.
-        let innermost = allocations
-            .last()
-            .copied()
-            .filter(|id| allocations.len() == pools.len() || self.allocation(*id).block == query);
-        let claim = innermost.and_then(|id| {
-            let allocation = self.allocation(id);
-            allocation
-                .claim()
-                .filter(|_| allocation.grace_period().is_none())
-                .map(|claim| Box::new(self.claim_view(allocation, claim)))
-        });
-        Ok(LookupView {
-            query,
-            pools: pools
-                .iter()
-                .map(|id| self.tenant_and_pool_name(*id))
-                .collect(),
-            allocation: innermost.map(|id| self.allocation_view(id)),
-            by: innermost
-                .and_then(|id| self.allocation_start_requester(self.allocation(id).generation)),
-            held_in_part: innermost.is_none()
-                && self.has_allocation_inside(tenant, space, &pools, query),
-            claim,
-        })
-    }
+/// Implements [`State::lookup`](crate::State::lookup).
+pub(crate) fn address_lookup(
+    store: &Store,
+    tenant: &Name,
+    space: &Name,
+    query: Prefix,
+) -> Result<LookupView, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let (pools, allocations) = store.containment_chain(tenant, space, query);
+    // If a child pool contains the block, return the allocation inside the child rather than the child's own
+    // allocation, unless the query is exactly the child's block.
+    let innermost = allocations
+        .last()
+        .copied()
+        .filter(|id| allocations.len() == pools.len() || store.allocation(*id).block == query);
+    let claim = innermost.and_then(|id| {
+        let allocation = store.allocation(id);
+        allocation
+            .claim()
+            .filter(|_| allocation.grace_period().is_none())
+            .map(|claim| Box::new(store.claim_view(allocation, claim)))
+    });
+    Ok(LookupView {
+        query,
+        pools: pools
+            .iter()
+            .map(|id| store.tenant_and_pool_name(*id))
+            .collect(),
+        allocation: innermost.map(|id| store.allocation_view(id)),
+        by: innermost
+            .and_then(|id| store.allocation_start_requester(store.allocation(id).generation)),
+        held_in_part: innermost.is_none()
+            && has_allocation_inside(store, tenant, space, &pools, query),
+        claim,
+    })
+}
 
-    /// Whether anything inside the block is allocated: in the innermost enclosing pool, in a root inside the block if
-    /// there is no such pool, or to this tenant in another tenant's pool.
-    fn has_allocation_inside(
-        &self,
-        tenant: TenantId,
-        space: &Name,
-        pools: &[PoolId],
-        block: Prefix,
-    ) -> bool {
-        let holds = |pool: PoolId, block: Prefix| {
-            let trie = self.pool_index(pool).trie_containing(block);
-            trie.is_some_and(|trie| {
-                trie.overlapping_allocation(&self.index().nodes, block)
-                    .is_some()
-            })
-        };
-        let own = match pools.last() {
-            Some(innermost) => holds(*innermost, block),
-            None => self
-                .index()
-                .roots_inside(tenant, space, block)
-                .take(LIST_ROWS_EXAMINED_MAX)
-                .any(|(cidr, pool)| holds(pool, cidr)),
-        };
-        own || self
-            .cross_tenant_allocations_in(tenant, space, block)
-            .next()
-            .is_some()
-    }
+/// Whether anything inside the block is allocated: in the innermost enclosing pool, in a root inside the block if
+/// there is no such pool, or to this tenant in another tenant's pool.
+fn has_allocation_inside(
+    store: &Store,
+    tenant: TenantId,
+    space: &Name,
+    pools: &[PoolId],
+    block: Prefix,
+) -> bool {
+    let holds = |pool: PoolId, block: Prefix| {
+        let trie = store.pool_index(pool).trie_containing(block);
+        trie.is_some_and(|trie| {
+            trie.overlapping_allocation(&store.index().nodes, block)
+                .is_some()
+        })
+    };
+    let own = match pools.last() {
+        Some(innermost) => holds(*innermost, block),
+        None => store
+            .index()
+            .roots_inside(tenant, space, block)
+            .take(LIST_ROWS_EXAMINED_MAX)
+            .any(|(cidr, pool)| holds(pool, cidr)),
+    };
+    own || store
+        .cross_tenant_allocations_in(tenant, space, block)
+        .next()
+        .is_some()
 }

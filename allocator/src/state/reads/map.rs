@@ -18,73 +18,71 @@ use crate::types::{
 /// By default, the largest CIDR has 2^8 cells.
 const DEFAULT_CELL_COUNT_LOG2: u8 = 8;
 
-impl Store {
-    /// Implements [`State::map`](crate::State::map).
-    pub(crate) fn pool_map(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-        length: Option<u8>,
-        from: Option<Address>,
-        limit: usize,
-    ) -> Result<MapView, Rejection> {
-        let id = self.pool_by_name_or_full_alias(tenant, pool)?;
-        let pool = self.pool(id);
-        let bits = pool.family.bits();
-        if length.is_some_and(|length| length > bits) {
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "the family has no such length",
-                alloc::format!("0 to {bits}"),
-            ));
-        }
-        check_family_matches_pool("from", from.map(Family::of), pool.family)?;
-        let length = length.unwrap_or_else(|| {
-            shortest_prefix_length(pool.blocks.iter().map(|block| block.cidr))
-                .saturating_add(DEFAULT_CELL_COUNT_LOG2)
-                .min(bits)
+/// Implements [`State::map`](crate::State::map).
+pub(crate) fn pool_map(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+    length: Option<u8>,
+    from: Option<Address>,
+    limit: usize,
+) -> Result<MapView, Rejection> {
+    let id = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let pool = store.pool(id);
+    let bits = pool.family.bits();
+    if length.is_some_and(|length| length > bits) {
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "the family has no such length",
+            alloc::format!("0 to {bits}"),
+        ));
+    }
+    check_family_matches_pool("from", from.map(Family::of), pool.family)?;
+    let length = length.unwrap_or_else(|| {
+        shortest_prefix_length(pool.blocks.iter().map(|block| block.cidr))
+            .saturating_add(DEFAULT_CELL_COUNT_LOG2)
+            .min(bits)
+    });
+    let mut runs = MapRunCollector {
+        limit: limit.clamp(1, LIST_ROWS_EXAMINED_MAX),
+        ..MapRunCollector::default()
+    };
+    for trie in &store.pool_index(id).tries {
+        runs.is_last_run_closed = true;
+        let cidr = trie.cidr();
+        let from = from.filter(|from| cidr.contains_address(*from) || *from > cidr.last());
+        let visited = trie.visit_cells(&store.index().nodes, length, from, &mut |piece| {
+            let (block, kind) = layout_piece_to_map_entry(store, piece);
+            runs.push(block, kind)
         });
-        let mut runs = MapRunCollector {
-            limit: limit.clamp(1, LIST_ROWS_EXAMINED_MAX),
-            ..MapRunCollector::default()
-        };
-        for trie in &self.pool_index(id).tries {
-            runs.is_last_run_closed = true;
-            let cidr = trie.cidr();
-            let from = from.filter(|from| cidr.contains_address(*from) || *from > cidr.last());
-            let visited = trie.visit_cells(&self.index().nodes, length, from, &mut |piece| {
-                let (block, kind) = self.layout_piece_to_map_entry(piece);
-                runs.push(block, kind)
-            });
-            if visited.is_break() {
-                break;
-            }
-        }
-        Ok(MapView {
-            prefix_length: length,
-            runs: runs.runs,
-            next: runs.next,
-        })
-    }
-
-    fn layout_piece_to_map_entry(&self, piece: LayoutPiece) -> (Prefix, MapKind) {
-        match piece {
-            LayoutPiece::Free(block) => (block, MapKind::Free),
-            LayoutPiece::Mixed(block, largest) => (block, MapKind::Mixed(largest)),
-            LayoutPiece::Allocated(block, id) => (block, self.allocation_map_kind(id)),
+        if visited.is_break() {
+            break;
         }
     }
+    Ok(MapView {
+        prefix_length: length,
+        runs: runs.runs,
+        next: runs.next,
+    })
+}
 
-    fn allocation_map_kind(&self, id: AllocationId) -> MapKind {
-        let allocation = self.allocation(id);
-        match &allocation.holder {
-            Holder::Claim(claim) if claim.asked.reservation => MapKind::Reserved,
-            Holder::Claim(_) => MapKind::Claims(allocation.phase),
-            Holder::Reservation { .. } => MapKind::Reserved,
-            Holder::Child { pool } => {
-                let (tenant, name) = self.tenant_and_pool_name(*pool);
-                MapKind::Child(tenant, name)
-            }
+fn layout_piece_to_map_entry(store: &Store, piece: LayoutPiece) -> (Prefix, MapKind) {
+    match piece {
+        LayoutPiece::Free(block) => (block, MapKind::Free),
+        LayoutPiece::Mixed(block, largest) => (block, MapKind::Mixed(largest)),
+        LayoutPiece::Allocated(block, id) => (block, allocation_map_kind(store, id)),
+    }
+}
+
+fn allocation_map_kind(store: &Store, id: AllocationId) -> MapKind {
+    let allocation = store.allocation(id);
+    match &allocation.holder {
+        Holder::Claim(claim) if claim.asked.reservation => MapKind::Reserved,
+        Holder::Claim(_) => MapKind::Claims(allocation.phase),
+        Holder::Reservation { .. } => MapKind::Reserved,
+        Holder::Child { pool } => {
+            let (tenant, name) = store.tenant_and_pool_name(*pool);
+            MapKind::Child(tenant, name)
         }
     }
 }

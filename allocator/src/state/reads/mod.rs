@@ -1,6 +1,6 @@
 //! Read-only queries of the current state: lists, address lookup, pool map, pool tree, free blocks and search.
 
-mod cells;
+pub(super) mod cells;
 pub(super) mod free_space;
 pub(super) mod list;
 pub(super) mod list_allocations;

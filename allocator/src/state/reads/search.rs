@@ -121,48 +121,49 @@ pub struct Searched {
     pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
 }
 
-impl Store {
-    /// Implements [`State::searched`](crate::State::searched).
-    pub(crate) fn searched_snapshot(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
-        Ok(Searched {
-            tenant: tenant
-                .map(|tenant| self.tenant_find_or_reject(tenant))
-                .transpose()?,
-            tenants: self.tables().tenants.snapshot_pages(),
-            pools: self.tables().pools.snapshot_pages(),
-            allocations: self.tables().allocations.snapshot_pages(),
-        })
-    }
+/// Implements [`State::searched`](crate::State::searched).
+pub(crate) fn searched_snapshot(
+    store: &Store,
+    tenant: Option<&Name>,
+) -> Result<Searched, Rejection> {
+    Ok(Searched {
+        tenant: tenant
+            .map(|tenant| store.tenant_find_or_reject(tenant))
+            .transpose()?,
+        tenants: store.tables().tenants.snapshot_pages(),
+        pools: store.tables().pools.snapshot_pages(),
+        allocations: store.tables().allocations.snapshot_pages(),
+    })
+}
 
-    /// Implements [`State::found`](crate::State::found).
-    pub(crate) fn found_objects(
-        &self,
-        tenant: Option<&Name>,
-        place: SearchCursor,
-        matches: impl FnOnce(&Seen<'_>) -> bool,
-    ) -> Option<Found> {
-        let tenant = match tenant {
-            Some(tenant) => Some(self.tenant_find_or_reject(tenant).ok()?),
-            None => None,
-        };
-        let (tables, index) = (self.tables(), place.index);
-        match place.table {
-            SEARCH_STAGE_TENANTS => {
-                let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)
-                    .is_some_and(|seen| matches(&seen));
-                is_wanted.then(|| Found::Tenant(Box::new(self.tenant_view(index))))
-            }
-            SEARCH_STAGE_POOLS => {
-                let is_wanted = searchable_pool_fields(tables.pools.get(index), tenant)
-                    .is_some_and(|seen| matches(&seen));
-                is_wanted.then(|| Found::Pool(Box::new(self.pool_view(index))))
-            }
-            _ => {
-                let allocation = tables.allocations.get(index)?;
-                let claim = active_claim_of_allocation(allocation, tenant)?;
-                matches(&searchable_claim_fields(claim, allocation.block))
-                    .then(|| Found::Claim(Box::new(self.claim_view(allocation, claim))))
-            }
+/// Implements [`State::found`](crate::State::found).
+pub(crate) fn found_objects(
+    store: &Store,
+    tenant: Option<&Name>,
+    place: SearchCursor,
+    matches: impl FnOnce(&Seen<'_>) -> bool,
+) -> Option<Found> {
+    let tenant = match tenant {
+        Some(tenant) => Some(store.tenant_find_or_reject(tenant).ok()?),
+        None => None,
+    };
+    let (tables, index) = (store.tables(), place.index);
+    match place.table {
+        SEARCH_STAGE_TENANTS => {
+            let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)
+                .is_some_and(|seen| matches(&seen));
+            is_wanted.then(|| Found::Tenant(Box::new(store.tenant_view(index))))
+        }
+        SEARCH_STAGE_POOLS => {
+            let is_wanted = searchable_pool_fields(tables.pools.get(index), tenant)
+                .is_some_and(|seen| matches(&seen));
+            is_wanted.then(|| Found::Pool(Box::new(store.pool_view(index))))
+        }
+        _ => {
+            let allocation = tables.allocations.get(index)?;
+            let claim = active_claim_of_allocation(allocation, tenant)?;
+            matches(&searchable_claim_fields(claim, allocation.block))
+                .then(|| Found::Claim(Box::new(store.claim_view(allocation, claim))))
         }
     }
 }

@@ -10,63 +10,61 @@ use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 /// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
 
-impl Store {
-    /// Implements [`State::tree`](crate::State::tree).
-    pub(crate) fn pool_tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
-        let top = self.pool_by_name_or_full_alias(tenant, pool)?;
-        let owner = self.pool(top).tenant;
-        // Breadth first: each pool with the index of its parent, which precedes it.
-        let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
-        let mut index = 0_usize;
-        while let Some((id, _)) = order.get(index) {
-            let room = TREE_POOLS_MAX.saturating_sub(order.len());
-            // The contents of another tenant's child pool are private.
-            let seen = self.pool(*id).tenant == owner;
-            let room = if seen { room } else { 0 };
-            let blocks = self.pool_index(*id).usage.children.iter();
-            let is_first = |(block, child): &&(Prefix, PoolId)| {
-                let first = self.pool(*child).blocks.first();
-                first.is_some_and(|first| first.cidr == *block)
-            };
-            let children = blocks.filter(is_first).take(room);
-            let children: Vec<_> = children.map(|(_, child)| (*child, Some(index))).collect();
-            order.extend(children);
-            index = index.saturating_add(1);
-        }
-        // From the last to the first: each is complete when it goes to its parent.
-        let mut nodes: Vec<TreeNode> = order
-            .iter()
-            .map(|(id, _)| self.pool_tree_node(*id))
-            .collect();
-        while nodes.len() > 1
-            && let Some(mut node) = nodes.pop()
-        {
-            node.children.reverse();
-            let parent = order.get(nodes.len()).and_then(|(_, parent)| *parent);
-            if let Some(parent) = parent.and_then(|parent| nodes.get_mut(parent)) {
-                parent.children.push(node);
-            }
-        }
-        let mut node = nodes.pop().expect("a tree has its root");
-        node.children.reverse();
-        Ok(node)
+/// Implements [`State::tree`](crate::State::tree).
+pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
+    let top = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let owner = store.pool(top).tenant;
+    // Breadth first: each pool with the index of its parent, which precedes it.
+    let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
+    let mut index = 0_usize;
+    while let Some((id, _)) = order.get(index) {
+        let room = TREE_POOLS_MAX.saturating_sub(order.len());
+        // The contents of another tenant's child pool are private.
+        let seen = store.pool(*id).tenant == owner;
+        let room = if seen { room } else { 0 };
+        let blocks = store.pool_index(*id).usage.children.iter();
+        let is_first = |(block, child): &&(Prefix, PoolId)| {
+            let first = store.pool(*child).blocks.first();
+            first.is_some_and(|first| first.cidr == *block)
+        };
+        let children = blocks.filter(is_first).take(room);
+        let children: Vec<_> = children.map(|(_, child)| (*child, Some(index))).collect();
+        order.extend(children);
+        index = index.saturating_add(1);
     }
-
-    fn pool_tree_node(&self, id: PoolId) -> TreeNode {
-        let pool = self.pool(id);
-        let index = self.pool_index(id);
-        let capacity = pool_address_capacity(index);
-        TreeNode {
-            tenant: pool.spec.tenant.clone(),
-            name: pool.spec.name.clone(),
-            cidrs: pool.blocks.iter().map(|block| block.cidr).collect(),
-            capacity,
-            utilization_e4: utilization_e4(&capacity),
-            fullness_e4: self.pool_fullness(id).ratio_e4(),
-            held_below: index.subtree_allocated,
-            labels: pool.spec.labels.clone(),
-            children_total: len_to_u64(index.usage.child_pools.len()),
-            children: Vec::new(),
+    // From the last to the first: each is complete when it goes to its parent.
+    let mut nodes: Vec<TreeNode> = order
+        .iter()
+        .map(|(id, _)| pool_tree_node(store, *id))
+        .collect();
+    while nodes.len() > 1
+        && let Some(mut node) = nodes.pop()
+    {
+        node.children.reverse();
+        let parent = order.get(nodes.len()).and_then(|(_, parent)| *parent);
+        if let Some(parent) = parent.and_then(|parent| nodes.get_mut(parent)) {
+            parent.children.push(node);
         }
+    }
+    let mut node = nodes.pop().expect("a tree has its root");
+    node.children.reverse();
+    Ok(node)
+}
+
+fn pool_tree_node(store: &Store, id: PoolId) -> TreeNode {
+    let pool = store.pool(id);
+    let index = store.pool_index(id);
+    let capacity = pool_address_capacity(index);
+    TreeNode {
+        tenant: pool.spec.tenant.clone(),
+        name: pool.spec.name.clone(),
+        cidrs: pool.blocks.iter().map(|block| block.cidr).collect(),
+        capacity,
+        utilization_e4: utilization_e4(&capacity),
+        fullness_e4: store.pool_fullness(id).ratio_e4(),
+        held_below: index.subtree_allocated,
+        labels: pool.spec.labels.clone(),
+        children_total: len_to_u64(index.usage.child_pools.len()),
+        children: Vec::new(),
     }
 }

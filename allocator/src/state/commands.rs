@@ -9,6 +9,7 @@ use crate::types::{
     PoolEdit, Position, Rejection, Stamp,
 };
 
+use super::plans::address_plan_change;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::{RequestActor, Txn};
@@ -122,7 +123,7 @@ impl Txn<'_> {
                     ..PlanChange::clone(change)
                 };
                 let savepoint = self.savepoint();
-                let tried = self.with_writes_checked(|txn| txn.address_plan_change(&change));
+                let tried = self.with_writes_checked(|txn| address_plan_change(txn, &change));
                 self.savepoint_rollback(&savepoint);
                 tried.and_then(|_| self.dispatch_command(command))
             }
@@ -185,7 +186,7 @@ impl Txn<'_> {
                 self.set_memory_budget(*node, *bytes);
                 Ok(Outcome::Done)
             }
-            Command::PlanChange(change) => self.address_plan_change(change),
+            Command::PlanChange(change) => address_plan_change(self, change),
             Command::AliasDelete { tenant, alias } => self.alias_delete(tenant, alias),
             Command::ClaimGrow(grow) => self.claim_grow(grow),
             Command::ClaimHandover(handover) => self.claim_handover(handover),

@@ -14,263 +14,247 @@ use crate::types::{EventKind, FreedBy, Name, PoolOrigin, Prefix, Rejection, Spac
 
 use super::validated::ValidatedPlan;
 
-impl Txn<'_> {
-    /// Fails only if a pool would have too many reservations; the caller then rolls back.
-    pub(super) fn plan_commit(&mut self, plan: ValidatedPlan) -> Result<(), Rejection> {
-        if let Some(moved) = self.store().space_move_of_plan(&plan) {
-            let revision = self.ensure_command_revision();
-            self.record_space_move(SpaceMove { revision, ..moved });
-        }
-        let ValidatedPlan {
-            draft: redraft,
-            pools,
-            claims,
-            reservations,
-        } = plan;
-        let tenant = self.store().tenant(redraft.tenant).text;
-        for (kind, name) in &redraft.events {
-            let name = self.text_intern(name.as_str());
-            self.event_push(NewEvent::for_tenant_or_pool(*kind, tenant, name));
-        }
-        // The pools whose allocations change.
-        let mut touched: BTreeSet<PoolId> = BTreeSet::new();
-        for (id, draft) in redraft.pools.iter().filter(|(_, it)| it.is_reshaped) {
-            let sources = draft.sources.iter().map(|id| self.store().pool(*id));
-            touched.extend(
-                sources
-                    .filter_map(Pool::parent_id)
-                    .chain(draft.parent)
-                    .chain([*id]),
-            );
-        }
-        // A pool that inherits other routes may have excluded its former next hops.
-        let rerouted = pools.iter().filter(|(id, after)| {
-            self.store()
-                .tables()
-                .pools
-                .get(**id)
-                .is_some_and(|it| it.next_hops != after.next_hops)
-        });
-        touched.extend(rerouted.map(|(id, _)| *id));
-        for reservation in reservations {
-            self.allocation_remove(reservation);
-        }
-        let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
-        let split = split.map(|(id, parts)| (self.store().granted_pool(*id), parts));
-        let mut swap = RecordSwap::default();
-        for (id, new_pool) in claims {
-            let has_taken_in = pools
-                .get(&new_pool)
-                .is_some_and(|it| !it.spec.taken_from.is_empty());
-            let was_taken_in = redraft.moved_from_parent.contains_key(&id)
-                || self.store().allocation(id).marks().taken_in;
-            self.store()
-                .stage_claim_move(&mut swap, id, new_pool, has_taken_in && was_taken_in);
-        }
-        for id in redraft.removed_pools.keys() {
-            self.remove_pool_status(*id);
-            self.release_dropped_child_blocks(&mut swap, *id, None);
-            swap.pools.push((*id, None));
-        }
-        let mut events = Vec::new();
-        for (id, pool) in &pools {
-            let is_new = self.store().tables().pools.get(*id).is_none();
-            events.push((
-                *id,
-                if is_new {
-                    EventKind::PoolCreated
-                } else {
-                    EventKind::PoolChanged
-                },
-            ));
-            if !is_new {
-                self.release_dropped_child_blocks(&mut swap, *id, Some(pool));
-            }
-        }
-        let added = self.stage_pool_records(&mut swap, pools);
-        self.swap_records(swap);
-        for (id, kind) in events {
-            let pool = self.store().pool(id);
-            let tenant = self.store().tenant(pool.tenant).text;
-            self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, pool.text));
-        }
-        for allocation in added {
-            self.record_child_block_added(allocation);
-        }
-        if let Some((whole, parts)) = split {
-            self.grant_split_parts(whole, parts);
-        }
-        // Outside a pool limit nothing has changed, or the command is refused anyway.
-        touched.retain(|id| is_within_pool_limit(self.store(), self.pool_limit(), *id));
-        for id in touched {
-            self.sync_pool_reservations(id)?;
-            self.mark_allocations_changed(id);
-        }
-        self.sync_gateway_reservations();
-        Ok(())
+/// Fails only if a pool would have too many reservations; the caller then rolls back.
+pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), Rejection> {
+    if let Some(moved) = space_move_of_plan(txn.store(), &plan) {
+        let revision = txn.ensure_command_revision();
+        txn.record_space_move(SpaceMove { revision, ..moved });
     }
-}
-
-impl Store {
-    /// The move between spaces that a change makes, without its revision.
-    fn space_move_of_plan(&self, plan: &ValidatedPlan) -> Option<SpaceMove> {
-        let moved = plan.pools.iter().filter_map(|(id, after)| {
-            let before = self.tables().pools.get(*id)?;
-            (before.space != after.space).then_some((before, after))
-        });
-        let (before, after) = moved.clone().min_by_key(|(before, _)| before.depth)?;
-        let tenants: BTreeSet<&Name> = moved.map(|(pool, _)| &pool.spec.tenant).collect();
-        Some(SpaceMove {
-            revision: 0,
-            tenants: tenants.into_iter().cloned().collect(),
-            cidrs: after.cidrs(),
-            from: before.space.clone(),
-            to: after.space.clone(),
-        })
+    let ValidatedPlan {
+        draft: redraft,
+        pools,
+        claims,
+        reservations,
+    } = plan;
+    let tenant = txn.store().tenant(redraft.tenant).text;
+    for (kind, name) in &redraft.events {
+        let name = txn.text_intern(name.as_str());
+        txn.event_push(NewEvent::for_tenant_or_pool(*kind, tenant, name));
     }
-
-    fn stage_claim_move(
-        &self,
-        swap: &mut RecordSwap,
-        id: AllocationId,
-        pool: PoolId,
-        taken_in: bool,
-    ) {
-        let before = self.allocation(id);
-        if before.pool != pool {
-            let mut after = Allocation {
-                pool,
-                ..before.clone()
-            };
-            if let Holder::Claim(claim) = &mut after.holder {
-                claim.asked.marks.taken_in = taken_in;
-            }
-            swap.allocations.push((id, Some(after)));
-        }
-    }
-
-    fn stage_allocation_move(&self, swap: &mut RecordSwap, id: AllocationId, pool: PoolId) {
-        let before = self.allocation(id);
-        if before.pool != pool {
-            let after = Allocation {
-                pool,
-                ..before.clone()
-            };
-            swap.allocations.push((id, Some(after)));
-        }
-    }
-}
-
-impl Txn<'_> {
-    /// Ends the allocations of a child pool for the blocks that it will not have as a child.
-    fn release_dropped_child_blocks(
-        &mut self,
-        swap: &mut RecordSwap,
-        id: PoolId,
-        after: Option<&Pool>,
-    ) {
-        let stays = |cidr| after.is_some_and(|pool| pool.parent.is_some() && pool.has_cidr(cidr));
-        let carved = self.store().pool(id).allocations_in_parent();
-        let ending: Vec<(Prefix, AllocationId)> =
-            carved.filter(|(cidr, _)| !stays(*cidr)).collect();
-        for (_, allocation) in ending {
-            self.record_child_block_removed(allocation, Some(FreedBy::PlanChange));
-            swap.allocations.push((allocation, None));
-        }
-    }
-
-    /// Adds the pools and their allocations in their parents to the swap. Returns the new allocations, whose generations
-    /// have yet to be issued.
-    fn stage_pool_records(
-        &mut self,
-        swap: &mut RecordSwap,
-        pools: BTreeMap<PoolId, Pool>,
-    ) -> Vec<AllocationId> {
-        let (revision, wall_ms) = (
-            self.ensure_command_revision(),
-            self.store().clock().wall_ms(),
+    // The pools whose allocations change.
+    let mut touched: BTreeSet<PoolId> = BTreeSet::new();
+    let store = txn.store();
+    for (id, draft) in redraft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+        let sources = draft.sources.iter().map(|id| store.pool(*id));
+        touched.extend(
+            sources
+                .filter_map(Pool::parent_id)
+                .chain(draft.parent)
+                .chain([*id]),
         );
-        let blocks = pools.values().map(|pool| pool.blocks.len());
-        let ids = self.next_allocation_ids(blocks.fold(0, usize::saturating_add));
-        let mut vacant = ids.into_iter().zip(self.store().upcoming_generations());
-        let mut added = Vec::new();
-        for (id, mut pool) in pools {
-            let before = self.store().tables().pools.get(id);
-            (pool.created_revision, pool.created_at_ms) = before
-                .map_or((revision, wall_ms), |it| {
-                    (it.created_revision, it.created_at_ms)
-                });
-            if self
-                .store()
-                .is_rule_active(VersionedRule::OriginsKeepUidsStable)
-            {
-                pool.origins = self.store().inherited_pool_origins(&pool, before);
-            }
-            (pool.revision, pool.replanned_revision) = (revision, revision);
-            pool.updated_at_ms = wall_ms;
-            let held: BTreeMap<Prefix, AllocationId> = before
-                .into_iter()
-                .flat_map(Pool::allocations_in_parent)
-                .collect();
-            pool.text = self.text_intern(pool.spec.name.as_str());
-            if let Some(parent) = pool.parent_id() {
-                let mut carved = Vec::new();
-                for cidr in pool.cidrs() {
-                    if let Some(allocation) = held.get(&cidr) {
-                        self.store()
-                            .stage_allocation_move(swap, *allocation, parent);
-                        carved.push(*allocation);
-                    } else if let Some((new, generation)) = vacant.next() {
-                        let allocation =
-                            self.build_child_pool_allocation((parent, id), cidr, generation);
-                        swap.allocations.push((new, Some(allocation)));
-                        carved.push(new);
-                        added.push(new);
-                    }
-                }
-                let mut carved = carved.into_iter();
-                pool.parent = carved.next().map(|first| (parent, first));
-                pool.further = carved.collect();
-            }
-            swap.pools.push((id, Some(pool)));
+    }
+    // A pool that inherits other routes may have excluded its former next hops.
+    let rerouted = pools.iter().filter(|(id, after)| {
+        store
+            .tables()
+            .pools
+            .get(**id)
+            .is_some_and(|it| it.next_hops != after.next_hops)
+    });
+    touched.extend(rerouted.map(|(id, _)| *id));
+    for reservation in reservations {
+        txn.allocation_remove(reservation);
+    }
+    let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
+    let store = txn.store();
+    let split = split.map(|(id, parts)| (store.granted_pool(*id), parts));
+    let mut swap = RecordSwap::default();
+    for (id, new_pool) in claims {
+        let has_taken_in = pools
+            .get(&new_pool)
+            .is_some_and(|it| !it.spec.taken_from.is_empty());
+        let was_taken_in =
+            redraft.moved_from_parent.contains_key(&id) || store.allocation(id).marks().taken_in;
+        stage_claim_move(store, &mut swap, id, new_pool, has_taken_in && was_taken_in);
+    }
+    for id in redraft.removed_pools.keys() {
+        txn.remove_pool_status(*id);
+        release_dropped_child_blocks(txn, &mut swap, *id, None);
+        swap.pools.push((*id, None));
+    }
+    let mut events = Vec::new();
+    for (id, pool) in &pools {
+        let is_new = txn.store().tables().pools.get(*id).is_none();
+        events.push((
+            *id,
+            if is_new {
+                EventKind::PoolCreated
+            } else {
+                EventKind::PoolChanged
+            },
+        ));
+        if !is_new {
+            release_dropped_child_blocks(txn, &mut swap, *id, Some(pool));
         }
-        added
+    }
+    let added = stage_pool_records(txn, &mut swap, pools);
+    txn.swap_records(swap);
+    for (id, kind) in events {
+        let store = txn.store();
+        let pool = store.pool(id);
+        let tenant = store.tenant(pool.tenant).text;
+        txn.event_push(NewEvent::for_tenant_or_pool(kind, tenant, pool.text));
+    }
+    for allocation in added {
+        txn.record_child_block_added(allocation);
+    }
+    if let Some((whole, parts)) = split {
+        txn.grant_split_parts(whole, parts);
+    }
+    // Outside a pool limit nothing has changed, or the command is refused anyway.
+    touched.retain(|id| is_within_pool_limit(txn.store(), txn.pool_limit(), *id));
+    for id in touched {
+        txn.sync_pool_reservations(id)?;
+        txn.mark_allocations_changed(id);
+    }
+    txn.sync_gateway_reservations();
+    Ok(())
+}
+
+/// The move between spaces that a change makes, without its revision.
+fn space_move_of_plan(store: &Store, plan: &ValidatedPlan) -> Option<SpaceMove> {
+    let moved = plan.pools.iter().filter_map(|(id, after)| {
+        let before = store.tables().pools.get(*id)?;
+        (before.space != after.space).then_some((before, after))
+    });
+    let (before, after) = moved.clone().min_by_key(|(before, _)| before.depth)?;
+    let tenants: BTreeSet<&Name> = moved.map(|(pool, _)| &pool.spec.tenant).collect();
+    Some(SpaceMove {
+        revision: 0,
+        tenants: tenants.into_iter().cloned().collect(),
+        cidrs: after.cidrs(),
+        from: before.space.clone(),
+        to: after.space.clone(),
+    })
+}
+
+fn stage_claim_move(
+    store: &Store,
+    swap: &mut RecordSwap,
+    id: AllocationId,
+    pool: PoolId,
+    taken_in: bool,
+) {
+    let before = store.allocation(id);
+    if before.pool != pool {
+        let mut after = Allocation {
+            pool,
+            ..before.clone()
+        };
+        if let Holder::Claim(claim) = &mut after.holder {
+            claim.asked.marks.taken_in = taken_in;
+        }
+        swap.allocations.push((id, Some(after)));
     }
 }
 
-impl Store {
-    /// The origins that a pool takes over with its names. `before` is its record before the change.
-    fn inherited_pool_origins(
-        &self,
-        pool: &Pool,
-        before: Option<&Pool>,
-    ) -> BTreeMap<Name, PoolOrigin> {
-        let of_alias = |name: &Name| {
-            let holder = self
-                .pools_by_name_or_alias(&pool.spec.tenant, name)
-                .ok()?
-                .first()
-                .copied()?;
-            Some((
-                name.clone(),
-                self.pool(holder).origin_for_name_or_alias(name),
-            ))
+fn stage_allocation_move(store: &Store, swap: &mut RecordSwap, id: AllocationId, pool: PoolId) {
+    let before = store.allocation(id);
+    if before.pool != pool {
+        let after = Allocation {
+            pool,
+            ..before.clone()
         };
-        let own = before.map(|it| {
-            (
-                pool.spec.name.clone(),
-                it.origin_for_name_or_alias(&it.spec.name),
-            )
-        });
-        let all = pool
-            .spec
-            .aliases
-            .iter()
-            .filter_map(|alias| of_alias(&alias.name))
-            .chain(own);
-        all.filter(|(name, origin)| {
-            (&origin.name, origin.created_at_ms) != (name, pool.created_at_ms)
-        })
-        .collect()
+        swap.allocations.push((id, Some(after)));
     }
+}
+
+/// Ends the allocations of a child pool for the blocks that it will not have as a child.
+fn release_dropped_child_blocks(
+    txn: &mut Txn<'_>,
+    swap: &mut RecordSwap,
+    id: PoolId,
+    after: Option<&Pool>,
+) {
+    let stays = |cidr| after.is_some_and(|pool| pool.parent.is_some() && pool.has_cidr(cidr));
+    let carved = txn.store().pool(id).allocations_in_parent();
+    let ending: Vec<(Prefix, AllocationId)> = carved.filter(|(cidr, _)| !stays(*cidr)).collect();
+    for (_, allocation) in ending {
+        txn.record_child_block_removed(allocation, Some(FreedBy::PlanChange));
+        swap.allocations.push((allocation, None));
+    }
+}
+
+/// Adds the pools and their allocations in their parents to the swap. Returns the new allocations, whose generations
+/// have yet to be issued.
+fn stage_pool_records(
+    txn: &mut Txn<'_>,
+    swap: &mut RecordSwap,
+    pools: BTreeMap<PoolId, Pool>,
+) -> Vec<AllocationId> {
+    let (revision, wall_ms) = (txn.ensure_command_revision(), txn.store().clock().wall_ms());
+    let blocks = pools.values().map(|pool| pool.blocks.len());
+    let ids = txn.next_allocation_ids(blocks.fold(0, usize::saturating_add));
+    let mut vacant = ids.into_iter().zip(txn.store().upcoming_generations());
+    let mut added = Vec::new();
+    for (id, mut pool) in pools {
+        let store = txn.store();
+        let before = store.tables().pools.get(id);
+        (pool.created_revision, pool.created_at_ms) = before.map_or((revision, wall_ms), |it| {
+            (it.created_revision, it.created_at_ms)
+        });
+        if store.is_rule_active(VersionedRule::OriginsKeepUidsStable) {
+            pool.origins = inherited_pool_origins(store, &pool, before);
+        }
+        (pool.revision, pool.replanned_revision) = (revision, revision);
+        pool.updated_at_ms = wall_ms;
+        let held: BTreeMap<Prefix, AllocationId> = before
+            .into_iter()
+            .flat_map(Pool::allocations_in_parent)
+            .collect();
+        pool.text = txn.text_intern(pool.spec.name.as_str());
+        if let Some(parent) = pool.parent_id() {
+            let mut carved = Vec::new();
+            for cidr in pool.cidrs() {
+                if let Some(allocation) = held.get(&cidr) {
+                    stage_allocation_move(txn.store(), swap, *allocation, parent);
+                    carved.push(*allocation);
+                } else if let Some((new, generation)) = vacant.next() {
+                    let allocation =
+                        txn.build_child_pool_allocation((parent, id), cidr, generation);
+                    swap.allocations.push((new, Some(allocation)));
+                    carved.push(new);
+                    added.push(new);
+                }
+            }
+            let mut carved = carved.into_iter();
+            pool.parent = carved.next().map(|first| (parent, first));
+            pool.further = carved.collect();
+        }
+        swap.pools.push((id, Some(pool)));
+    }
+    added
+}
+
+/// The origins that a pool takes over with its names. `before` is its record before the change.
+fn inherited_pool_origins(
+    store: &Store,
+    pool: &Pool,
+    before: Option<&Pool>,
+) -> BTreeMap<Name, PoolOrigin> {
+    let of_alias = |name: &Name| {
+        let holder = store
+            .pools_by_name_or_alias(&pool.spec.tenant, name)
+            .ok()?
+            .first()
+            .copied()?;
+        Some((
+            name.clone(),
+            store.pool(holder).origin_for_name_or_alias(name),
+        ))
+    };
+    let own = before.map(|it| {
+        (
+            pool.spec.name.clone(),
+            it.origin_for_name_or_alias(&it.spec.name),
+        )
+    });
+    let all = pool
+        .spec
+        .aliases
+        .iter()
+        .filter_map(|alias| of_alias(&alias.name))
+        .chain(own);
+    all.filter(|(name, origin)| (&origin.name, origin.created_at_ms) != (name, pool.created_at_ms))
+        .collect()
 }

@@ -27,369 +27,374 @@ use crate::types::{
     PoolSource, PoolSpec, Prefix, Range, Rejection, Route, address_number, len_to_u64,
 };
 
-use super::draft::{PlanDraft, PoolDraft};
+use super::dhcp::dhcp_ranges_after_plan;
+use super::draft::{PlanDraft, PoolDraft, unchanged_pool_draft};
 
-impl Store {
-    /// Drafts the children of the removed pools, and of those whose name, depth, space or routes change.
-    pub(super) fn draft_descendant_pools(&self, draft: &mut PlanDraft) -> Result<(), Rejection> {
-        let gone: Vec<(PoolId, Vec<PoolId>)> = draft.removed_pools.clone().into_iter().collect();
-        for (id, successor_ids) in gone {
-            for (block, child) in &self.pool_index(id).usage.children {
-                let overlaps = |successor_id: &&PoolId| {
-                    let blocks = self.pool_blocks_after_plan(draft, **successor_id);
-                    blocks.iter().any(|there| there.cidr.overlaps(*block))
-                };
-                // A child that does not fit this successor is reported as a conflict later.
-                let parent = successor_ids.iter().find(overlaps).copied();
-                draft.pools.entry(*child).or_insert_with(|| PoolDraft {
-                    parent,
-                    ..self.unchanged_pool_draft(*child)
-                });
+/// Drafts the children of the removed pools, and of those whose name, depth, space or routes change.
+pub(super) fn draft_descendant_pools(
+    store: &Store,
+    draft: &mut PlanDraft,
+) -> Result<(), Rejection> {
+    let gone: Vec<(PoolId, Vec<PoolId>)> = draft.removed_pools.clone().into_iter().collect();
+    for (id, successor_ids) in gone {
+        for (block, child) in &store.pool_index(id).usage.children {
+            let overlaps = |successor_id: &&PoolId| {
+                let blocks = pool_blocks_after_plan(store, draft, **successor_id);
+                blocks.iter().any(|there| there.cidr.overlaps(*block))
+            };
+            // A child that does not fit this successor is reported as a conflict later.
+            let parent = successor_ids.iter().find(overlaps).copied();
+            draft.pools.entry(*child).or_insert_with(|| PoolDraft {
+                parent,
+                ..unchanged_pool_draft(store, *child)
+            });
+            plan_pool_limit_check(draft)?;
+        }
+    }
+    let mut open: Vec<PoolId> = draft.pools.keys().copied().collect();
+    while let Some(id) = open.pop() {
+        let Some(before) = store.tables().pools.get(id) else {
+            continue;
+        };
+        let is_same = pool_spec_after_plan(store, draft, id).name == before.spec.name
+            && depth_and_space_after_plan(store, draft, id) == (before.depth, before.space.clone())
+            && routes_after_plan(store, draft, id) == store.effective_network_config(before).routes;
+        if is_same {
+            continue;
+        }
+        for child in store.pool_index(id).usage.child_pools.keys() {
+            if !draft.pools.contains_key(child) && !draft.removed_pools.contains_key(child) {
+                draft
+                    .pools
+                    .insert(*child, unchanged_pool_draft(store, *child));
                 plan_pool_limit_check(draft)?;
+                open.push(*child);
             }
         }
-        let mut open: Vec<PoolId> = draft.pools.keys().copied().collect();
-        while let Some(id) = open.pop() {
-            let Some(before) = self.tables().pools.get(id) else {
-                continue;
-            };
-            let is_same = self.pool_spec_after_plan(draft, id).name == before.spec.name
-                && self.depth_and_space_after_plan(draft, id)
-                    == (before.depth, before.space.clone())
-                && self.routes_after_plan(draft, id)
-                    == self.effective_network_config(before).routes;
-            if is_same {
-                continue;
-            }
-            for child in self.pool_index(id).usage.child_pools.keys() {
-                if !draft.pools.contains_key(child) && !draft.removed_pools.contains_key(child) {
-                    draft
-                        .pools
-                        .insert(*child, self.unchanged_pool_draft(*child));
-                    plan_pool_limit_check(draft)?;
-                    open.push(*child);
-                }
-            }
-        }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// The record of a drafted pool. Its revisions and its allocations in the parent are set when it is committed.
-    pub(super) fn pool_record_from_draft(
-        &self,
-        redraft: &PlanDraft,
-        id: PoolId,
-        draft: &PoolDraft,
-    ) -> Result<Pool, Rejection> {
-        let (depth, space) = self.depth_and_space_after_plan(redraft, id);
-        if depth > POOL_DEPTH_MAX {
-            return Err(plan_blocked_rejection(format!(
-                "Pools would be nested more than {POOL_DEPTH_MAX} deep."
-            )));
-        }
-        let cidrs: Vec<Prefix> = draft.blocks.iter().map(|block| block.cidr).collect();
-        let family = cidrs.first().expect("a draft has a block").family();
-        let widest = shortest_prefix_length(cidrs.iter().copied());
-        let mut spec = draft.spec.clone();
-        if draft.is_reshaped {
-            spec.aliases = clip_aliases_to_cidrs(take(&mut spec.aliases), &cidrs);
-            spec.exclude.extend(self.former_cidr_end_exclusions(draft));
-            spec.exclude = clip_exclusions_to_blocks(&spec.exclude, &draft.blocks);
-            spec.min_prefix_length = spec.min_prefix_length.map(|min| min.max(widest));
-            self.write_blocks_to_spec(redraft, id, draft, &mut spec)?;
-        }
-        self.write_parent_or_space_to_spec(redraft, draft, &space, &mut spec);
-        count_limit_check(
-            "aliases",
-            len_to_u64(spec.aliases.len()),
-            len_to_u64(Alias::PER_POOL_MAX),
-        )?;
-        let mut fields = ResolvedPoolFields {
-            next_hops: Vec::new(),
-            space,
-            family,
-            depth,
-            blocks: draft.blocks.clone(),
-            bounds: PrefixLengthBounds::validated_from_spec(&spec, family, widest).map_err(
-                |_| {
-                    plan_blocked_rejection(format!(
-                        "The default or maximum prefix length of the pool {} does not fit into a /{widest}. Edit the pool first.",
-                        spec.name
-                    ))
-                },
-            )?,
+/// The record of a drafted pool. Its revisions and its allocations in the parent are set when it is committed.
+pub(super) fn pool_record_from_draft(
+    store: &Store,
+    redraft: &PlanDraft,
+    id: PoolId,
+    draft: &PoolDraft,
+) -> Result<Pool, Rejection> {
+    let (depth, space) = depth_and_space_after_plan(store, redraft, id);
+    if depth > POOL_DEPTH_MAX {
+        return Err(plan_blocked_rejection(format!(
+            "Pools would be nested more than {POOL_DEPTH_MAX} deep."
+        )));
+    }
+    let cidrs: Vec<Prefix> = draft.blocks.iter().map(|block| block.cidr).collect();
+    let family = cidrs.first().expect("a draft has a block").family();
+    let widest = shortest_prefix_length(cidrs.iter().copied());
+    let mut spec = draft.spec.clone();
+    if draft.is_reshaped {
+        spec.aliases = clip_aliases_to_cidrs(take(&mut spec.aliases), &cidrs);
+        spec.exclude
+            .extend(former_cidr_end_exclusions(store, draft));
+        spec.exclude = clip_exclusions_to_blocks(&spec.exclude, &draft.blocks);
+        spec.min_prefix_length = spec.min_prefix_length.map(|min| min.max(widest));
+        write_blocks_to_spec(store, redraft, id, draft, &mut spec)?;
+    }
+    write_parent_or_space_to_spec(store, redraft, draft, &space, &mut spec);
+    count_limit_check(
+        "aliases",
+        len_to_u64(spec.aliases.len()),
+        len_to_u64(Alias::PER_POOL_MAX),
+    )?;
+    let mut fields = ResolvedPoolFields {
+        next_hops: Vec::new(),
+        space,
+        family,
+        depth,
+        blocks: draft.blocks.clone(),
+        bounds: PrefixLengthBounds::validated_from_spec(&spec, family, widest).map_err(
+            |_| {
+                plan_blocked_rejection(format!(
+                    "The default or maximum prefix length of the pool {} does not fit into a /{widest}. Edit the pool first.",
+                    spec.name
+                ))
+            },
+        )?,
+    };
+    let routes = routes_after_plan(store, redraft, id)
+        .filter(|_| fields.bounds.default == Some(family.bits()));
+    fields.next_hops = store.next_hops_of_routes(routes.as_deref());
+    if draft.is_reshaped {
+        complete_reshaped_spec(store, draft, &mut spec, &fields)?;
+    } else {
+        store.carry_over_former_next_hops(id, &mut spec, &fields)?;
+    }
+    let (dhcp_ranges, former_dhcp_ranges) = dhcp_ranges_after_plan(store, redraft, id, draft);
+    spec.dhcp_ranges = dhcp_ranges;
+    let before = store.tables().pools.get(id);
+    let source = draft.sources.first().map(|id| store.pool(*id));
+    Ok(Pool {
+        spec: Arc::new(spec),
+        tenant: before.map_or(redraft.tenant, |pool| pool.tenant),
+        text: None,
+        space: fields.space,
+        family,
+        parent: draft.parent.map(|parent| (parent, 0)),
+        depth,
+        gateways: before
+            .map(|pool| gateway_roles_within_blocks(pool, &fields.blocks))
+            .unwrap_or_default(),
+        blocks: fields.blocks,
+        min_prefix_length: fields.bounds.min,
+        max_prefix_length: fields.bounds.max,
+        default_prefix_length: fields.bounds.default,
+        draining_since_ms: source.and_then(|pool| pool.draining_since_ms),
+        revision: 0,
+        created_revision: 0,
+        created_at_ms: 0,
+        updated_at_ms: 0,
+        closure: latest_source_closed_state(store, draft),
+        further: Vec::new(),
+        replanned_revision: 0,
+        origins: BTreeMap::new(),
+        next_hops: fields.next_hops,
+        former_dhcp_ranges,
+        slice: before.and_then(|pool| pool.slice.clone()),
+    })
+}
+
+/// Adds the former addresses of a pool whose blocks or place change, and validates it.
+fn complete_reshaped_spec(
+    store: &Store,
+    draft: &PoolDraft,
+    spec: &mut PoolSpec,
+    fields: &ResolvedPoolFields,
+) -> Result<(), Rejection> {
+    let former = former_address_exclusions(store, draft, spec, fields);
+    spec.exclude.extend(former);
+    store.exclude_former_subnet_ends(&draft.sources, spec, &fields.blocks);
+    for source in draft
+        .sources
+        .iter()
+        .filter(|_| !planted(Bug::FormerGatewayForgotten))
+    {
+        let used = current_and_former_gateways(store.pool(*source));
+        store.carry_over_former_gateways(*source, used, spec, fields);
+    }
+    fields::validate_pool_fields(spec)?;
+    store.validate_blocks_to_reserve(spec, fields, &GatewayRolesByAddress::new())?;
+    fields
+        .blocks
+        .iter()
+        .try_for_each(|block| fields::check_cidr_private("cidrs", block.cidr, spec))
+}
+
+/// The closure of the source that opened last, since its claims were promised a full lease from then on.
+fn latest_source_closed_state(store: &Store, draft: &PoolDraft) -> Closure {
+    if draft.sources.is_empty() && draft.parent.is_none() {
+        return store.new_pool_closed_state(&draft.spec, None, PoolCreationOrigin::Request);
+    }
+    let closures = draft.sources.iter().map(|id| store.pool(*id).closure);
+    let latest = closures.max_by_key(|closure| match closure {
+        Closure::Never => 0,
+        Closure::Reopened { revision, .. } => *revision,
+        Closure::Closed { .. } => u64::MAX,
+    });
+    latest.unwrap_or_default()
+}
+
+/// Writes the blocks into the specification, so that a pool that is created from it gets the same subnets and
+/// gateway rules. A setting that no longer fits all blocks moves to the blocks that have it.
+fn write_blocks_to_spec(
+    store: &Store,
+    redraft: &PlanDraft,
+    id: PoolId,
+    draft: &PoolDraft,
+    spec: &mut PoolSpec,
+) -> Result<(), Rejection> {
+    let blocks = &draft.blocks;
+    spec.subnet = spec
+        .subnet
+        .filter(|subnet| blocks.iter().all(|block| block.subnet == *subnet));
+    spec.gateway = spec.gateway.filter(|rule| {
+        let has_it = |block: &PoolBlock| {
+            block.rule == Some(*rule)
+                || (is_positional_gateway(Some(*rule))
+                    && block.rule.is_some()
+                    && (is_gateway_rule_expressible(block)
+                        || !store.is_rule_active(VersionedRule::GatewaysAreReserved)))
         };
-        let routes = self
-            .routes_after_plan(redraft, id)
-            .filter(|_| fields.bounds.default == Some(family.bits()));
-        fields.next_hops = self.next_hops_of_routes(routes.as_deref());
-        if draft.is_reshaped {
-            self.complete_reshaped_spec(draft, &mut spec, &fields)?;
-        } else {
-            self.carry_over_former_next_hops(id, &mut spec, &fields)?;
+        blocks.iter().all(has_it)
+    });
+    let above = draft.parent.map_or(&[][..], |parent| {
+        pool_blocks_after_plan(store, redraft, parent)
+    });
+    let mut cidrs: Vec<PoolCidr> = blocks
+        .iter()
+        .map(|block| block_to_cidr_spec(block, spec, above))
+        .collect();
+    fields::check_cidrs_disjoint(&cidrs)?;
+    let was_listed = match &spec.source {
+        PoolSource::Root { cidrs, .. } => cidrs,
+        PoolSource::Child { .. } => &spec.child_cidrs,
+    };
+    let has_own = |one: &PoolCidr| one.subnet.is_some() || one.gateway.is_some();
+    let stays_listed = store.tables().pools.get(id).is_some() && was_listed.iter().any(has_own);
+    let is_plain = cidrs.len() == 1 && !stays_listed;
+    if let (true, Some(only)) = (is_plain, cidrs.first_mut()) {
+        spec.subnet = only.subnet.take().or(spec.subnet);
+        spec.gateway = only.gateway.take().or(spec.gateway);
+    }
+    let first = blocks.first().expect("a draft has a block").cidr;
+    let block = match spec.source {
+        PoolSource::Child {
+            block: ChildBlock::Length(_),
+            ..
+        } if is_plain && draft.sources == [id] => ChildBlock::Length(first.length()),
+        PoolSource::Child { .. } | PoolSource::Root { .. } => ChildBlock::Cidr(first),
+    };
+    // `write_parent_or_space_to_spec` fills in the parent and the space.
+    let parent = PoolRef {
+        tenant: None,
+        name: spec.name.clone(),
+    };
+    (spec.source, spec.child_cidrs) = match (draft.parent, is_plain) {
+        (None, _) => (PoolSource::Root { space: None, cidrs }, Vec::new()),
+        (Some(_), true) => (PoolSource::Child { parent, block }, Vec::new()),
+        (Some(_), false) => (PoolSource::Child { parent, block }, cidrs),
+    };
+    Ok(())
+}
+
+/// Writes the parent's name or the space into the specification.
+fn write_parent_or_space_to_spec(
+    store: &Store,
+    redraft: &PlanDraft,
+    draft: &PoolDraft,
+    space: &Name,
+    spec: &mut PoolSpec,
+) {
+    match (&mut spec.source, draft.parent) {
+        (PoolSource::Child { parent, .. }, Some(id)) => {
+            let above = pool_spec_after_plan(store, redraft, id);
+            parent.name = above.name.clone();
+            parent.tenant = (above.tenant != spec.tenant).then(|| above.tenant.clone());
         }
-        let (dhcp_ranges, former_dhcp_ranges) = self.dhcp_ranges_after_plan(redraft, id, draft);
-        spec.dhcp_ranges = dhcp_ranges;
-        let before = self.tables().pools.get(id);
-        let source = draft.sources.first().map(|id| self.pool(*id));
-        Ok(Pool {
-            spec: Arc::new(spec),
-            tenant: before.map_or(redraft.tenant, |pool| pool.tenant),
-            text: None,
-            space: fields.space,
-            family,
-            parent: draft.parent.map(|parent| (parent, 0)),
-            depth,
-            gateways: before
-                .map(|pool| gateway_roles_within_blocks(pool, &fields.blocks))
-                .unwrap_or_default(),
-            blocks: fields.blocks,
-            min_prefix_length: fields.bounds.min,
-            max_prefix_length: fields.bounds.max,
-            default_prefix_length: fields.bounds.default,
-            draining_since_ms: source.and_then(|pool| pool.draining_since_ms),
-            revision: 0,
-            created_revision: 0,
-            created_at_ms: 0,
-            updated_at_ms: 0,
-            closure: self.latest_source_closed_state(draft),
-            further: Vec::new(),
-            replanned_revision: 0,
-            origins: BTreeMap::new(),
-            next_hops: fields.next_hops,
-            former_dhcp_ranges,
-            slice: before.and_then(|pool| pool.slice.clone()),
+        (PoolSource::Root { space: stated, .. }, None) => *stated = Some(space.clone()),
+        (PoolSource::Child { .. }, None) | (PoolSource::Root { .. }, Some(_)) => {
+            unreachable!("a pool that gains or loses its parent is reshaped")
+        }
+    }
+}
+
+/// Exclusions for the gateway, network and broadcast addresses of the sources that would become allocatable.
+fn former_address_exclusions(
+    store: &Store,
+    draft: &PoolDraft,
+    spec: &PoolSpec,
+    fields: &ResolvedPoolFields,
+) -> Vec<Exclusion> {
+    let now = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
+    let excluded_blocks = layout::compute_reserved_blocks(
+        &fields.blocks,
+        fields.family,
+        now,
+        &spec.exclude,
+        &GatewayRolesByAddress::new(),
+    );
+    let is_withheld = |address: Prefix| {
+        let near = excluded_blocks.range(..=address).next_back();
+        near.is_some_and(|(near, _)| near.contains(address))
+    };
+    let sources = draft.sources.iter().flat_map(|id| {
+        let special = reserved_special_addresses(store.pool(*id)).into_iter();
+        // The pool has not reserved an address that a child pool had first.
+        special.filter(|(address, _)| {
+            let trie = store.pool_index(*id).trie_containing(*address);
+            let held =
+                trie.and_then(|trie| trie.covering_allocation(&store.index().nodes, *address));
+            !held.is_some_and(|held| matches!(store.allocation(held).holder, Holder::Child { .. }))
         })
-    }
+    });
+    sources
+        .filter(|(address, _)| {
+            let mut blocks = fields.blocks.iter();
+            blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
+        })
+        .map(|(address, why)| store.former_address_exclusion(address.first(), why.kind))
+        .collect()
+}
 
-    /// Adds the former addresses of a pool whose blocks or place change, and validates it.
-    fn complete_reshaped_spec(
-        &self,
-        draft: &PoolDraft,
-        spec: &mut PoolSpec,
-        fields: &ResolvedPoolFields,
-    ) -> Result<(), Rejection> {
-        let former = self.former_address_exclusions(draft, spec, fields);
-        spec.exclude.extend(former);
-        self.exclude_former_subnet_ends(&draft.sources, spec, &fields.blocks);
-        for source in draft
-            .sources
-            .iter()
-            .filter(|_| !planted(Bug::FormerGatewayForgotten))
-        {
-            let used = current_and_former_gateways(self.pool(*source));
-            self.carry_over_former_gateways(*source, used, spec, fields);
-        }
-        fields::validate_pool_fields(spec)?;
-        self.validate_blocks_to_reserve(spec, fields, &GatewayRolesByAddress::new())?;
-        fields
-            .blocks
-            .iter()
-            .try_for_each(|block| fields::check_cidr_private("cidrs", block.cidr, spec))
-    }
+/// Exclusions for what the sources reserve at the ends of their CIDRs, unless the pool's own ends cover it.
+fn former_cidr_end_exclusions(store: &Store, draft: &PoolDraft) -> Vec<Exclusion> {
+    let now = layout::cidr_end_exclusions(&draft.spec, &draft.blocks);
+    let sources = draft.sources.iter().map(|id| store.pool(*id));
+    sources
+        .flat_map(|pool| layout::cidr_end_exclusions(&pool.spec, &pool.blocks))
+        .filter(|end| {
+            !now.iter()
+                .any(|it| it.first <= end.first && end.last <= it.last)
+        })
+        .map(|end| Exclusion {
+            kind: store.exclusion_kind_to_store(ExclusionKind::Listed),
+            ..end
+        })
+        .collect()
+}
 
-    /// The closure of the source that opened last, since its claims were promised a full lease from then on.
-    fn latest_source_closed_state(&self, draft: &PoolDraft) -> Closure {
-        if draft.sources.is_empty() && draft.parent.is_none() {
-            return self.new_pool_closed_state(&draft.spec, None, PoolCreationOrigin::Request);
-        }
-        let closures = draft.sources.iter().map(|id| self.pool(*id).closure);
-        let latest = closures.max_by_key(|closure| match closure {
-            Closure::Never => 0,
-            Closure::Reopened { revision, .. } => *revision,
-            Closure::Closed { .. } => u64::MAX,
-        });
-        latest.unwrap_or_default()
+fn pool_spec_after_plan<'a>(store: &'a Store, redraft: &'a PlanDraft, id: PoolId) -> &'a PoolSpec {
+    match redraft.pools.get(&id) {
+        Some(draft) => &draft.spec,
+        None => &store.pool(id).spec,
     }
+}
 
-    /// Writes the blocks into the specification, so that a pool that is created from it gets the same subnets and
-    /// gateway rules. A setting that no longer fits all blocks moves to the blocks that have it.
-    fn write_blocks_to_spec(
-        &self,
-        redraft: &PlanDraft,
-        id: PoolId,
-        draft: &PoolDraft,
-        spec: &mut PoolSpec,
-    ) -> Result<(), Rejection> {
-        let blocks = &draft.blocks;
-        spec.subnet = spec
-            .subnet
-            .filter(|subnet| blocks.iter().all(|block| block.subnet == *subnet));
-        spec.gateway = spec.gateway.filter(|rule| {
-            let has_it = |block: &PoolBlock| {
-                block.rule == Some(*rule)
-                    || (is_positional_gateway(Some(*rule))
-                        && block.rule.is_some()
-                        && (is_gateway_rule_expressible(block)
-                            || !self.is_rule_active(VersionedRule::GatewaysAreReserved)))
-            };
-            blocks.iter().all(has_it)
-        });
-        let above = draft.parent.map_or(&[][..], |parent| {
-            self.pool_blocks_after_plan(redraft, parent)
-        });
-        let mut cidrs: Vec<PoolCidr> = blocks
-            .iter()
-            .map(|block| block_to_cidr_spec(block, spec, above))
-            .collect();
-        fields::check_cidrs_disjoint(&cidrs)?;
-        let was_listed = match &spec.source {
-            PoolSource::Root { cidrs, .. } => cidrs,
-            PoolSource::Child { .. } => &spec.child_cidrs,
-        };
-        let has_own = |one: &PoolCidr| one.subnet.is_some() || one.gateway.is_some();
-        let stays_listed = self.tables().pools.get(id).is_some() && was_listed.iter().any(has_own);
-        let is_plain = cidrs.len() == 1 && !stays_listed;
-        if let (true, Some(only)) = (is_plain, cidrs.first_mut()) {
-            spec.subnet = only.subnet.take().or(spec.subnet);
-            spec.gateway = only.gateway.take().or(spec.gateway);
-        }
-        let first = blocks.first().expect("a draft has a block").cidr;
-        let block = match spec.source {
-            PoolSource::Child {
-                block: ChildBlock::Length(_),
-                ..
-            } if is_plain && draft.sources == [id] => ChildBlock::Length(first.length()),
-            PoolSource::Child { .. } | PoolSource::Root { .. } => ChildBlock::Cidr(first),
-        };
-        // `write_parent_or_space_to_spec` fills in the parent and the space.
-        let parent = PoolRef {
-            tenant: None,
-            name: spec.name.clone(),
-        };
-        (spec.source, spec.child_cidrs) = match (draft.parent, is_plain) {
-            (None, _) => (PoolSource::Root { space: None, cidrs }, Vec::new()),
-            (Some(_), true) => (PoolSource::Child { parent, block }, Vec::new()),
-            (Some(_), false) => (PoolSource::Child { parent, block }, cidrs),
-        };
-        Ok(())
+fn pool_blocks_after_plan<'a>(
+    store: &'a Store,
+    redraft: &'a PlanDraft,
+    id: PoolId,
+) -> &'a [PoolBlock] {
+    match redraft.pools.get(&id) {
+        Some(draft) => &draft.blocks,
+        None => &store.pool(id).blocks,
     }
+}
 
-    /// Writes the parent's name or the space into the specification.
-    fn write_parent_or_space_to_spec(
-        &self,
-        redraft: &PlanDraft,
-        draft: &PoolDraft,
-        space: &Name,
-        spec: &mut PoolSpec,
-    ) {
-        match (&mut spec.source, draft.parent) {
-            (PoolSource::Child { parent, .. }, Some(id)) => {
-                let above = self.pool_spec_after_plan(redraft, id);
-                parent.name = above.name.clone();
-                parent.tenant = (above.tenant != spec.tenant).then(|| above.tenant.clone());
-            }
-            (PoolSource::Root { space: stated, .. }, None) => *stated = Some(space.clone()),
-            (PoolSource::Child { .. }, None) | (PoolSource::Root { .. }, Some(_)) => {
-                unreachable!("a pool that gains or loses its parent is reshaped")
-            }
-        }
-    }
+/// A pool and its ancestors after the change, upwards; more than the maximum depth if they would nest too deep.
+pub(super) fn pool_and_ancestors_after_plan<'a>(
+    store: &'a Store,
+    redraft: &'a PlanDraft,
+    id: PoolId,
+) -> impl Iterator<Item = PoolId> {
+    let above = |id: &PoolId| match redraft.pools.get(id) {
+        Some(draft) => draft.parent,
+        None => store.pool(*id).parent_id(),
+    };
+    iter::successors(Some(id), above).take(usize::from(POOL_DEPTH_MAX).saturating_add(1))
+}
 
-    /// Exclusions for the gateway, network and broadcast addresses of the sources that would become allocatable.
-    fn former_address_exclusions(
-        &self,
-        draft: &PoolDraft,
-        spec: &PoolSpec,
-        fields: &ResolvedPoolFields,
-    ) -> Vec<Exclusion> {
-        let now = default_claim_mode(spec.usable_only, fields.bounds.default, fields.family);
-        let excluded_blocks = layout::compute_reserved_blocks(
-            &fields.blocks,
-            fields.family,
-            now,
-            &spec.exclude,
-            &GatewayRolesByAddress::new(),
-        );
-        let is_withheld = |address: Prefix| {
-            let near = excluded_blocks.range(..=address).next_back();
-            near.is_some_and(|(near, _)| near.contains(address))
-        };
-        let sources = draft.sources.iter().flat_map(|id| {
-            let special = reserved_special_addresses(self.pool(*id)).into_iter();
-            // The pool has not reserved an address that a child pool had first.
-            special.filter(|(address, _)| {
-                let trie = self.pool_index(*id).trie_containing(*address);
-                let held =
-                    trie.and_then(|trie| trie.covering_allocation(&self.index().nodes, *address));
-                !held.is_some_and(|held| {
-                    matches!(self.allocation(held).holder, Holder::Child { .. })
-                })
-            })
-        });
-        sources
-            .filter(|(address, _)| {
-                let mut blocks = fields.blocks.iter();
-                blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
-            })
-            .map(|(address, why)| self.former_address_exclusion(address.first(), why.kind))
-            .collect()
+/// A pool's depth and space after the change.
+fn depth_and_space_after_plan(store: &Store, redraft: &PlanDraft, id: PoolId) -> (u8, Name) {
+    let lineage = pool_and_ancestors_after_plan(store, redraft, id);
+    let (root, depth) = lineage.zip(1..=u8::MAX).last().unwrap_or((id, 1));
+    match redraft.pools.get(&root) {
+        Some(draft) => (depth, draft.space.clone()),
+        None => (depth, store.pool(root).space.clone()),
     }
+}
 
-    /// Exclusions for what the sources reserve at the ends of their CIDRs, unless the pool's own ends cover it.
-    fn former_cidr_end_exclusions(&self, draft: &PoolDraft) -> Vec<Exclusion> {
-        let now = layout::cidr_end_exclusions(&draft.spec, &draft.blocks);
-        let sources = draft.sources.iter().map(|id| self.pool(*id));
-        sources
-            .flat_map(|pool| layout::cidr_end_exclusions(&pool.spec, &pool.blocks))
-            .filter(|end| {
-                !now.iter()
-                    .any(|it| it.first <= end.first && end.last <= it.last)
-            })
-            .map(|end| Exclusion {
-                kind: self.exclusion_kind_to_store(ExclusionKind::Listed),
-                ..end
-            })
-            .collect()
-    }
-
-    fn pool_spec_after_plan<'a>(&'a self, redraft: &'a PlanDraft, id: PoolId) -> &'a PoolSpec {
-        match redraft.pools.get(&id) {
-            Some(draft) => &draft.spec,
-            None => &self.pool(id).spec,
-        }
-    }
-
-    fn pool_blocks_after_plan<'a>(&'a self, redraft: &'a PlanDraft, id: PoolId) -> &'a [PoolBlock] {
-        match redraft.pools.get(&id) {
-            Some(draft) => &draft.blocks,
-            None => &self.pool(id).blocks,
-        }
-    }
-
-    /// A pool and its ancestors after the change, upwards; more than the maximum depth if they would nest too deep.
-    pub(super) fn pool_and_ancestors_after_plan<'a>(
-        &'a self,
-        redraft: &'a PlanDraft,
-        id: PoolId,
-    ) -> impl Iterator<Item = PoolId> {
-        let above = |id: &PoolId| match redraft.pools.get(id) {
-            Some(draft) => draft.parent,
-            None => self.pool(*id).parent_id(),
-        };
-        iter::successors(Some(id), above).take(usize::from(POOL_DEPTH_MAX).saturating_add(1))
-    }
-
-    /// A pool's depth and space after the change.
-    fn depth_and_space_after_plan(&self, redraft: &PlanDraft, id: PoolId) -> (u8, Name) {
-        let lineage = self.pool_and_ancestors_after_plan(redraft, id);
-        let (root, depth) = lineage.zip(1..=u8::MAX).last().unwrap_or((id, 1));
-        match redraft.pools.get(&root) {
-            Some(draft) => (depth, draft.space.clone()),
-            None => (depth, self.pool(root).space.clone()),
-        }
-    }
-
-    /// A pool's effective routes after the change.
-    pub(super) fn routes_after_plan(&self, draft: &PlanDraft, id: PoolId) -> Option<Arc<[Route]>> {
-        self.pool_and_ancestors_after_plan(draft, id)
-            .find_map(|id| {
-                self.pool_spec_after_plan(draft, id)
-                    .network_config
-                    .routes
-                    .clone()
-            })
-    }
+/// A pool's effective routes after the change.
+pub(super) fn routes_after_plan(
+    store: &Store,
+    draft: &PlanDraft,
+    id: PoolId,
+) -> Option<Arc<[Route]>> {
+    pool_and_ancestors_after_plan(store, draft, id).find_map(|id| {
+        pool_spec_after_plan(store, draft, id)
+            .network_config
+            .routes
+            .clone()
+    })
 }
 
 /// The gateway, network and broadcast addresses that a pool reserves, with the reasons.

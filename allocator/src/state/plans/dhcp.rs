@@ -13,96 +13,94 @@ use crate::types::{DhcpRange, Prefix, Range, Rejection};
 
 use super::draft::{PlanDraft, PoolDraft};
 
-impl Store {
-    /// The current and former ranges of a drafted pool: those parts of its sources' ranges that lie in it.
-    pub(super) fn dhcp_ranges_after_plan(
-        &self,
-        redraft: &PlanDraft,
-        id: PoolId,
-        draft: &PoolDraft,
-    ) -> (Vec<DhcpRange>, Vec<FormerDhcpRange>) {
-        let (mut current, mut former): (Vec<DhcpRange>, Vec<FormerDhcpRange>) = Default::default();
-        let sources = draft.sources.iter().map(|id| self.pool(*id));
-        // At most one pool takes something from its parent.
-        let inserted = redraft
-            .moved_from_parent
-            .values()
-            .next()
-            .and_then(|new| redraft.pools.get(new));
-        let given_up = inserted
-            .filter(|it| it.parent == Some(id))
-            .into_iter()
-            .flat_map(|it| &it.blocks)
-            .map(|it| Range::from(it.cidr));
-        let parts_of = |range: Range| {
-            let outside = range.without(draft.blocks.iter().map(|it| it.cidr.into()));
-            range.without(outside.into_iter().chain(given_up.clone()))
-        };
-        for source in sources {
-            let earlier = current.len();
-            for one in &source.spec.dhcp_ranges {
-                let part = |range| {
-                    if range == one.range {
-                        one.clone()
-                    } else {
-                        DhcpRange::from(range)
-                    }
-                };
-                current.extend(parts_of(one.range).into_iter().map(part));
-            }
-            join_to_earlier_ranges(&mut current, earlier);
-            for one in &source.former_dhcp_ranges {
-                former.extend(
-                    parts_of(one.range)
-                        .into_iter()
-                        .map(|range| FormerDhcpRange { range, ..*one }),
-                );
-            }
+/// The current and former ranges of a drafted pool: those parts of its sources' ranges that lie in it.
+pub(super) fn dhcp_ranges_after_plan(
+    store: &Store,
+    redraft: &PlanDraft,
+    id: PoolId,
+    draft: &PoolDraft,
+) -> (Vec<DhcpRange>, Vec<FormerDhcpRange>) {
+    let (mut current, mut former): (Vec<DhcpRange>, Vec<FormerDhcpRange>) = Default::default();
+    let sources = draft.sources.iter().map(|id| store.pool(*id));
+    // At most one pool takes something from its parent.
+    let inserted = redraft
+        .moved_from_parent
+        .values()
+        .next()
+        .and_then(|new| redraft.pools.get(new));
+    let given_up = inserted
+        .filter(|it| it.parent == Some(id))
+        .into_iter()
+        .flat_map(|it| &it.blocks)
+        .map(|it| Range::from(it.cidr));
+    let parts_of = |range: Range| {
+        let outside = range.without(draft.blocks.iter().map(|it| it.cidr.into()));
+        range.without(outside.into_iter().chain(given_up.clone()))
+    };
+    for source in sources {
+        let earlier = current.len();
+        for one in &source.spec.dhcp_ranges {
+            let part = |range| {
+                if range == one.range {
+                    one.clone()
+                } else {
+                    DhcpRange::from(range)
+                }
+            };
+            current.extend(parts_of(one.range).into_iter().map(part));
         }
-        former.sort_unstable();
-        (current, former)
+        join_to_earlier_ranges(&mut current, earlier);
+        for one in &source.former_dhcp_ranges {
+            former.extend(
+                parts_of(one.range)
+                    .into_iter()
+                    .map(|range| FormerDhcpRange { range, ..*one }),
+            );
+        }
     }
+    former.sort_unstable();
+    (current, former)
+}
 
-    /// Checks that the drafted pools have all ranges of their sources, and that no address in one becomes unusable.
-    pub(super) fn plan_dhcp_ranges_check(
-        &self,
-        redraft: &PlanDraft,
-        pools: &BTreeMap<PoolId, Pool>,
-    ) -> Result<(), Rejection> {
-        let mut kept: BTreeMap<PoolId, Vec<Range>> = BTreeMap::new();
-        for (draft, after) in redraft.pools.values().zip(pools.values()) {
-            check_dhcp_ranges(after)?;
-            for source in &draft.sources {
-                kept.entry(*source)
-                    .or_default()
-                    .extend(after.leased_ranges());
-                check_leased_addresses_stay_usable(self.pool(*source), after)?;
-            }
+/// Checks that the drafted pools have all ranges of their sources, and that no address in one becomes unusable.
+pub(super) fn plan_dhcp_ranges_check(
+    store: &Store,
+    redraft: &PlanDraft,
+    pools: &BTreeMap<PoolId, Pool>,
+) -> Result<(), Rejection> {
+    let mut kept: BTreeMap<PoolId, Vec<Range>> = BTreeMap::new();
+    for (draft, after) in redraft.pools.values().zip(pools.values()) {
+        check_dhcp_ranges(after)?;
+        for source in &draft.sources {
+            kept.entry(*source)
+                .or_default()
+                .extend(after.leased_ranges());
+            check_leased_addresses_stay_usable(store.pool(*source), after)?;
         }
-        for (source, kept) in kept {
-            let source = self.pool(source);
-            if let Some(range) = source
-                .leased_ranges()
-                .find(|it| !it.without(kept.iter().copied()).is_empty())
-            {
+    }
+    for (source, kept) in kept {
+        let source = store.pool(source);
+        if let Some(range) = source
+            .leased_ranges()
+            .find(|it| !it.without(kept.iter().copied()).is_empty())
+        {
+            return Err(plan_blocked_rejection(format!(
+                "The DHCP range {range} would not lie in the pool {}, and clients may lease its addresses. Remove and reclaim them first.",
+                source.spec.name
+            )));
+        }
+    }
+    for child in pools.values() {
+        let parent = child.parent_id().and_then(|id| pools.get(&id));
+        for cidr in child.cidrs() {
+            if let Some(range) = parent.and_then(|it| it.leased_range_overlapping(cidr)) {
                 return Err(plan_blocked_rejection(format!(
-                    "The DHCP range {range} would not lie in the pool {}, and clients may lease its addresses. Remove and reclaim them first.",
-                    source.spec.name
+                    "{cidr} overlaps the DHCP range {range} of its parent."
                 )));
             }
         }
-        for child in pools.values() {
-            let parent = child.parent_id().and_then(|id| pools.get(&id));
-            for cidr in child.cidrs() {
-                if let Some(range) = parent.and_then(|it| it.leased_range_overlapping(cidr)) {
-                    return Err(plan_blocked_rejection(format!(
-                        "{cidr} overlaps the DHCP range {range} of its parent."
-                    )));
-                }
-            }
-        }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Joins the ranges from `start` on to the earlier ones that they touch, so that a merge undoes a split.

@@ -69,74 +69,76 @@ impl PlanDraft {
     }
 }
 
-impl Store {
-    /// A draft of an unchanged pool.
-    pub(super) fn unchanged_pool_draft(&self, id: PoolId) -> PoolDraft {
-        let pool = self.pool(id);
-        PoolDraft {
-            spec: PoolSpec::clone(&pool.spec),
-            parent: pool.parent_id(),
-            space: pool.space.clone(),
-            blocks: pool.blocks.clone(),
-            sources: Vec::from([id]),
-            is_reshaped: false,
-        }
+/// A draft of an unchanged pool.
+pub(super) fn unchanged_pool_draft(store: &Store, id: PoolId) -> PoolDraft {
+    let pool = store.pool(id);
+    PoolDraft {
+        spec: PoolSpec::clone(&pool.spec),
+        parent: pool.parent_id(),
+        space: pool.space.clone(),
+        blocks: pool.blocks.clone(),
+        sources: Vec::from([id]),
+        is_reshaped: false,
     }
+}
 
-    /// A pool with other blocks.
-    pub(super) fn pool_draft_with_blocks(&self, id: PoolId, blocks: Vec<PoolBlock>) -> PoolDraft {
-        PoolDraft {
-            blocks,
-            is_reshaped: true,
-            ..self.unchanged_pool_draft(id)
-        }
+/// A pool with other blocks.
+pub(super) fn pool_draft_with_blocks(
+    store: &Store,
+    id: PoolId,
+    blocks: Vec<PoolBlock>,
+) -> PoolDraft {
+    PoolDraft {
+        blocks,
+        is_reshaped: true,
+        ..unchanged_pool_draft(store, id)
     }
+}
 
-    /// The ids for new pools.
-    pub(super) fn vacant_pool_ids(&self) -> impl Iterator<Item = PoolId> {
-        let pools = &self.tables().pools;
-        (pools.next_id()..PoolId::MAX).filter(|id| pools.get(*id).is_none())
+/// The ids for new pools.
+pub(super) fn vacant_pool_ids(store: &Store) -> impl Iterator<Item = PoolId> {
+    let pools = &store.tables().pools;
+    (pools.next_id()..PoolId::MAX).filter(|id| pools.get(*id).is_none())
+}
+
+/// Checks that neither a pool nor an alias has the name.
+pub(super) fn check_pool_name_unused(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+) -> Result<(), Rejection> {
+    if store.pool_find(tenant, name).is_none() {
+        return store.check_name_not_alias(tenant, name);
     }
+    Err(Rejection::AlreadyExists {
+        kind: ObjectKind::Pool,
+        name: name.clone(),
+        field: String::from("cidrs"),
+    })
+}
 
-    /// Checks that neither a pool nor an alias has the name.
-    pub(super) fn check_pool_name_unused(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-    ) -> Result<(), Rejection> {
-        if self.pool_find(tenant, name).is_none() {
-            return self.check_name_not_alias(tenant, name);
+/// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
+/// its own subnet if the pool only contains other networks.
+pub(super) fn part_of_pool_block(
+    store: &Store,
+    id: PoolId,
+    whole: &PoolBlock,
+    cidr: Prefix,
+) -> PoolBlock {
+    let pool = store.pool(id);
+    let awaits_hosts = whole.gateway.is_some()
+        && pool.default_prefix_length == Some(pool.family.bits())
+        && store.pool_index(id).usage.children.is_empty();
+    if cidr == whole.cidr {
+        *whole
+    } else if whole.flat || awaits_hosts || store.has_hosts(id) {
+        PoolBlock {
+            cidr,
+            flat: true,
+            ..*whole
         }
-        Err(Rejection::AlreadyExists {
-            kind: ObjectKind::Pool,
-            name: name.clone(),
-            field: String::from("cidrs"),
-        })
-    }
-
-    /// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
-    /// its own subnet if the pool only contains other networks.
-    pub(super) fn part_of_pool_block(
-        &self,
-        id: PoolId,
-        whole: &PoolBlock,
-        cidr: Prefix,
-    ) -> PoolBlock {
-        let pool = self.pool(id);
-        let awaits_hosts = whole.gateway.is_some()
-            && pool.default_prefix_length == Some(pool.family.bits())
-            && self.pool_index(id).usage.children.is_empty();
-        if cidr == whole.cidr {
-            *whole
-        } else if whole.flat || awaits_hosts || self.has_hosts(id) {
-            PoolBlock {
-                cidr,
-                flat: true,
-                ..*whole
-            }
-        } else {
-            block_as_own_subnet(cidr, whole)
-        }
+    } else {
+        block_as_own_subnet(cidr, whole)
     }
 }
 

@@ -11,106 +11,109 @@ use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Name, Prefix, Rejection};
 
 use super::draft::PoolDraft;
-use super::validated::ValidatedPlan;
+use super::validated::{ValidatedPlan, pool_after_plan};
 
-impl Store {
-    /// Checks that a gateway which is new to a pool's hosts, or new to its space, cannot be allocated by another pool.
-    pub(super) fn check_new_gateways_unallocatable(
-        &self,
-        plan: &ValidatedPlan,
-        id: PoolId,
-        draft: &PoolDraft,
-    ) -> Result<(), Rejection> {
-        if !self.legacy_gateway_checks_apply() {
-            return Ok(());
-        }
-        let after = self.pool_after_plan(plan, id);
-        for gateway in after.blocks.iter().filter_map(|block| block.gateway) {
-            let single = Prefix::single(gateway);
-            let is_new = draft.sources.iter().any(|id| {
-                let source = self.pool(*id);
-                let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
-                (self.has_hosts(*id) || source.spec.usable_only)
-                    && (!had_it || source.space != after.space)
-            });
-            if !is_new {
-                continue;
-            }
-            let (around, _) = self.containment_chain(after.tenant, &after.space, single);
-            let other = around.last().filter(|other| !draft.sources.contains(other));
-            // A new ancestor cannot allocate what this pool takes from it.
-            let is_below = around.iter().any(|it| draft.sources.contains(it));
-            let other = other.filter(|_| is_below || after.block_containing(single).is_none());
-            if let Some(other) = other.filter(|other| self.could_allocate_address(**other, gateway))
-            {
-                let (pool, other) = (&after.spec.name, self.tenant_and_pool_name(*other).1);
-                return Err(plan_blocked_rejection(format!(
-                    "{gateway} would be the gateway of the pool {pool}, but it lies in the pool {other}, which does not reserve it. Exclude it there first."
-                )));
-            }
-        }
-        Ok(())
+/// Checks that a gateway which is new to a pool's hosts, or new to its space, cannot be allocated by another pool.
+pub(super) fn check_new_gateways_unallocatable(
+    store: &Store,
+    plan: &ValidatedPlan,
+    id: PoolId,
+    draft: &PoolDraft,
+) -> Result<(), Rejection> {
+    if !store.legacy_gateway_checks_apply() {
+        return Ok(());
     }
-
-    /// Checks that the gateways which a pool reserves for other pools stay in a pool of their space.
-    pub(super) fn check_plan_keeps_gateways(
-        &self,
-        plan: &ValidatedPlan,
-        id: PoolId,
-    ) -> Result<(), Rejection> {
-        for (gateway, user) in self.gateways_reserved_for_others(id) {
-            let successor_ids = plan.draft.removed_pools.get(&user);
-            let users = successor_ids
-                .map_or(slice::from_ref(&user), Vec::as_slice)
-                .iter();
-            let successors = plan.draft.removed_pools.get(&id);
-            let successors = successors.map_or(slice::from_ref(&id), Vec::as_slice);
-            let is_kept_in = |space: &Name| {
-                let mut successors = successors.iter().map(|id| self.pool_after_plan(plan, *id));
-                successors.any(|it| {
-                    it.space == *space && it.block_containing(Prefix::single(gateway)).is_some()
-                })
-            };
-            for after in users.map(|user| self.pool_after_plan(plan, *user)) {
-                let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
-                if uses_it && after.space == self.pool(id).space && !is_kept_in(&after.space) {
-                    return Err(self.gateway_unreserved_rejection(id, (gateway, user)));
-                }
-            }
+    let after = pool_after_plan(store, plan, id);
+    for gateway in after.blocks.iter().filter_map(|block| block.gateway) {
+        let single = Prefix::single(gateway);
+        let is_new = draft.sources.iter().any(|id| {
+            let source = store.pool(*id);
+            let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
+            (store.has_hosts(*id) || source.spec.usable_only)
+                && (!had_it || source.space != after.space)
+        });
+        if !is_new {
+            continue;
         }
-        Ok(())
-    }
-
-    /// Checks that the part of a split pool that has the shared gateway is not deleted when it is empty.
-    pub(super) fn check_split_keeps_gateway(
-        &self,
-        id: PoolId,
-        parts: &[PoolBlock],
-    ) -> Result<(), Rejection> {
-        let pool = self.pool(id);
-        let shares_gateway = |part: &PoolBlock| part.subnet != part.cidr && part.gateway.is_some();
-        let is_inherited = pool
-            .parent_id()
-            .is_some_and(|parent| self.pool(parent).blocks.iter().all(|it| it.flat));
-        if self.legacy_gateway_checks_apply()
-            && pool.spec.keep_empty_seconds.is_some()
-            && !is_inherited
-            && parts.iter().any(shares_gateway)
-        {
+        let (around, _) = store.containment_chain(after.tenant, &after.space, single);
+        let other = around.last().filter(|other| !draft.sources.contains(other));
+        // A new ancestor cannot allocate what this pool takes from it.
+        let is_below = around.iter().any(|it| draft.sources.contains(it));
+        let other = other.filter(|_| is_below || after.block_containing(single).is_none());
+        if let Some(other) = other.filter(|other| store.could_allocate_address(**other, gateway)) {
+            let (pool, other) = (&after.spec.name, store.tenant_and_pool_name(*other).1);
             return Err(plan_blocked_rejection(format!(
-                "The part with the shared gateway would be deleted when it is empty. Remove keepEmptySeconds from the pool {} first.",
-                pool.spec.name
+                "{gateway} would be the gateway of the pool {pool}, but it lies in the pool {other}, which does not reserve it. Exclude it there first."
             )));
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Whether a resize to these CIDRs must be refused, because it gives up the address of a block's gateway.
-    pub(super) fn resize_refused_for_gateway(&self, block: &PoolBlock, cidrs: &[Prefix]) -> bool {
-        let is_lost = |gateway| {
-            block.cidr.contains_address(gateway)
-                && !cidrs.iter().any(|cidr| cidr.contains_address(gateway))
+/// Checks that the gateways which a pool reserves for other pools stay in a pool of their space.
+pub(super) fn check_plan_keeps_gateways(
+    store: &Store,
+    plan: &ValidatedPlan,
+    id: PoolId,
+) -> Result<(), Rejection> {
+    for (gateway, user) in store.gateways_reserved_for_others(id) {
+        let successor_ids = plan.draft.removed_pools.get(&user);
+        let users = successor_ids
+            .map_or(slice::from_ref(&user), Vec::as_slice)
+            .iter();
+        let successors = plan.draft.removed_pools.get(&id);
+        let successors = successors.map_or(slice::from_ref(&id), Vec::as_slice);
+        let is_kept_in = |space: &Name| {
+            let mut successors = successors
+                .iter()
+                .map(|id| pool_after_plan(store, plan, *id));
+            successors.any(|it| {
+                it.space == *space && it.block_containing(Prefix::single(gateway)).is_some()
+            })
         };
-        self.legacy_gateway_checks_apply() && block.gateway.is_some_and(is_lost)
+        for after in users.map(|user| pool_after_plan(store, plan, *user)) {
+            let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
+            if uses_it && after.space == store.pool(id).space && !is_kept_in(&after.space) {
+                return Err(store.gateway_unreserved_rejection(id, (gateway, user)));
+            }
+        }
     }
+    Ok(())
+}
+
+/// Checks that the part of a split pool that has the shared gateway is not deleted when it is empty.
+pub(super) fn check_split_keeps_gateway(
+    store: &Store,
+    id: PoolId,
+    parts: &[PoolBlock],
+) -> Result<(), Rejection> {
+    let pool = store.pool(id);
+    let shares_gateway = |part: &PoolBlock| part.subnet != part.cidr && part.gateway.is_some();
+    let is_inherited = pool
+        .parent_id()
+        .is_some_and(|parent| store.pool(parent).blocks.iter().all(|it| it.flat));
+    if store.legacy_gateway_checks_apply()
+        && pool.spec.keep_empty_seconds.is_some()
+        && !is_inherited
+        && parts.iter().any(shares_gateway)
+    {
+        return Err(plan_blocked_rejection(format!(
+            "The part with the shared gateway would be deleted when it is empty. Remove keepEmptySeconds from the pool {} first.",
+            pool.spec.name
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a resize to these CIDRs must be refused, because it gives up the address of a block's gateway.
+pub(super) fn resize_refused_for_gateway(
+    store: &Store,
+    block: &PoolBlock,
+    cidrs: &[Prefix],
+) -> bool {
+    let is_lost = |gateway| {
+        block.cidr.contains_address(gateway)
+            && !cidrs.iter().any(|cidr| cidr.contains_address(gateway))
+    };
+    store.legacy_gateway_checks_apply() && block.gateway.is_some_and(is_lost)
 }

@@ -36,72 +36,73 @@ use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
 
 use super::store::Store;
 use super::store::txn::Txn;
+use access::check_and_describe_plan_access;
+use commit::plan_commit;
+use placement::complete_and_validate_plan;
+use preview::describe_validated_plan;
+use regroup::{draft_pool_merge, draft_pool_split};
+use relocate::{draft_pool_insertion, draft_pool_move, draft_pool_rename};
+use resize::{cidr_resized_to_length, validated_resize_plan};
+use vlans::plan_vlans_check;
 
-impl Txn<'_> {
-    pub(super) fn address_plan_change(
-        &mut self,
-        change: &PlanChange,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(&change.tenant)?;
-        let pool = || {
-            self.store()
-                .pool_find_or_reject(&change.tenant, &change.pool)
-        };
-        let check = |draft| self.store().complete_and_validate_plan(draft);
-        let checked = match &change.action {
-            PlanAction::Resize(cidrs) => self.store().validated_resize_plan(pool()?, cidrs),
-            PlanAction::ResizeTo(length) => {
-                let id = pool()?;
-                self.store()
-                    .validated_resize_plan(id, &[self.store().cidr_resized_to_length(id, *length)?])
-            }
-            PlanAction::Split {
-                length,
-                routed,
-                names,
-            } => check(
-                self.store()
-                    .draft_pool_split(pool()?, *length, *routed, names)?,
-            ),
-            PlanAction::Merge(others) => check(self.store().draft_pool_merge(pool()?, others)?),
-            PlanAction::Move { to, resize_parents } => {
-                check(self.store().draft_pool_move(pool()?, to, *resize_parents)?)
-            }
-            PlanAction::Insert { at, cidrs } => {
-                check(
-                    self.store()
-                        .draft_pool_insertion(tenant, &change.pool, at, cidrs)?,
-                )
-            }
-            PlanAction::Rename(name) => check(self.store().draft_pool_rename(pool()?, name)?),
-        }?;
-        self.store().plan_vlans_check(self.pool_limit(), &checked)?;
-        let changed = PlanChanged {
-            access: self.store().check_and_describe_plan_access(&checked)?,
-            ..self.store().describe_validated_plan(&checked, change)?
-        };
-        if change.preview || checked.pools.is_empty() {
-            return Ok(Outcome::PlanChanged(Box::new(changed)));
+pub(super) fn address_plan_change(
+    txn: &mut Txn<'_>,
+    change: &PlanChange,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&change.tenant)?;
+    let pool = || store.pool_find_or_reject(&change.tenant, &change.pool);
+    let check = |draft| complete_and_validate_plan(store, draft);
+    let checked = match &change.action {
+        PlanAction::Resize(cidrs) => validated_resize_plan(store, pool()?, cidrs),
+        PlanAction::ResizeTo(length) => {
+            let id = pool()?;
+            validated_resize_plan(store, id, &[cidr_resized_to_length(store, id, *length)?])
         }
-        self.with_rollback_on_rejection(|txn| {
-            let dns = |store: &Store, id| {
-                Some(
-                    store
-                        .effective_network_config(store.tables().pools.get(id)?)
-                        .dns,
-                )
-            };
-            let before: Vec<_> = checked
-                .pools
-                .keys()
-                .map(|id| (*id, dns(txn.store(), *id)))
-                .collect();
-            txn.plan_commit(checked)?;
-            let with_new_dns = before
-                .into_iter()
-                .filter(|(id, was)| *was != dns(txn.store(), *id));
-            txn.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
-            Ok(Outcome::PlanChanged(Box::new(changed)))
-        })
+        PlanAction::Split {
+            length,
+            routed,
+            names,
+        } => check(draft_pool_split(store, pool()?, *length, *routed, names)?),
+        PlanAction::Merge(others) => check(draft_pool_merge(store, pool()?, others)?),
+        PlanAction::Move { to, resize_parents } => {
+            check(draft_pool_move(store, pool()?, to, *resize_parents)?)
+        }
+        PlanAction::Insert { at, cidrs } => check(draft_pool_insertion(
+            store,
+            tenant,
+            &change.pool,
+            at,
+            cidrs,
+        )?),
+        PlanAction::Rename(name) => check(draft_pool_rename(store, pool()?, name)?),
+    }?;
+    plan_vlans_check(store, txn.pool_limit(), &checked)?;
+    let changed = PlanChanged {
+        access: check_and_describe_plan_access(store, &checked)?,
+        ..describe_validated_plan(store, &checked, change)?
+    };
+    if change.preview || checked.pools.is_empty() {
+        return Ok(Outcome::PlanChanged(Box::new(changed)));
     }
+    txn.with_rollback_on_rejection(|txn| {
+        let dns = |store: &Store, id| {
+            Some(
+                store
+                    .effective_network_config(store.tables().pools.get(id)?)
+                    .dns,
+            )
+        };
+        let before: Vec<_> = checked
+            .pools
+            .keys()
+            .map(|id| (*id, dns(txn.store(), *id)))
+            .collect();
+        plan_commit(txn, checked)?;
+        let with_new_dns = before
+            .into_iter()
+            .filter(|(id, was)| *was != dns(txn.store(), *id));
+        txn.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
+        Ok(Outcome::PlanChanged(Box::new(changed)))
+    })
 }

@@ -13,213 +13,218 @@ use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
 
+use super::complete::{pool_and_ancestors_after_plan, routes_after_plan};
 use super::draft::format_truncated_list;
-use super::validated::ValidatedPlan;
+use super::legacy_guards::{check_new_gateways_unallocatable, check_plan_keeps_gateways};
+use super::validated::{ValidatedPlan, pool_after_plan};
+use super::vlans::vlan_change_note;
 
-impl Store {
-    pub(super) fn plan_host_networks_check(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
-        for (id, draft) in &plan.draft.pools {
-            let after = self.pool_after_plan(plan, *id);
-            for source in draft.sources.iter().map(|id| self.pool(*id)) {
-                if source.space != after.space {
-                    check_pool_may_leave_space(source)?;
-                }
-                if draft.is_reshaped {
-                    self.next_hops_check(plan, *id, source)?;
-                }
+pub(super) fn plan_host_networks_check(
+    store: &Store,
+    plan: &ValidatedPlan,
+) -> Result<(), Rejection> {
+    for (id, draft) in &plan.draft.pools {
+        let after = pool_after_plan(store, plan, *id);
+        for source in draft.sources.iter().map(|id| store.pool(*id)) {
+            if source.space != after.space {
+                check_pool_may_leave_space(source)?;
             }
-            self.check_new_gateways_unallocatable(plan, *id, draft)?;
-            self.check_gateway_reservation_access(&draft.sources, after)?;
+            if draft.is_reshaped {
+                next_hops_check(store, plan, *id, source)?;
+            }
         }
-        if self.is_rule_active(VersionedRule::GatewaysAvoidHolders) {
-            self.check_gateways_avoid_holders(plan)?;
-        }
-        let drafts = plan.draft.pools.values();
-        let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
-        (sources.into_iter()).try_for_each(|id| self.check_plan_keeps_gateways(plan, id))
+        check_new_gateways_unallocatable(store, plan, *id, draft)?;
+        store.check_gateway_reservation_access(&draft.sources, after)?;
     }
+    if store.is_rule_active(VersionedRule::GatewaysAvoidHolders) {
+        check_gateways_avoid_holders(store, plan)?;
+    }
+    let drafts = plan.draft.pools.values();
+    let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
+    (sources.into_iter()).try_for_each(|id| check_plan_keeps_gateways(store, plan, id))
+}
 
-    /// Checks that the change brings no gateway together with a holder. A change of the plan names no gateway itself.
-    fn check_gateways_avoid_holders(&self, plan: &ValidatedPlan) -> Result<(), Rejection> {
-        let changes_space = |(id, after): &(&PoolId, &Pool)| {
-            self.tables()
-                .pools
-                .get(**id)
-                .is_some_and(|it| it.space != after.space)
-        };
-        let arriving: Vec<(&PoolId, &Pool)> = plan.pools.iter().filter(changes_space).collect();
-        let mut new_gateways = BTreeMap::new();
-        for (id, draft) in &plan.draft.pools {
-            let after = self.pool_after_plan(plan, *id);
-            let sources = draft.sources.iter().map(|id| self.pool(*id));
-            let known: BTreeSet<Address> = sources
-                .filter(|it| it.space == after.space)
-                .flat_map(current_gateways)
-                .collect();
-            for gateway in current_gateways(after).filter(|it| !known.contains(it)) {
-                self.check_not_in_way(
+/// Checks that the change brings no gateway together with a holder. A change of the plan names no gateway itself.
+fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
+    let changes_space = |(id, after): &(&PoolId, &Pool)| {
+        store
+            .tables()
+            .pools
+            .get(**id)
+            .is_some_and(|it| it.space != after.space)
+    };
+    let arriving: Vec<(&PoolId, &Pool)> = plan.pools.iter().filter(changes_space).collect();
+    let mut new_gateways = BTreeMap::new();
+    for (id, draft) in &plan.draft.pools {
+        let after = pool_after_plan(store, plan, *id);
+        let sources = draft.sources.iter().map(|id| store.pool(*id));
+        let known: BTreeSet<Address> = sources
+            .filter(|it| it.space == after.space)
+            .flat_map(current_gateways)
+            .collect();
+        for gateway in current_gateways(after).filter(|it| !known.contains(it)) {
+            check_not_in_way(
+                store,
+                plan,
+                gateway,
+                store.holder_under_new_gateway(after, gateway),
+            )?;
+            new_gateways.insert(gateway, after);
+        }
+    }
+    // The holders of a pool that changes its space are not found there yet.
+    for (id, after) in arriving {
+        for cidr in after.cidrs() {
+            let tenants = pool_and_ancestors_after_plan(store, &plan.draft, *id)
+                .map(|it| pool_after_plan(store, plan, it).tenant);
+            let there = tenants.flat_map(|tenant| {
+                store
+                    .index()
+                    .gateways
+                    .gateways_in_block(tenant, &after.space, cidr)
+            });
+            let there = there
+                .filter(|(.., role)| *role == GatewayRole::Current)
+                .map(|(gateway, user, _)| (gateway, store.pool(user)));
+            let new = new_gateways
+                .range(cidr.first()..=cidr.last())
+                .map(|(gateway, user)| (*gateway, *user));
+            for (gateway, _) in there
+                .chain(new)
+                .filter(|(gateway, user)| store.must_respect_gateway(user, *gateway, after))
+            {
+                check_not_in_way(
+                    store,
                     plan,
                     gateway,
-                    self.holder_under_new_gateway(after, gateway),
+                    store.holder_in_way_of_gateway(*id, gateway),
                 )?;
-                new_gateways.insert(gateway, after);
             }
         }
-        // The holders of a pool that changes its space are not found there yet.
-        for (id, after) in arriving {
-            for cidr in after.cidrs() {
-                let tenants = self
-                    .pool_and_ancestors_after_plan(&plan.draft, *id)
-                    .map(|it| self.pool_after_plan(plan, it).tenant);
-                let there = tenants.flat_map(|tenant| {
-                    self.index()
-                        .gateways
-                        .gateways_in_block(tenant, &after.space, cidr)
-                });
-                let there = there
-                    .filter(|(.., role)| *role == GatewayRole::Current)
-                    .map(|(gateway, user, _)| (gateway, self.pool(user)));
-                let new = new_gateways
-                    .range(cidr.first()..=cidr.last())
-                    .map(|(gateway, user)| (*gateway, *user));
-                for (gateway, _) in there
-                    .chain(new)
-                    .filter(|(gateway, user)| self.must_respect_gateway(user, *gateway, after))
-                {
-                    self.check_not_in_way(
-                        plan,
-                        gateway,
-                        self.holder_in_way_of_gateway(*id, gateway),
-                    )?;
+    }
+    Ok(())
+}
+
+fn check_not_in_way(
+    store: &Store,
+    plan: &ValidatedPlan,
+    gateway: Address,
+    held: Option<AllocationId>,
+) -> Result<(), Rejection> {
+    let Some(held) = held else {
+        return Ok(());
+    };
+    let view = store.allocation_view_for(plan.draft.tenant, held);
+    let pool = store.pool(store.allocation(held).pool);
+    let range = pool
+        .leased_range_overlapping(Prefix::single(gateway))
+        .filter(|_| view.is_some());
+    Err(Rejection::PlanBlocked(Box::new(Obstacle {
+        reason: match range {
+            Some(range) => {
+                format!(
+                    "{gateway} would be a gateway, but lies in the DHCP range {range}. Change the range first."
+                )
+            }
+            None => format!("{gateway} would be a gateway, but a claim holds it."),
+        },
+        holders: Vec::from_iter(view),
+        alternatives: Vec::new(),
+    })))
+}
+
+/// Checks that the next hop of each route stays in the subnet of the hosts that have it there now.
+fn next_hops_check(
+    store: &Store,
+    plan: &ValidatedPlan,
+    id: PoolId,
+    source: &Pool,
+) -> Result<(), Rejection> {
+    let after = pool_after_plan(store, plan, id);
+    let routes = routes_after_plan(store, &plan.draft, id);
+    let routes = routes.as_deref().unwrap_or_default();
+    for hop in routes.iter().filter_map(|route| route.gw) {
+        for block in after.blocks.iter().filter(|it| it.gateway.is_some()) {
+            let before = source.block_containing(block.cidr);
+            if before.is_some_and(|before| before.subnet.contains_address(hop))
+                && !block.subnet.contains_address(hop)
+            {
+                return Err(plan_blocked_rejection(format!(
+                    "A route goes via {hop}, which would lie outside the subnet {} of the pool {}. Edit the routes first.",
+                    block.subnet, after.spec.name
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The tenant's child pools that share a subnet with their parent now, but not after the change.
+fn children_keeping_old_subnet<'s>(store: &'s Store, plan: &ValidatedPlan) -> BTreeSet<&'s Name> {
+    let mut names = BTreeSet::new();
+    for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+        for source in &draft.sources {
+            for (cidr, child_id) in &store.pool_index(*source).usage.children {
+                let child = store.pool(*child_id);
+                let [own, before, after] = [
+                    child,
+                    store.pool(*source),
+                    pool_after_plan(store, plan, *id),
+                ]
+                .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
+                let stays = child.tenant == plan.draft.tenant
+                    && !plan.draft.removed_pools.contains_key(child_id);
+                if stays && own == before && own != Some(*cidr) && after.is_some() && after != own {
+                    names.insert(&child.spec.name);
                 }
             }
         }
-        Ok(())
     }
+    names
+}
 
-    fn check_not_in_way(
-        &self,
-        plan: &ValidatedPlan,
-        gateway: Address,
-        held: Option<AllocationId>,
-    ) -> Result<(), Rejection> {
-        let Some(held) = held else {
-            return Ok(());
+/// Says for which pools more changes than masks, gateways and routes, and for which a CNI configuration wins.
+pub(super) fn network_change_notes(store: &Store, plan: &ValidatedPlan) -> Vec<String> {
+    let (mut inheriting, mut of_cni) = (Vec::new(), Vec::new());
+    for (id, draft) in &plan.draft.pools {
+        let Some(before) = store.tables().pools.get(*id).filter(|_| draft.is_reshaped) else {
+            continue;
         };
-        let view = self.allocation_view_for(plan.draft.tenant, held);
-        let pool = self.pool(self.allocation(held).pool);
-        let range = pool
-            .leased_range_overlapping(Prefix::single(gateway))
-            .filter(|_| view.is_some());
-        Err(Rejection::PlanBlocked(Box::new(Obstacle {
-            reason: match range {
-                Some(range) => {
-                    format!(
-                        "{gateway} would be a gateway, but lies in the DHCP range {range}. Change the range first."
-                    )
-                }
-                None => format!("{gateway} would be a gateway, but a claim holds it."),
-            },
-            holders: Vec::from_iter(view),
-            alternatives: Vec::new(),
-        })))
+        let mut after = NetworkConfig::default();
+        for above in pool_and_ancestors_after_plan(store, &plan.draft, *id) {
+            after.inherit_unset_fields(&pool_after_plan(store, plan, above).spec.network_config);
+        }
+        let now = store.effective_network_config(before);
+        if (now.dns, now.mtu, now.parameters) != (after.dns, after.mtu, after.parameters) {
+            inheriting.push(&draft.spec.name);
+        }
     }
-
-    /// Checks that the next hop of each route stays in the subnet of the hosts that have it there now.
-    fn next_hops_check(
-        &self,
-        plan: &ValidatedPlan,
-        id: PoolId,
-        source: &Pool,
-    ) -> Result<(), Rejection> {
-        let after = self.pool_after_plan(plan, id);
-        let routes = self.routes_after_plan(&plan.draft, id);
-        let routes = routes.as_deref().unwrap_or_default();
-        for hop in routes.iter().filter_map(|route| route.gw) {
-            for block in after.blocks.iter().filter(|it| it.gateway.is_some()) {
-                let before = source.block_containing(block.cidr);
-                if before.is_some_and(|before| before.subnet.contains_address(hop))
-                    && !block.subnet.contains_address(hop)
-                {
-                    return Err(plan_blocked_rejection(format!(
-                        "A route goes via {hop}, which would lie outside the subnet {} of the pool {}. Edit the routes first.",
-                        block.subnet, after.spec.name
-                    )));
-                }
-            }
+    for (id, draft) in &plan.draft.pools {
+        if draft.is_reshaped && pool_after_plan(store, plan, *id).is_of_cni_network() {
+            of_cni.push(&draft.spec.name);
         }
-        Ok(())
     }
-
-    /// The tenant's child pools that share a subnet with their parent now, but not after the change.
-    fn children_keeping_old_subnet(&self, plan: &ValidatedPlan) -> BTreeSet<&Name> {
-        let mut names = BTreeSet::new();
-        for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
-            for source in &draft.sources {
-                for (cidr, child_id) in &self.pool_index(*source).usage.children {
-                    let child = self.pool(*child_id);
-                    let [own, before, after] =
-                        [child, self.pool(*source), self.pool_after_plan(plan, *id)]
-                            .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
-                    let stays = child.tenant == plan.draft.tenant
-                        && !plan.draft.removed_pools.contains_key(child_id);
-                    if stays
-                        && own == before
-                        && own != Some(*cidr)
-                        && after.is_some()
-                        && after != own
-                    {
-                        names.insert(&child.spec.name);
-                    }
-                }
-            }
-        }
-        names
+    let mut notes = Vec::from_iter(vlan_change_note(store, plan));
+    if !inheriting.is_empty() {
+        notes.push(format!(
+            "The holders in and below {} inherit other DNS settings, another MTU or other parameters.",
+            format_truncated_list(inheriting)
+        ));
     }
-
-    /// Says for which pools more changes than masks, gateways and routes, and for which a CNI configuration wins.
-    pub(super) fn network_change_notes(&self, plan: &ValidatedPlan) -> Vec<String> {
-        let (mut inheriting, mut of_cni) = (Vec::new(), Vec::new());
-        for (id, draft) in &plan.draft.pools {
-            let Some(before) = self.tables().pools.get(*id).filter(|_| draft.is_reshaped) else {
-                continue;
-            };
-            let mut after = NetworkConfig::default();
-            for above in self.pool_and_ancestors_after_plan(&plan.draft, *id) {
-                after.inherit_unset_fields(&self.pool_after_plan(plan, above).spec.network_config);
-            }
-            let now = self.effective_network_config(before);
-            if (now.dns, now.mtu, now.parameters) != (after.dns, after.mtu, after.parameters) {
-                inheriting.push(&draft.spec.name);
-            }
-        }
-        for (id, draft) in &plan.draft.pools {
-            if draft.is_reshaped && self.pool_after_plan(plan, *id).is_of_cni_network() {
-                of_cni.push(&draft.spec.name);
-            }
-        }
-        let mut notes = Vec::from_iter(self.vlan_change_note(plan));
-        if !inheriting.is_empty() {
-            notes.push(format!(
-                "The holders in and below {} inherit other DNS settings, another MTU or other parameters.",
-                format_truncated_list(inheriting)
-            ));
-        }
-        let left_behind = self.children_keeping_old_subnet(plan);
-        if !left_behind.is_empty() {
-            notes.push(format!(
-                "The child pools {} keep their parent's former subnet. If they are on the same link, edit their subnet too: a DHCP server cannot serve nested subnets.",
-                format_truncated_list(left_behind)
-            ));
-        }
-        if !of_cni.is_empty() {
-            notes.push(format!(
-                "Pods in {} get their mask and gateway from their CNI network configuration. Change it too.",
-                format_truncated_list(of_cni)
-            ));
-        }
-        notes
+    let left_behind = children_keeping_old_subnet(store, plan);
+    if !left_behind.is_empty() {
+        notes.push(format!(
+            "The child pools {} keep their parent's former subnet. If they are on the same link, edit their subnet too: a DHCP server cannot serve nested subnets.",
+            format_truncated_list(left_behind)
+        ));
     }
+    if !of_cni.is_empty() {
+        notes.push(format!(
+            "Pods in {} get their mask and gateway from their CNI network configuration. Change it too.",
+            format_truncated_list(of_cni)
+        ));
+    }
+    notes
 }
 
 /// Checks that a pool may leave its space, where its addresses become free.

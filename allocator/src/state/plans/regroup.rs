@@ -23,221 +23,221 @@ use crate::types::{
 };
 
 use super::draft::{
-    PlanDraft, aliases_for_successors, block_as_own_subnet, replacement_pool_block,
+    PlanDraft, aliases_for_successors, block_as_own_subnet, check_pool_name_unused,
+    part_of_pool_block, pool_draft_with_blocks, replacement_pool_block, vacant_pool_ids,
 };
+use super::legacy_guards::check_split_keeps_gateway;
 use super::take_in::check_claims_may_leave_pool;
+use super::vlans::{has_overridden_vlan_label, merge_vlans};
 
-impl Store {
-    pub(super) fn draft_pool_split(
-        &self,
-        id: PoolId,
-        length: u8,
-        routed: bool,
-        names: &[Name],
-    ) -> Result<PlanDraft, Rejection> {
-        let pool = self.pool(id);
-        let parts = self.split_part_blocks(id, length, routed)?;
-        let names = self.split_part_names(id, parts.len(), names)?;
-        self.check_split_keeps_gateway(id, &parts)?;
-        let aliases = aliases_for_successors(pool);
-        for alias in &aliases {
-            let others = self
-                .index()
-                .aliases
-                .pools_with_alias(pool.tenant, &alias.name);
-            let others = others.filter(|other| *other != id).count();
-            let has_it =
-                |part: &&PoolBlock| pool.spec.matches_name_or_alias(&alias.name, part.cidr);
-            let pools = others.saturating_add(parts.iter().filter(has_it).count());
-            count_limit_check(
-                "pools with one alias",
-                len_to_u64(pools),
-                len_to_u64(PLAN_PARTS_MAX),
-            )?;
-        }
-        let mut redraft = PlanDraft::new(pool.tenant);
-        redraft.only_closed_pools = pool.is_closed();
-        for ((part, name), new) in parts.into_iter().zip(names).zip(self.vacant_pool_ids()) {
-            let mut draft = self.pool_draft_with_blocks(id, Vec::from([part]));
-            (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
-            // The ends of the old CIDRs stay reserved as exclusions. The parts of one subnet need no further ones.
-            draft.spec.reservations = draft.spec.reservations.filter(|_| routed);
-            redraft.pools.insert(new, draft);
-        }
-        redraft
-            .removed_pools
-            .insert(id, redraft.pools.keys().copied().collect());
-        redraft
-            .events
-            .push((EventKind::PoolSplit, pool.spec.name.clone()));
-        Ok(redraft)
+pub(super) fn draft_pool_split(
+    store: &Store,
+    id: PoolId,
+    length: u8,
+    routed: bool,
+    names: &[Name],
+) -> Result<PlanDraft, Rejection> {
+    let pool = store.pool(id);
+    let parts = split_part_blocks(store, id, length, routed)?;
+    let names = split_part_names(store, id, parts.len(), names)?;
+    check_split_keeps_gateway(store, id, &parts)?;
+    let aliases = aliases_for_successors(pool);
+    for alias in &aliases {
+        let others = store
+            .index()
+            .aliases
+            .pools_with_alias(pool.tenant, &alias.name);
+        let others = others.filter(|other| *other != id).count();
+        let has_it = |part: &&PoolBlock| pool.spec.matches_name_or_alias(&alias.name, part.cidr);
+        let pools = others.saturating_add(parts.iter().filter(has_it).count());
+        count_limit_check(
+            "pools with one alias",
+            len_to_u64(pools),
+            len_to_u64(PLAN_PARTS_MAX),
+        )?;
     }
-
-    /// The blocks of the parts, by address. A CIDR that is no wider than a part is one part.
-    fn split_part_blocks(
-        &self,
-        id: PoolId,
-        length: u8,
-        routed: bool,
-    ) -> Result<Vec<PoolBlock>, Rejection> {
-        let pool = self.pool(id);
-        let mut wholes = pool.blocks.clone();
-        wholes.sort_by_key(|whole| whole.cidr);
-        let parts = wholes.iter().flat_map(|whole| {
-            subnets(whole.cidr, length.max(whole.cidr.length())).map(move |cidr| {
-                if !routed {
-                    return self.part_of_pool_block(id, whole, cidr);
-                }
-                let mut part = block_as_own_subnet(cidr, whole);
-                if whole.gateway.is_some() && part.gateway.is_none() {
-                    part.rule = Some(Gateway::First);
-                    part.gateway = resolve_gateway(cidr, part.rule);
-                }
-                part
-            })
-        });
-        let parts: Vec<PoolBlock> = parts.take(PLAN_PARTS_MAX.saturating_add(1)).collect();
-        if length <= pool.family.bits() && (2..=PLAN_PARTS_MAX).contains(&parts.len()) {
-            return Ok(parts);
-        }
-        let widest = shortest_prefix_length(pool.cidrs().into_iter());
-        Err(invalid_field_rejection(
-            "prefixLength",
-            &format!("it does not divide a /{widest} into 2 to {PLAN_PARTS_MAX} parts"),
-            String::from("a length that does; for more parts, split the parts again"),
-        ))
+    let mut redraft = PlanDraft::new(pool.tenant);
+    redraft.only_closed_pools = pool.is_closed();
+    for ((part, name), new) in parts.into_iter().zip(names).zip(vacant_pool_ids(store)) {
+        let mut draft = pool_draft_with_blocks(store, id, Vec::from([part]));
+        (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
+        // The ends of the old CIDRs stay reserved as exclusions. The parts of one subnet need no further ones.
+        draft.spec.reservations = draft.spec.reservations.filter(|_| routed);
+        redraft.pools.insert(new, draft);
     }
+    redraft
+        .removed_pools
+        .insert(id, redraft.pools.keys().copied().collect());
+    redraft
+        .events
+        .push((EventKind::PoolSplit, pool.spec.name.clone()));
+    Ok(redraft)
+}
 
-    fn split_part_names(
-        &self,
-        id: PoolId,
-        parts: usize,
-        names: &[Name],
-    ) -> Result<Vec<Name>, Rejection> {
-        let pool = self.pool(id);
-        let numbered = (1..=parts).map(|number| Name::new(&format!("{}-{number}", pool.spec.name)));
-        let names: Vec<Name> = match names {
-            [] => numbered.flatten().collect(),
-            names => names.to_vec(),
-        };
-        if names.len() != parts || names.iter().collect::<BTreeSet<_>>().len() != parts {
-            let allowed = format!("{parts} different names, one for each part");
-            return Err(invalid_field_rejection(
-                "names",
-                "do not fit the parts",
-                allowed,
-            ));
-        }
-        if names.contains(&pool.spec.name) {
-            let problem = "a part cannot keep the pool's name, which becomes an alias of all parts";
-            return Err(invalid_field_rejection(
-                "names",
-                problem,
-                String::from("new names"),
-            ));
-        }
-        for name in &names {
-            self.check_pool_name_unused(pool.tenant, name)?;
-        }
-        Ok(names)
+/// The blocks of the parts, by address. A CIDR that is no wider than a part is one part.
+fn split_part_blocks(
+    store: &Store,
+    id: PoolId,
+    length: u8,
+    routed: bool,
+) -> Result<Vec<PoolBlock>, Rejection> {
+    let pool = store.pool(id);
+    let mut wholes = pool.blocks.clone();
+    wholes.sort_by_key(|whole| whole.cidr);
+    let parts = wholes.iter().flat_map(|whole| {
+        subnets(whole.cidr, length.max(whole.cidr.length())).map(move |cidr| {
+            if !routed {
+                return part_of_pool_block(store, id, whole, cidr);
+            }
+            let mut part = block_as_own_subnet(cidr, whole);
+            if whole.gateway.is_some() && part.gateway.is_none() {
+                part.rule = Some(Gateway::First);
+                part.gateway = resolve_gateway(cidr, part.rule);
+            }
+            part
+        })
+    });
+    let parts: Vec<PoolBlock> = parts.take(PLAN_PARTS_MAX.saturating_add(1)).collect();
+    if length <= pool.family.bits() && (2..=PLAN_PARTS_MAX).contains(&parts.len()) {
+        return Ok(parts);
     }
+    let widest = shortest_prefix_length(pool.cidrs().into_iter());
+    Err(invalid_field_rejection(
+        "prefixLength",
+        &format!("it does not divide a /{widest} into 2 to {PLAN_PARTS_MAX} parts"),
+        String::from("a length that does; for more parts, split the parts again"),
+    ))
+}
 
-    /// The pool that stays keeps its settings. It gains the others' exclusions and, from siblings, the labels,
-    /// annotations and description that it lacks.
-    pub(super) fn draft_pool_merge(
-        &self,
-        id: PoolId,
-        others: &[Name],
-    ) -> Result<PlanDraft, Rejection> {
-        let kept = self.pool(id);
-        if !(1..PLAN_PARTS_MAX).contains(&others.len()) {
-            let allowed = format!("1 to {}", PLAN_PARTS_MAX.saturating_sub(1));
+fn split_part_names(
+    store: &Store,
+    id: PoolId,
+    parts: usize,
+    names: &[Name],
+) -> Result<Vec<Name>, Rejection> {
+    let pool = store.pool(id);
+    let numbered = (1..=parts).map(|number| Name::new(&format!("{}-{number}", pool.spec.name)));
+    let names: Vec<Name> = match names {
+        [] => numbered.flatten().collect(),
+        names => names.to_vec(),
+    };
+    if names.len() != parts || names.iter().collect::<BTreeSet<_>>().len() != parts {
+        let allowed = format!("{parts} different names, one for each part");
+        return Err(invalid_field_rejection(
+            "names",
+            "do not fit the parts",
+            allowed,
+        ));
+    }
+    if names.contains(&pool.spec.name) {
+        let problem = "a part cannot keep the pool's name, which becomes an alias of all parts";
+        return Err(invalid_field_rejection(
+            "names",
+            problem,
+            String::from("new names"),
+        ));
+    }
+    for name in &names {
+        check_pool_name_unused(store, pool.tenant, name)?;
+    }
+    Ok(names)
+}
+
+/// The pool that stays keeps its settings. It gains the others' exclusions and, from siblings, the labels,
+/// annotations and description that it lacks.
+pub(super) fn draft_pool_merge(
+    store: &Store,
+    id: PoolId,
+    others: &[Name],
+) -> Result<PlanDraft, Rejection> {
+    let kept = store.pool(id);
+    if !(1..PLAN_PARTS_MAX).contains(&others.len()) {
+        let allowed = format!("1 to {}", PLAN_PARTS_MAX.saturating_sub(1));
+        return Err(invalid_field_rejection(
+            "pools",
+            "has too few or too many entries",
+            allowed,
+        ));
+    }
+    let mut draft = pool_draft_with_blocks(store, id, kept.blocks.clone());
+    let mut redraft = PlanDraft::new(kept.tenant);
+    let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
+    for name in others {
+        let other_id = store.pool_find_or_reject(&kept.spec.tenant, name)?;
+        if draft.sources.contains(&other_id) {
+            let problem = format!("it has the pool {name} twice, or the pool that stays");
             return Err(invalid_field_rejection(
                 "pools",
-                "has too few or too many entries",
-                allowed,
+                &problem,
+                String::from("other pools, each once"),
             ));
         }
-        let mut draft = self.pool_draft_with_blocks(id, kept.blocks.clone());
-        let mut redraft = PlanDraft::new(kept.tenant);
-        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
-        for name in others {
-            let other_id = self.pool_find_or_reject(&kept.spec.tenant, name)?;
-            if draft.sources.contains(&other_id) {
-                let problem = format!("it has the pool {name} twice, or the pool that stays");
-                return Err(invalid_field_rejection(
-                    "pools",
-                    &problem,
-                    String::from("other pools, each once"),
-                ));
+        let (other, spec) = (store.pool(other_id), &mut draft.spec);
+        merge_vlans(store, spec, kept, other)?;
+        if other.parent_id() == Some(id)
+            && store.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+        {
+            check_claims_may_leave_pool(other)?;
+            check_child_has_no_other_owner(spec, &other.spec)?;
+            // Once the mark is typed, its annotation is no reason to refuse the merge.
+            if !is_typed || spec.annotations.len() < LABELS_MAX {
+                inherit_taken_from_annotation(spec, &other.spec);
             }
-            let (other, spec) = (self.pool(other_id), &mut draft.spec);
-            self.merge_vlans(spec, kept, other)?;
-            if other.parent_id() == Some(id)
-                && self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            {
-                check_claims_may_leave_pool(other)?;
-                check_child_has_no_other_owner(spec, &other.spec)?;
-                // Once the mark is typed, its annotation is no reason to refuse the merge.
-                if !is_typed || spec.annotations.len() < LABELS_MAX {
-                    inherit_taken_from_annotation(spec, &other.spec);
-                }
-            } else {
-                self.check_pools_mergeable(id, other_id)?;
-                let had_vlan_label = spec.vlan_label().is_some();
-                add_missing_metadata(spec, &other.spec);
-                if !had_vlan_label && self.has_overridden_vlan_label(&other.spec) {
-                    spec.labels.remove(VLAN_KEY);
-                }
-                draft.blocks.extend_from_slice(&other.blocks);
-            }
-            if is_typed {
-                merge_marks(spec, &kept.spec, &other.spec);
-            }
-            self.add_missing_exclusions(spec, &other.spec);
-            add_missing_controllers(spec, &other.spec)?;
-            spec.aliases.extend(aliases_for_successors(other));
-            draft.sources.push(other_id);
-            redraft.removed_pools.insert(other_id, Vec::from([id]));
-            redraft.events.push((EventKind::PoolMerged, name.clone()));
-        }
-        check_label_counts(&draft.spec.labels, &draft.spec.annotations)?;
-        draft.blocks = join_adjacent_blocks(&draft.blocks, &kept.cidrs());
-        let mut sources = draft.sources.iter();
-        redraft.only_closed_pools = sources.all(|id| self.pool(*id).is_closed());
-        redraft.pools.insert(id, draft);
-        Ok(redraft)
-    }
-
-    fn add_missing_exclusions(&self, kept: &mut PoolSpec, other: &PoolSpec) {
-        let joins = self.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
-        for new in &other.exclude {
-            let is_listed = kept
-                .exclude
-                .iter()
-                .any(|it| (it.first, it.last, it.kind) == (new.first, new.last, new.kind));
-            if !joins || !is_listed {
-                kept.exclude.push(new.clone());
-            }
-        }
-    }
-
-    fn check_pools_mergeable(&self, kept: PoolId, other: PoolId) -> Result<(), Rejection> {
-        let (kept, other) = (self.pool(kept), self.pool(other));
-        let problem = if kept.family != other.family {
-            "have different address families"
-        } else if kept.parent_id() != other.parent_id() || kept.space != other.space {
-            "have different parents or spaces. Move one of them first"
-        } else if kept.spec.owner != other.spec.owner {
-            "have different owners"
         } else {
-            return Ok(());
-        };
-        let (kept, other) = (&kept.spec.name, &other.spec.name);
-        Err(plan_blocked_rejection(format!(
-            "The pools {kept} and {other} {problem}."
-        )))
+            check_pools_mergeable(store, id, other_id)?;
+            let had_vlan_label = spec.vlan_label().is_some();
+            add_missing_metadata(spec, &other.spec);
+            if !had_vlan_label && has_overridden_vlan_label(store, &other.spec) {
+                spec.labels.remove(VLAN_KEY);
+            }
+            draft.blocks.extend_from_slice(&other.blocks);
+        }
+        if is_typed {
+            merge_marks(spec, &kept.spec, &other.spec);
+        }
+        add_missing_exclusions(store, spec, &other.spec);
+        add_missing_controllers(spec, &other.spec)?;
+        spec.aliases.extend(aliases_for_successors(other));
+        draft.sources.push(other_id);
+        redraft.removed_pools.insert(other_id, Vec::from([id]));
+        redraft.events.push((EventKind::PoolMerged, name.clone()));
     }
+    check_label_counts(&draft.spec.labels, &draft.spec.annotations)?;
+    draft.blocks = join_adjacent_blocks(&draft.blocks, &kept.cidrs());
+    let mut sources = draft.sources.iter();
+    redraft.only_closed_pools = sources.all(|id| store.pool(*id).is_closed());
+    redraft.pools.insert(id, draft);
+    Ok(redraft)
+}
+
+fn add_missing_exclusions(store: &Store, kept: &mut PoolSpec, other: &PoolSpec) {
+    let joins = store.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
+    for new in &other.exclude {
+        let is_listed = kept
+            .exclude
+            .iter()
+            .any(|it| (it.first, it.last, it.kind) == (new.first, new.last, new.kind));
+        if !joins || !is_listed {
+            kept.exclude.push(new.clone());
+        }
+    }
+}
+
+fn check_pools_mergeable(store: &Store, kept: PoolId, other: PoolId) -> Result<(), Rejection> {
+    let (kept, other) = (store.pool(kept), store.pool(other));
+    let problem = if kept.family != other.family {
+        "have different address families"
+    } else if kept.parent_id() != other.parent_id() || kept.space != other.space {
+        "have different parents or spaces. Move one of them first"
+    } else if kept.spec.owner != other.spec.owner {
+        "have different owners"
+    } else {
+        return Ok(());
+    };
+    let (kept, other) = (&kept.spec.name, &other.spec.name);
+    Err(plan_blocked_rejection(format!(
+        "The pools {kept} and {other} {problem}."
+    )))
 }
 
 fn add_missing_controllers(spec: &mut PoolSpec, other: &PoolSpec) -> Result<(), Rejection> {

@@ -17,227 +17,228 @@ use crate::types::{EventKind, Name, PoolPlace, PoolSource, PoolSpec, Prefix, Rej
 use super::complete::plan_pool_limit_check;
 use super::draft::{
     PlanDraft, PoolDraft, aliases_for_successors, check_cidr_count_and_family,
-    format_truncated_list, new_pool_block,
+    check_pool_name_unused, format_truncated_list, new_pool_block, part_of_pool_block,
+    pool_draft_with_blocks, unchanged_pool_draft, vacant_pool_ids,
 };
+use super::take_in::draft_claims_into_inserted_pool;
+use super::vlans::keep_vlan_domain;
 
-impl Store {
-    /// In one space, a pool's addresses belong to its ancestors too. So the former ancestors lose them, and the new
-    /// ones gain them. In another space the block is simply free in the former parent.
-    pub(super) fn draft_pool_move(
-        &self,
-        id: PoolId,
-        to: &PoolPlace,
-        resize_parents: bool,
-    ) -> Result<PlanDraft, Rejection> {
-        let pool = self.pool(id);
-        let (name, cidrs) = (&pool.spec.name, pool.cidrs());
-        let (parent, space) = self.resolve_parent_and_space(pool.tenant, to, &pool.space)?;
-        if parent == pool.parent_id() && space == pool.space {
-            return Ok(PlanDraft::new(pool.tenant));
-        }
-        let (old, new) = (
-            self.pool_and_ancestors(pool.parent_id()),
-            self.pool_and_ancestors(parent),
-        );
-        self.pool_move_check(id, parent, &new)?;
-        let mut resized: Vec<(PoolId, PoolDraft)> = Vec::new();
-        for above in old
+/// In one space, a pool's addresses belong to its ancestors too. So the former ancestors lose them, and the new
+/// ones gain them. In another space the block is simply free in the former parent.
+pub(super) fn draft_pool_move(
+    store: &Store,
+    id: PoolId,
+    to: &PoolPlace,
+    resize_parents: bool,
+) -> Result<PlanDraft, Rejection> {
+    let pool = store.pool(id);
+    let (name, cidrs) = (&pool.spec.name, pool.cidrs());
+    let (parent, space) = resolve_parent_and_space(store, pool.tenant, to, &pool.space)?;
+    if parent == pool.parent_id() && space == pool.space {
+        return Ok(PlanDraft::new(pool.tenant));
+    }
+    let (old, new) = (
+        pool_and_ancestors(store, pool.parent_id()),
+        pool_and_ancestors(store, parent),
+    );
+    pool_move_check(store, id, parent, &new)?;
+    let mut resized: Vec<(PoolId, PoolDraft)> = Vec::new();
+    for above in old
+        .iter()
+        .filter(|it| space == pool.space && !new.contains(it))
+    {
+        let blocks = store.pool(*above).blocks.iter().flat_map(|whole| {
+            let left = subtract_blocks(whole.cidr, &cidrs).into_iter();
+            left.map(move |cidr| part_of_pool_block(store, *above, whole, cidr))
+        });
+        resized.push((
+            *above,
+            pool_draft_with_blocks(store, *above, blocks.collect()),
+        ));
+    }
+    for above in new.iter().filter(|it| !old.contains(it)) {
+        let there = store.pool(*above);
+        let missing = cidrs
             .iter()
-            .filter(|it| space == pool.space && !new.contains(it))
-        {
-            let blocks = self.pool(*above).blocks.iter().flat_map(|whole| {
-                let left = subtract_blocks(whole.cidr, &cidrs).into_iter();
-                left.map(move |cidr| self.part_of_pool_block(*above, whole, cidr))
-            });
-            resized.push((
-                *above,
-                self.pool_draft_with_blocks(*above, blocks.collect()),
-            ));
+            .filter(|cidr| there.block_containing(**cidr).is_none());
+        let gained = missing.map(|cidr| new_pool_block(*cidr, &there.spec, None));
+        let blocks: Vec<_> = there.blocks.iter().copied().chain(gained).collect();
+        if blocks.len() > there.blocks.len() {
+            resized.push((*above, pool_draft_with_blocks(store, *above, blocks)));
         }
-        for above in new.iter().filter(|it| !old.contains(it)) {
-            let there = self.pool(*above);
-            let missing = cidrs
-                .iter()
-                .filter(|cidr| there.block_containing(**cidr).is_none());
-            let gained = missing.map(|cidr| new_pool_block(*cidr, &there.spec, None));
-            let blocks: Vec<_> = there.blocks.iter().copied().chain(gained).collect();
-            if blocks.len() > there.blocks.len() {
-                resized.push((*above, self.pool_draft_with_blocks(*above, blocks)));
-            }
+    }
+    let ids = || resized.iter().map(|(id, _)| *id);
+    if ids().any(|id| store.pool(id).tenant != pool.tenant) {
+        return Err(plan_blocked_rejection(format!(
+            "Moving the pool {name} there would resize a pool of another tenant."
+        )));
+    }
+    if let Some((_, empty)) = resized.iter().find(|(_, draft)| draft.blocks.is_empty()) {
+        let empty = &empty.spec.name;
+        return Err(plan_blocked_rejection(format!(
+            "The pool {name} has all addresses of the pool {empty}, which would be left without any. Move {empty} instead."
+        )));
+    }
+    if !resize_parents && !resized.is_empty() {
+        return Err(plan_blocked_rejection(format!(
+            "A pool lies in its parent, so {} would have to leave or join the CIDRs of {}. Allow that with resizeParents (--resize-parents).",
+            format_truncated_list(&cidrs),
+            format_truncated_list(ids().map(|id| store.tenant_and_pool_name(id).1)),
+        )));
+    }
+    let mut draft = PoolDraft {
+        parent,
+        space,
+        ..pool_draft_with_blocks(store, id, pool.blocks.clone())
+    };
+    keep_vlan_domain(store, pool, &mut draft);
+    let mut redraft = PlanDraft::for_one_pool(EventKind::PoolMoved, pool, id, draft);
+    redraft.only_closed_pools = (ids().chain([id]).chain(pool.parent_id()).chain(parent))
+        .all(|id| store.pool(id).is_closed());
+    for (above, draft) in resized {
+        redraft
+            .events
+            .push((EventKind::PoolResized, draft.spec.name.clone()));
+        redraft.pools.insert(above, draft);
+    }
+    Ok(redraft)
+}
+
+/// Checks that the pool may get this parent, whose ancestors are `above`.
+fn pool_move_check(
+    store: &Store,
+    id: PoolId,
+    parent: Option<PoolId>,
+    above: &[PoolId],
+) -> Result<(), Rejection> {
+    let pool = store.pool(id);
+    let leaves = pool.parent_id().filter(|parent| !above.contains(parent));
+    let problem = if above.contains(&id) {
+        "cannot lie below itself"
+    } else if parent.is_some_and(|parent| store.pool(parent).family != pool.family) {
+        "has another address family than that parent"
+    } else if leaves.is_some_and(|parent| store.pool(parent).tenant != pool.tenant) {
+        "lies in a pool of another tenant, and cannot leave it"
+    } else if pool.is_host_block() {
+        "is a node block, which its host finds by the parent. Move the parent instead"
+    } else {
+        return Ok(());
+    };
+    Err(plan_blocked_rejection(format!(
+        "The pool {} {problem}.",
+        pool.spec.name
+    )))
+}
+
+/// The tenant's pools in its CIDRs become the new pool's children. It has default settings, unless it takes in claims.
+pub(super) fn draft_pool_insertion(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+    at: &PoolPlace,
+    cidrs: &[Prefix],
+) -> Result<PlanDraft, Rejection> {
+    check_pool_name_unused(store, tenant, name)?;
+    let (parent, space) = resolve_parent_and_space(store, tenant, at, &default_space())?;
+    let above = parent.map(|parent| store.pool(parent));
+    check_cidr_count_and_family(cidrs, above.map(|above| above.family))?;
+    let mut inside: BTreeSet<PoolId> = BTreeSet::new();
+    for cidr in cidrs {
+        if let Some(parent) = parent {
+            let children = store.pool_index(parent).usage.children.range((*cidr, 0)..);
+            let children = children.take_while(|(block, _)| cidr.contains(*block));
+            inside.extend(children.map(|(_, child)| *child));
+        } else {
+            let roots = store.index().roots_inside(tenant, &space, *cidr);
+            inside.extend(roots.map(|(_, root)| root));
         }
-        let ids = || resized.iter().map(|(id, _)| *id);
-        if ids().any(|id| self.pool(id).tenant != pool.tenant) {
-            return Err(plan_blocked_rejection(format!(
-                "Moving the pool {name} there would resize a pool of another tenant."
-            )));
-        }
-        if let Some((_, empty)) = resized.iter().find(|(_, draft)| draft.blocks.is_empty()) {
-            let empty = &empty.spec.name;
-            return Err(plan_blocked_rejection(format!(
-                "The pool {name} has all addresses of the pool {empty}, which would be left without any. Move {empty} instead."
-            )));
-        }
-        if !resize_parents && !resized.is_empty() {
-            return Err(plan_blocked_rejection(format!(
-                "A pool lies in its parent, so {} would have to leave or join the CIDRs of {}. Allow that with resizeParents (--resize-parents).",
-                format_truncated_list(&cidrs),
-                format_truncated_list(ids().map(|id| self.tenant_and_pool_name(id).1)),
-            )));
-        }
-        let mut draft = PoolDraft {
-            parent,
-            space,
-            ..self.pool_draft_with_blocks(id, pool.blocks.clone())
-        };
-        self.keep_vlan_domain(pool, &mut draft);
-        let mut redraft = PlanDraft::for_one_pool(EventKind::PoolMoved, pool, id, draft);
-        redraft.only_closed_pools = (ids().chain([id]).chain(pool.parent_id()).chain(parent))
-            .all(|id| self.pool(id).is_closed());
-        for (above, draft) in resized {
+    }
+    let new = vacant_pool_ids(store).next().expect("ids are 32 bits");
+    let mut redraft = PlanDraft::new(tenant);
+    for id in inside {
+        let pool = store.pool(id);
+        // The others are not moved, and so they conflict.
+        if pool.tenant == tenant && !pool.is_host_block() {
+            let draft = PoolDraft {
+                parent: Some(new),
+                ..pool_draft_with_blocks(store, id, pool.blocks.clone())
+            };
+            redraft.pools.insert(id, draft);
             redraft
                 .events
-                .push((EventKind::PoolResized, draft.spec.name.clone()));
-            redraft.pools.insert(above, draft);
+                .push((EventKind::PoolMoved, pool.spec.name.clone()));
+            plan_pool_limit_check(&redraft)?;
         }
-        Ok(redraft)
     }
+    let source = PoolSource::Root {
+        space: None,
+        cidrs: Vec::new(),
+    };
+    let spec = PoolSpec::new(store.tenant_name(tenant).clone(), name.clone(), source);
+    let draft = PoolDraft {
+        blocks: cidrs
+            .iter()
+            .map(|cidr| new_pool_block(*cidr, &spec, above))
+            .collect(),
+        spec,
+        parent,
+        space,
+        sources: Vec::new(),
+        is_reshaped: true,
+    };
+    redraft.pools.insert(new, draft);
+    if let Some(parent) = parent {
+        draft_claims_into_inserted_pool(store, &mut redraft, new, parent, cidrs)?;
+    }
+    Ok(redraft)
+}
 
-    /// Checks that the pool may get this parent, whose ancestors are `above`.
-    fn pool_move_check(
-        &self,
-        id: PoolId,
-        parent: Option<PoolId>,
-        above: &[PoolId],
-    ) -> Result<(), Rejection> {
-        let pool = self.pool(id);
-        let leaves = pool.parent_id().filter(|parent| !above.contains(parent));
-        let problem = if above.contains(&id) {
-            "cannot lie below itself"
-        } else if parent.is_some_and(|parent| self.pool(parent).family != pool.family) {
-            "has another address family than that parent"
-        } else if leaves.is_some_and(|parent| self.pool(parent).tenant != pool.tenant) {
-            "lies in a pool of another tenant, and cannot leave it"
-        } else if pool.is_host_block() {
-            "is a node block, which its host finds by the parent. Move the parent instead"
-        } else {
-            return Ok(());
-        };
-        Err(plan_blocked_rejection(format!(
-            "The pool {} {problem}.",
-            pool.spec.name
-        )))
+pub(super) fn draft_pool_rename(
+    store: &Store,
+    id: PoolId,
+    name: &Name,
+) -> Result<PlanDraft, Rejection> {
+    let pool = store.pool(id);
+    if pool.spec.name == *name {
+        return Ok(PlanDraft::new(pool.tenant));
     }
+    // A pool may take back a name that is an alias of no other pool.
+    if !store
+        .index()
+        .aliases
+        .pools_with_alias(pool.tenant, name)
+        .eq([id])
+    {
+        check_pool_name_unused(store, pool.tenant, name)?;
+    }
+    let mut draft = unchanged_pool_draft(store, id);
+    let aliases = aliases_for_successors(pool).into_iter();
+    let aliases = aliases.filter(|alias| alias.name != *name);
+    (draft.spec.name, draft.spec.aliases) =
+        (name.clone(), clip_aliases_to_cidrs(aliases, &pool.cidrs()));
+    Ok(PlanDraft {
+        only_closed_pools: pool.is_closed(),
+        ..PlanDraft::for_one_pool(EventKind::PoolRenamed, pool, id, draft)
+    })
+}
 
-    /// The tenant's pools in its CIDRs become the new pool's children. It has default settings, unless it takes in claims.
-    pub(super) fn draft_pool_insertion(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-        at: &PoolPlace,
-        cidrs: &[Prefix],
-    ) -> Result<PlanDraft, Rejection> {
-        self.check_pool_name_unused(tenant, name)?;
-        let (parent, space) = self.resolve_parent_and_space(tenant, at, &default_space())?;
-        let above = parent.map(|parent| self.pool(parent));
-        check_cidr_count_and_family(cidrs, above.map(|above| above.family))?;
-        let mut inside: BTreeSet<PoolId> = BTreeSet::new();
-        for cidr in cidrs {
-            if let Some(parent) = parent {
-                let children = self.pool_index(parent).usage.children.range((*cidr, 0)..);
-                let children = children.take_while(|(block, _)| cidr.contains(*block));
-                inside.extend(children.map(|(_, child)| *child));
-            } else {
-                let roots = self.index().roots_inside(tenant, &space, *cidr);
-                inside.extend(roots.map(|(_, root)| root));
-            }
+/// The parent and the space of a place.
+fn resolve_parent_and_space(
+    store: &Store,
+    tenant: TenantId,
+    place: &PoolPlace,
+    default: &Name,
+) -> Result<(Option<PoolId>, Name), Rejection> {
+    Ok(match place {
+        PoolPlace::Below(parent) => {
+            let id = store.pool_find_or_reject(store.tenant_name(tenant), parent)?;
+            (Some(id), store.pool(id).space.clone())
         }
-        let new = self.vacant_pool_ids().next().expect("ids are 32 bits");
-        let mut redraft = PlanDraft::new(tenant);
-        for id in inside {
-            let pool = self.pool(id);
-            // The others are not moved, and so they conflict.
-            if pool.tenant == tenant && !pool.is_host_block() {
-                let draft = PoolDraft {
-                    parent: Some(new),
-                    ..self.pool_draft_with_blocks(id, pool.blocks.clone())
-                };
-                redraft.pools.insert(id, draft);
-                redraft
-                    .events
-                    .push((EventKind::PoolMoved, pool.spec.name.clone()));
-                plan_pool_limit_check(&redraft)?;
-            }
-        }
-        let source = PoolSource::Root {
-            space: None,
-            cidrs: Vec::new(),
-        };
-        let spec = PoolSpec::new(self.tenant_name(tenant).clone(), name.clone(), source);
-        let draft = PoolDraft {
-            blocks: cidrs
-                .iter()
-                .map(|cidr| new_pool_block(*cidr, &spec, above))
-                .collect(),
-            spec,
-            parent,
-            space,
-            sources: Vec::new(),
-            is_reshaped: true,
-        };
-        redraft.pools.insert(new, draft);
-        if let Some(parent) = parent {
-            self.draft_claims_into_inserted_pool(&mut redraft, new, parent, cidrs)?;
-        }
-        Ok(redraft)
-    }
+        PoolPlace::Top(space) => (None, space.as_ref().unwrap_or(default).clone()),
+    })
+}
 
-    pub(super) fn draft_pool_rename(
-        &self,
-        id: PoolId,
-        name: &Name,
-    ) -> Result<PlanDraft, Rejection> {
-        let pool = self.pool(id);
-        if pool.spec.name == *name {
-            return Ok(PlanDraft::new(pool.tenant));
-        }
-        // A pool may take back a name that is an alias of no other pool.
-        if !self
-            .index()
-            .aliases
-            .pools_with_alias(pool.tenant, name)
-            .eq([id])
-        {
-            self.check_pool_name_unused(pool.tenant, name)?;
-        }
-        let mut draft = self.unchanged_pool_draft(id);
-        let aliases = aliases_for_successors(pool).into_iter();
-        let aliases = aliases.filter(|alias| alias.name != *name);
-        (draft.spec.name, draft.spec.aliases) =
-            (name.clone(), clip_aliases_to_cidrs(aliases, &pool.cidrs()));
-        Ok(PlanDraft {
-            only_closed_pools: pool.is_closed(),
-            ..PlanDraft::for_one_pool(EventKind::PoolRenamed, pool, id, draft)
-        })
-    }
-
-    /// The parent and the space of a place.
-    fn resolve_parent_and_space(
-        &self,
-        tenant: TenantId,
-        place: &PoolPlace,
-        default: &Name,
-    ) -> Result<(Option<PoolId>, Name), Rejection> {
-        Ok(match place {
-            PoolPlace::Below(parent) => {
-                let id = self.pool_find_or_reject(self.tenant_name(tenant), parent)?;
-                (Some(id), self.pool(id).space.clone())
-            }
-            PoolPlace::Top(space) => (None, space.as_ref().unwrap_or(default).clone()),
-        })
-    }
-
-    /// A pool and its ancestors, upwards.
-    pub(super) fn pool_and_ancestors(&self, pool: Option<PoolId>) -> Vec<PoolId> {
-        iter::successors(pool, |id| self.pool(*id).parent_id()).collect()
-    }
+/// A pool and its ancestors, upwards.
+pub(super) fn pool_and_ancestors(store: &Store, pool: Option<PoolId>) -> Vec<PoolId> {
+    iter::successors(pool, |id| store.pool(*id).parent_id()).collect()
 }

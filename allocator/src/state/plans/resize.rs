@@ -18,8 +18,11 @@ use crate::types::{
 };
 
 use super::draft::{
-    PlanDraft, check_cidr_count_and_family, new_pool_block, replacement_pool_block,
+    PlanDraft, check_cidr_count_and_family, new_pool_block, pool_draft_with_blocks,
+    replacement_pool_block,
 };
+use super::legacy_guards::resize_refused_for_gateway;
+use super::placement::complete_and_validate_plan;
 use super::validated::ValidatedPlan;
 
 /// Maximum number of alternative sizes that are checked in full.
@@ -27,198 +30,201 @@ const ALTERNATIVE_SIZES_MAX: usize = 3;
 /// Maximum number of blocks after a root's CIDR that are examined for a free one.
 const ADJACENT_BLOCKS_EXAMINED_MAX: usize = 256;
 
-impl Store {
-    pub(super) fn validated_resize_plan(
-        &self,
-        id: PoolId,
-        cidrs: &[Prefix],
-    ) -> Result<ValidatedPlan, Rejection> {
-        let check =
-            |cidrs: &[Prefix]| self.complete_and_validate_plan(self.draft_pool_resize(id, cidrs)?);
-        let mut obstacle = match check(cidrs) {
-            Err(Rejection::PlanBlocked(obstacle)) => obstacle,
-            other => return other,
-        };
-        let before = self.pool(id).cidrs();
-        let works = |other: &Vec<Prefix>| *other != before && check(other).is_ok();
-        let replacing = |cidr: Prefix, blocks: &[Prefix]| -> Vec<Prefix> {
-            let others = cidrs.iter().filter(|other| **other != cidr);
-            others.chain(blocks).copied().collect()
-        };
-        for cidr in cidrs.iter().filter(|cidr| !before.contains(cidr)).take(1) {
-            let old: Vec<Prefix> = (before.iter().copied())
-                .filter(|old| old.overlaps(*cidr))
-                .collect();
-            let sizes = self.alternative_cidr_sizes(id, *cidr, &old).into_iter();
-            let mut sizes = sizes
-                .take(ALTERNATIVE_SIZES_MAX)
-                .map(|size| replacing(*cidr, &[size]));
-            obstacle.alternatives.extend(sizes.find(works));
-            let alternative = self.suggest_additional_block(id, *cidr, &old);
-            let alternative = alternative
-                .map(|alternative| replacing(*cidr, &[&*old, &[alternative][..]].concat()));
-            obstacle.alternatives.extend(alternative.filter(works));
-        }
-        Err(Rejection::PlanBlocked(obstacle))
+pub(super) fn validated_resize_plan(
+    store: &Store,
+    id: PoolId,
+    cidrs: &[Prefix],
+) -> Result<ValidatedPlan, Rejection> {
+    let check =
+        |cidrs: &[Prefix]| complete_and_validate_plan(store, draft_pool_resize(store, id, cidrs)?);
+    let mut obstacle = match check(cidrs) {
+        Err(Rejection::PlanBlocked(obstacle)) => obstacle,
+        other => return other,
+    };
+    let before = store.pool(id).cidrs();
+    let works = |other: &Vec<Prefix>| *other != before && check(other).is_ok();
+    let replacing = |cidr: Prefix, blocks: &[Prefix]| -> Vec<Prefix> {
+        let others = cidrs.iter().filter(|other| **other != cidr);
+        others.chain(blocks).copied().collect()
+    };
+    for cidr in cidrs.iter().filter(|cidr| !before.contains(cidr)).take(1) {
+        let old: Vec<Prefix> = (before.iter().copied())
+            .filter(|old| old.overlaps(*cidr))
+            .collect();
+        let sizes = alternative_cidr_sizes(store, id, *cidr, &old).into_iter();
+        let mut sizes = sizes
+            .take(ALTERNATIVE_SIZES_MAX)
+            .map(|size| replacing(*cidr, &[size]));
+        obstacle.alternatives.extend(sizes.find(works));
+        let alternative = suggest_additional_block(store, id, *cidr, &old);
+        let alternative =
+            alternative.map(|alternative| replacing(*cidr, &[&*old, &[alternative][..]].concat()));
+        obstacle.alternatives.extend(alternative.filter(works));
     }
+    Err(Rejection::PlanBlocked(obstacle))
+}
 
-    /// The block of this length around the pool's only CIDR, or the one in it that has its first holder.
-    pub(super) fn cidr_resized_to_length(
-        &self,
-        id: PoolId,
-        length: u8,
-    ) -> Result<Prefix, Rejection> {
-        let pool = self.pool(id);
-        let [only] = &*pool.blocks else {
-            let allowed = String::from("cidrs instead");
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "the pool has several CIDRs",
-                allowed,
-            ));
-        };
-        let holders = self.first_holders_in_cidrs(self.pool_index(id).tries.iter());
-        let anchor = holders.first().map_or(only.cidr, |holder| holder.cidr);
-        Prefix::around(anchor.first(), length).ok_or_else(|| {
-            let allowed = format!("0 to {}", pool.family.bits());
-            invalid_field_rejection("prefixLength", "the family has no such length", allowed)
-        })
+/// The block of this length around the pool's only CIDR, or the one in it that has its first holder.
+pub(super) fn cidr_resized_to_length(
+    store: &Store,
+    id: PoolId,
+    length: u8,
+) -> Result<Prefix, Rejection> {
+    let pool = store.pool(id);
+    let [only] = &*pool.blocks else {
+        let allowed = String::from("cidrs instead");
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "the pool has several CIDRs",
+            allowed,
+        ));
+    };
+    let holders = store.first_holders_in_cidrs(store.pool_index(id).tries.iter());
+    let anchor = holders.first().map_or(only.cidr, |holder| holder.cidr);
+    Prefix::around(anchor.first(), length).ok_or_else(|| {
+        let allowed = format!("0 to {}", pool.family.bits());
+        invalid_field_rejection("prefixLength", "the family has no such length", allowed)
+    })
+}
+
+fn draft_pool_resize(store: &Store, id: PoolId, cidrs: &[Prefix]) -> Result<PlanDraft, Rejection> {
+    let pool = store.pool(id);
+    check_cidr_count_and_family(cidrs, Some(pool.family))?;
+    let is_same = cidrs.len() == pool.blocks.len()
+        && pool.blocks.iter().all(|block| cidrs.contains(&block.cidr));
+    if is_same {
+        return Ok(PlanDraft::new(pool.tenant));
     }
-
-    fn draft_pool_resize(&self, id: PoolId, cidrs: &[Prefix]) -> Result<PlanDraft, Rejection> {
-        let pool = self.pool(id);
-        check_cidr_count_and_family(cidrs, Some(pool.family))?;
-        let is_same = cidrs.len() == pool.blocks.len()
-            && pool.blocks.iter().all(|block| cidrs.contains(&block.cidr));
-        if is_same {
-            return Ok(PlanDraft::new(pool.tenant));
-        }
-        let parent = pool.parent_id().map(|parent| self.pool(parent));
-        let block = |cidr: &Prefix| {
-            replacement_pool_block(*cidr, &pool.blocks)
-                .unwrap_or_else(|| new_pool_block(*cidr, &pool.spec, parent))
-        };
-        let blocks: Vec<PoolBlock> = cidrs.iter().map(block).collect();
-        for block in &blocks {
-            self.check_shrink_keeps_gateway(id, block, cidrs)?;
-        }
-        let draft = self.pool_draft_with_blocks(id, blocks);
-        let is_kept = |block: &PoolBlock| subtract_blocks(block.cidr, cidrs).is_empty();
-        Ok(PlanDraft {
-            only_closed_pools: pool.is_closed() && pool.blocks.iter().all(is_kept),
-            ..PlanDraft::for_one_pool(EventKind::PoolResized, pool, id, draft)
-        })
+    let parent = pool.parent_id().map(|parent| store.pool(parent));
+    let block = |cidr: &Prefix| {
+        replacement_pool_block(*cidr, &pool.blocks)
+            .unwrap_or_else(|| new_pool_block(*cidr, &pool.spec, parent))
+    };
+    let blocks: Vec<PoolBlock> = cidrs.iter().map(block).collect();
+    for block in &blocks {
+        check_shrink_keeps_gateway(store, id, block, cidrs)?;
     }
+    let draft = pool_draft_with_blocks(store, id, blocks);
+    let is_kept = |block: &PoolBlock| subtract_blocks(block.cidr, cidrs).is_empty();
+    Ok(PlanDraft {
+        only_closed_pools: pool.is_closed() && pool.blocks.iter().all(is_kept),
+        ..PlanDraft::for_one_pool(EventKind::PoolResized, pool, id, draft)
+    })
+}
 
-    /// Checks that a CIDR that shrinks keeps its gateway, unless a rule chose it and no host uses it.
-    fn check_shrink_keeps_gateway(
-        &self,
-        id: PoolId,
-        block: &PoolBlock,
-        cidrs: &[Prefix],
-    ) -> Result<(), Rejection> {
-        let pool = self.pool(id);
-        let Some((before, gateway)) =
-            (pool.block_containing(block.cidr)).and_then(|before| Some((before, before.gateway?)))
-        else {
-            return Ok(());
-        };
-        let is_given_up = self.resize_refused_for_gateway(before, cidrs);
-        let stays = block.gateway == Some(gateway);
-        let may_move = is_positional_gateway(before.rule) && !self.has_hosts(id);
-        if (stays && !is_given_up) || (!stays && may_move) {
-            return Ok(());
-        }
-        Err(plan_blocked_rejection(format!(
-            "The gateway {gateway} would lie outside {}, and a gateway never moves by itself. Give the pool {} another gateway first.",
-            block.cidr, pool.spec.name
-        )))
+/// Checks that a CIDR that shrinks keeps its gateway, unless a rule chose it and no host uses it.
+fn check_shrink_keeps_gateway(
+    store: &Store,
+    id: PoolId,
+    block: &PoolBlock,
+    cidrs: &[Prefix],
+) -> Result<(), Rejection> {
+    let pool = store.pool(id);
+    let Some((before, gateway)) =
+        (pool.block_containing(block.cidr)).and_then(|before| Some((before, before.gateway?)))
+    else {
+        return Ok(());
+    };
+    let is_given_up = resize_refused_for_gateway(store, before, cidrs);
+    let stays = block.gateway == Some(gateway);
+    let may_move = is_positional_gateway(before.rule) && !store.has_hosts(id);
+    if (stays && !is_given_up) || (!stays && may_move) {
+        return Ok(());
     }
+    Err(plan_blocked_rejection(format!(
+        "The gateway {gateway} would lie outside {}, and a gateway never moves by itself. Give the pool {} another gateway first.",
+        block.cidr, pool.spec.name
+    )))
+}
 
-    /// Sizes to try instead of a CIDR, the nearest first.
-    fn alternative_cidr_sizes(&self, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Vec<Prefix> {
-        let Some(first) = old.first() else {
-            return Vec::new();
-        };
-        if first.contains(cidr) {
-            let around = iter::successors(self.smallest_block_around_holders(id, *first), |hull| {
-                hull.parent()
-            });
-            return around.take_while(|size| size != first).collect();
-        }
-        let narrower = cidr.length().saturating_add(1)..first.length();
-        let sizes = narrower.filter_map(|length| Prefix::around(first.first(), length));
-        sizes
-            .filter(|size| self.is_growth_space_free(id, *size))
-            .collect()
-    }
-
-    /// A free block to add to the pool, in place of a CIDR that it cannot have.
-    fn suggest_additional_block(&self, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Option<Prefix> {
-        if old.first().is_some_and(|old| old.contains(cidr)) {
-            return None;
-        }
-        let pool = self.pool(id);
-        // To double its size, a pool needs one more block of the size that it has.
-        let length = subtract_blocks(cidr, old)
-            .iter()
-            .map(|part| part.length())
-            .min()?;
-        let start = Prefix::around(cidr.first(), length)?;
-        if let Some(parent) = pool.parent_id() {
-            return self.next_free_block_from_preferred(parent, start, &[AddressSpan::ALL]);
-        }
-        let following = iter::successors(Some(start), |block| {
-            let next = address_number(block.last()).checked_add(1)?;
-            Prefix::around(address_of_number(pool.family, next)?, length)
+/// Sizes to try instead of a CIDR, the nearest first.
+fn alternative_cidr_sizes(store: &Store, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Vec<Prefix> {
+    let Some(first) = old.first() else {
+        return Vec::new();
+    };
+    if first.contains(cidr) {
+        let around = iter::successors(smallest_block_around_holders(store, id, *first), |hull| {
+            hull.parent()
         });
-        following.take(ADJACENT_BLOCKS_EXAMINED_MAX).find(|block| {
-            let taken = self
-                .index()
-                .root_overlapping(pool.tenant, &pool.space, *block);
-            taken.is_none()
-        })
+        return around.take_while(|size| size != first).collect();
     }
+    let narrower = cidr.length().saturating_add(1)..first.length();
+    let sizes = narrower.filter_map(|length| Prefix::around(first.first(), length));
+    sizes
+        .filter(|size| is_growth_space_free(store, id, *size))
+        .collect()
+}
 
-    /// Whether all of a block that the pool lacks is free in its parent or space.
-    fn is_growth_space_free(&self, id: PoolId, cidr: Prefix) -> bool {
-        let pool = self.pool(id);
-        let is_free = |part: Prefix| match pool.parent_id() {
-            Some(parent) => (self.pool_index(parent).trie_containing(part)).is_some_and(|trie| {
-                trie.overlapping_allocation(&self.index().nodes, part)
-                    .is_none()
-            }),
-            None => (self
-                .index()
-                .root_overlapping(pool.tenant, &pool.space, part))
-            .is_none(),
-        };
-        subtract_blocks(cidr, &pool.cidrs())
-            .into_iter()
-            .all(is_free)
+/// A free block to add to the pool, in place of a CIDR that it cannot have.
+fn suggest_additional_block(
+    store: &Store,
+    id: PoolId,
+    cidr: Prefix,
+    old: &[Prefix],
+) -> Option<Prefix> {
+    if old.first().is_some_and(|old| old.contains(cidr)) {
+        return None;
     }
+    let pool = store.pool(id);
+    // To double its size, a pool needs one more block of the size that it has.
+    let length = subtract_blocks(cidr, old)
+        .iter()
+        .map(|part| part.length())
+        .min()?;
+    let start = Prefix::around(cidr.first(), length)?;
+    if let Some(parent) = pool.parent_id() {
+        return store.next_free_block_from_preferred(parent, start, &[AddressSpan::ALL]);
+    }
+    let following = iter::successors(Some(start), |block| {
+        let next = address_number(block.last()).checked_add(1)?;
+        Prefix::around(address_of_number(pool.family, next)?, length)
+    });
+    following.take(ADJACENT_BLOCKS_EXAMINED_MAX).find(|block| {
+        let taken = store
+            .index()
+            .root_overlapping(pool.tenant, &pool.space, *block);
+        taken.is_none()
+    })
+}
 
-    /// The smallest block that contains the holders and the gateway of one of the pool's CIDRs.
-    fn smallest_block_around_holders(&self, id: PoolId, cidr: Prefix) -> Option<Prefix> {
-        let gateway = self.pool(id).block_containing(cidr)?.gateway;
-        let gateway = gateway.filter(|gateway| cidr.contains_address(*gateway));
-        let mut parts = Vec::new();
-        let trie = self.pool_index(id).trie_containing(cidr)?;
-        let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |id| {
-            let allocation = self.allocation(id);
-            parts.extend((!allocation.is_pool_reservation()).then_some(allocation.block));
-            if parts.len() > PLAN_CLAIMS_MAX {
-                return ControlFlow::Break(());
-            }
-            ControlFlow::Continue(())
-        });
-        let ends = [
-            parts.first().copied(),
-            parts.last().copied(),
-            gateway.map(Prefix::single),
-        ];
-        let ends: Vec<Prefix> = ends.into_iter().flatten().collect();
-        iter::successors(ends.first().copied(), |hull| hull.parent())
-            .find(|hull| ends.iter().all(|end| hull.contains(*end)))
-    }
+/// Whether all of a block that the pool lacks is free in its parent or space.
+fn is_growth_space_free(store: &Store, id: PoolId, cidr: Prefix) -> bool {
+    let pool = store.pool(id);
+    let is_free = |part: Prefix| match pool.parent_id() {
+        Some(parent) => (store.pool_index(parent).trie_containing(part)).is_some_and(|trie| {
+            trie.overlapping_allocation(&store.index().nodes, part)
+                .is_none()
+        }),
+        None => (store
+            .index()
+            .root_overlapping(pool.tenant, &pool.space, part))
+        .is_none(),
+    };
+    subtract_blocks(cidr, &pool.cidrs())
+        .into_iter()
+        .all(is_free)
+}
+
+/// The smallest block that contains the holders and the gateway of one of the pool's CIDRs.
+fn smallest_block_around_holders(store: &Store, id: PoolId, cidr: Prefix) -> Option<Prefix> {
+    let gateway = store.pool(id).block_containing(cidr)?.gateway;
+    let gateway = gateway.filter(|gateway| cidr.contains_address(*gateway));
+    let mut parts = Vec::new();
+    let trie = store.pool_index(id).trie_containing(cidr)?;
+    let _end = trie.visit_allocations_from(&store.index().nodes, None, &mut |id| {
+        let allocation = store.allocation(id);
+        parts.extend((!allocation.is_pool_reservation()).then_some(allocation.block));
+        if parts.len() > PLAN_CLAIMS_MAX {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    });
+    let ends = [
+        parts.first().copied(),
+        parts.last().copied(),
+        gateway.map(Prefix::single),
+    ];
+    let ends: Vec<Prefix> = ends.into_iter().flatten().collect();
+    iter::successors(ends.first().copied(), |hull| hull.parent())
+        .find(|hull| ends.iter().all(|end| hull.contains(*end)))
 }

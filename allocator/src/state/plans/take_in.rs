@@ -20,95 +20,92 @@ use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Exclusion, Labels, PLAN_CLAIMS_MAX, PoolSpec, Prefix, Rejection};
 
 use super::complete::clip_exclusions_to_blocks;
-use super::draft::PlanDraft;
+use super::draft::{PlanDraft, part_of_pool_block, unchanged_pool_draft};
 
-impl Store {
-    /// Extends the draft of an insertion, if claims or DHCP ranges of the parent lie in the new pool.
-    pub(super) fn draft_claims_into_inserted_pool(
-        &self,
-        redraft: &mut PlanDraft,
-        new: PoolId,
-        parent_id: PoolId,
-        cidrs: &[Prefix],
-    ) -> Result<(), Rejection> {
-        if !self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools) {
-            return Ok(());
+/// Extends the draft of an insertion, if claims or DHCP ranges of the parent lie in the new pool.
+pub(super) fn draft_claims_into_inserted_pool(
+    store: &Store,
+    redraft: &mut PlanDraft,
+    new: PoolId,
+    parent_id: PoolId,
+    cidrs: &[Prefix],
+) -> Result<(), Rejection> {
+    if !store.is_rule_active(VersionedRule::ClaimsMoveBetweenPools) {
+        return Ok(());
+    }
+    let parent = store.pool(parent_id);
+    let taken_in = allocations_to_transfer(store, new, parent_id, cidrs)?;
+    let is_claim = |id: &AllocationId| store.allocation(*id).claim().is_some();
+    let has_dhcp_clients = cidrs
+        .iter()
+        .any(|it| parent.leased_range_overlapping(*it).is_some());
+    if !has_dhcp_clients && !taken_in.keys().any(is_claim) {
+        return Ok(());
+    }
+    check_claims_may_leave_pool(parent)?;
+    let draft = redraft.pools.get_mut(&new).expect("it was just drafted");
+    for block in &mut draft.blocks {
+        if let Some(whole) = parent.block_containing(block.cidr) {
+            *block = part_of_pool_block(store, parent_id, whole, block.cidr);
         }
-        let parent = self.pool(parent_id);
-        let taken_in = self.allocations_to_transfer(new, parent_id, cidrs)?;
-        let is_claim = |id: &AllocationId| self.allocation(*id).claim().is_some();
-        let has_dhcp_clients = cidrs
-            .iter()
-            .any(|it| parent.leased_range_overlapping(*it).is_some());
-        if !has_dhcp_clients && !taken_in.keys().any(is_claim) {
-            return Ok(());
-        }
-        check_claims_may_leave_pool(parent)?;
-        let draft = redraft.pools.get_mut(&new).expect("it was just drafted");
-        for block in &mut draft.blocks {
-            if let Some(whole) = parent.block_containing(block.cidr) {
-                *block = self.part_of_pool_block(parent_id, whole, block.cidr);
+    }
+    draft.spec = spec_with_parent_settings(&draft.spec, &parent.spec, cidrs);
+    draft.sources = Vec::from([parent_id]);
+    if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        draft.spec.taken_from = names_of_hosts_in(&parent.spec, cidrs);
+    }
+    let exclude = exclusions_outside(parent, cidrs);
+    if exclude != parent.spec.exclude || parent.leased_ranges().next().is_some() {
+        let mut draft = unchanged_pool_draft(store, parent_id);
+        draft.spec.exclude = exclude;
+        validate_pool_fields(&draft.spec)?;
+        redraft.pools.insert(parent_id, draft);
+    }
+    redraft.moved_from_parent = taken_in;
+    Ok(())
+}
+
+/// The parent's claims in the CIDRs, and its reservations that overlap them. A claim whose tenant could not use the new pool
+/// stays, and so conflicts.
+fn allocations_to_transfer(
+    store: &Store,
+    new: PoolId,
+    parent_id: PoolId,
+    cidrs: &[Prefix],
+) -> Result<BTreeMap<AllocationId, PoolId>, Rejection> {
+    let (parent, nodes) = (store.pool(parent_id), &store.index().nodes);
+    let mut taken_in = BTreeMap::new();
+    for cidr in cidrs {
+        let trie = store.pool_index(parent_id).trie_containing(*cidr);
+        let first = trie.and_then(|trie| trie.overlapping_allocation(nodes, *cidr));
+        let Some((trie, first)) = trie.zip(first) else {
+            continue;
+        };
+        let from = store.allocation(first).block.first();
+        let _end = trie.visit_allocations_from(nodes, Some(from), &mut |id| {
+            let allocation = store.allocation(id);
+            if !allocation.block.overlaps(*cidr) || taken_in.len() > PLAN_CLAIMS_MAX {
+                return ControlFlow::Break(());
             }
-        }
-        draft.spec = spec_with_parent_settings(&draft.spec, &parent.spec, cidrs);
-        draft.sources = Vec::from([parent_id]);
-        if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            draft.spec.taken_from = names_of_hosts_in(&parent.spec, cidrs);
-        }
-        let exclude = exclusions_outside(parent, cidrs);
-        if exclude != parent.spec.exclude || parent.leased_ranges().next().is_some() {
-            let mut draft = self.unchanged_pool_draft(parent_id);
-            draft.spec.exclude = exclude;
-            validate_pool_fields(&draft.spec)?;
-            redraft.pools.insert(parent_id, draft);
-        }
-        redraft.moved_from_parent = taken_in;
-        Ok(())
-    }
-
-    /// The parent's claims in the CIDRs, and its reservations that overlap them. A claim whose tenant could not use the new pool
-    /// stays, and so conflicts.
-    fn allocations_to_transfer(
-        &self,
-        new: PoolId,
-        parent_id: PoolId,
-        cidrs: &[Prefix],
-    ) -> Result<BTreeMap<AllocationId, PoolId>, Rejection> {
-        let (parent, nodes) = (self.pool(parent_id), &self.index().nodes);
-        let mut taken_in = BTreeMap::new();
-        for cidr in cidrs {
-            let trie = self.pool_index(parent_id).trie_containing(*cidr);
-            let first = trie.and_then(|trie| trie.overlapping_allocation(nodes, *cidr));
-            let Some((trie, first)) = trie.zip(first) else {
-                continue;
-            };
-            let from = self.allocation(first).block.first();
-            let _end = trie.visit_allocations_from(nodes, Some(from), &mut |id| {
-                let allocation = self.allocation(id);
-                if !allocation.block.overlaps(*cidr) || taken_in.len() > PLAN_CLAIMS_MAX {
-                    return ControlFlow::Break(());
+            let is_taken_in = match &allocation.holder {
+                Holder::Reservation { .. } => true,
+                Holder::Child { .. } => false,
+                Holder::Claim(claim) => {
+                    let tenant = store.tenant_name(claim.tenant);
+                    cidr.contains(allocation.block)
+                        && (claim.tenant == parent.tenant || parent.spec.shared_with.allows(tenant))
                 }
-                let is_taken_in = match &allocation.holder {
-                    Holder::Reservation { .. } => true,
-                    Holder::Child { .. } => false,
-                    Holder::Claim(claim) => {
-                        let tenant = self.tenant_name(claim.tenant);
-                        cidr.contains(allocation.block)
-                            && (claim.tenant == parent.tenant
-                                || parent.spec.shared_with.allows(tenant))
-                    }
-                };
-                taken_in.extend(is_taken_in.then_some((id, new)));
-                ControlFlow::Continue(())
-            });
-        }
-        if taken_in.len() > PLAN_CLAIMS_MAX {
-            return Err(plan_blocked_rejection(format!(
-                "The new pool would take in more than {PLAN_CLAIMS_MAX} allocations. Insert several smaller pools."
-            )));
-        }
-        Ok(taken_in)
+            };
+            taken_in.extend(is_taken_in.then_some((id, new)));
+            ControlFlow::Continue(())
+        });
     }
+    if taken_in.len() > PLAN_CLAIMS_MAX {
+        return Err(plan_blocked_rejection(format!(
+            "The new pool would take in more than {PLAN_CLAIMS_MAX} allocations. Insert several smaller pools."
+        )));
+    }
+    Ok(taken_in)
 }
 
 /// Checks that no CNI plugin finds its claims by this pool.

@@ -20,17 +20,19 @@ pub(super) struct ValidatedPlan {
     pub(super) reservations: Vec<AllocationId>,
 }
 
-impl Store {
-    /// A pool's record after the change.
-    pub(super) fn pool_after_plan<'a>(&'a self, plan: &'a ValidatedPlan, id: PoolId) -> &'a Pool {
-        let drafted = plan.pools.get(&id);
-        drafted.unwrap_or_else(|| self.pool(id))
-    }
+/// A pool's record after the change.
+pub(super) fn pool_after_plan<'a>(
+    store: &'a Store,
+    plan: &'a ValidatedPlan,
+    id: PoolId,
+) -> &'a Pool {
+    let drafted = plan.pools.get(&id);
+    drafted.unwrap_or_else(|| store.pool(id))
+}
 
-    /// By how many the number of pools grows.
-    pub(super) fn added_pool_count(&self, plan: &ValidatedPlan) -> u64 {
-        let ids = plan.pools.keys();
-        let new = ids.filter(|id| self.tables().pools.get(**id).is_none());
-        len_to_u64(new.count().saturating_sub(plan.draft.removed_pools.len()))
-    }
+/// By how many the number of pools grows.
+pub(super) fn added_pool_count(store: &Store, plan: &ValidatedPlan) -> u64 {
+    let ids = plan.pools.keys();
+    let new = ids.filter(|id| store.tables().pools.get(**id).is_none());
+    len_to_u64(new.count().saturating_sub(plan.draft.removed_pools.len()))
 }

@@ -19,125 +19,124 @@ use crate::types::{
     Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings, vlan_id_in_text,
 };
 
+use super::complete::pool_and_ancestors_after_plan;
 use super::draft::{PoolDraft, format_truncated_list};
-use super::validated::ValidatedPlan;
+use super::validated::{ValidatedPlan, pool_after_plan};
 
-impl Store {
-    /// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.
-    pub(super) fn keep_vlan_domain(&self, pool: &Pool, draft: &mut PoolDraft) {
-        let above = || {
-            draft
-                .parent
-                .into_iter()
-                .flat_map(|it| pool_and_ancestors(self.tables(), self.pool(it)))
-        };
-        let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
-        if let Some(domain) = self.vlan_domain_of(pool).filter(|_| stays) {
-            let ranges = effective_vlan_ranges(pool_and_ancestors(self.tables(), pool));
-            draft.spec.vlan.domain = Some(domain.clone());
-            draft.spec.vlan.ranges = ranges.unwrap_or_default().to_vec();
-        }
+/// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.
+pub(super) fn keep_vlan_domain(store: &Store, pool: &Pool, draft: &mut PoolDraft) {
+    let above = || {
+        draft
+            .parent
+            .into_iter()
+            .flat_map(|it| pool_and_ancestors(store.tables(), store.pool(it)))
+    };
+    let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
+    if let Some(domain) = store.vlan_domain_of(pool).filter(|_| stays) {
+        let ranges = effective_vlan_ranges(pool_and_ancestors(store.tables(), pool));
+        draft.spec.vlan.domain = Some(domain.clone());
+        draft.spec.vlan.ranges = ranges.unwrap_or_default().to_vec();
     }
+}
 
-    /// The sentence of a preview about the pools whose effective ID or domain changes.
-    pub(super) fn vlan_change_note(&self, plan: &ValidatedPlan) -> Option<String> {
-        let text = |id: Option<u16>, domain: Option<&Name>| {
-            let id = id.map_or_else(|| "none".into(), |it| it.to_string());
-            domain.map_or_else(|| id.clone(), |it| format!("{id} in the domain {it}"))
-        };
-        let mut changes = BTreeSet::new();
-        for (id, draft) in &plan.draft.pools {
-            let lineage = || self.lineage_after_plan(plan, *id);
-            let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
-            for source in draft.sources.iter().map(|it| self.pool(*it)) {
-                let was = text(self.vlan_of(source), self.vlan_domain_of(source));
-                if was != is && source.tenant == plan.draft.tenant {
-                    changes.insert(format!("{} (from {was} to {is})", source.spec.name));
-                }
+/// The sentence of a preview about the pools whose effective ID or domain changes.
+pub(super) fn vlan_change_note(store: &Store, plan: &ValidatedPlan) -> Option<String> {
+    let text = |id: Option<u16>, domain: Option<&Name>| {
+        let id = id.map_or_else(|| "none".into(), |it| it.to_string());
+        domain.map_or_else(|| id.clone(), |it| format!("{id} in the domain {it}"))
+    };
+    let mut changes = BTreeSet::new();
+    for (id, draft) in &plan.draft.pools {
+        let lineage = || lineage_after_plan(store, plan, *id);
+        let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
+        for source in draft.sources.iter().map(|it| store.pool(*it)) {
+            let was = text(store.vlan_of(source), store.vlan_domain_of(source));
+            if was != is && source.tenant == plan.draft.tenant {
+                changes.insert(format!("{} (from {was} to {is})", source.spec.name));
             }
         }
-        (self.is_rule_active(VersionedRule::PoolsHaveVlans) && !changes.is_empty())
-            .then(|| format!("The VLAN changes for {}.", format_truncated_list(changes)))
     }
+    (store.is_rule_active(VersionedRule::PoolsHaveVlans) && !changes.is_empty())
+        .then(|| format!("The VLAN changes for {}.", format_truncated_list(changes)))
+}
 
-    /// Gives the draft of the pool that stays the VLAN of a sibling, if it has none.
-    pub(super) fn merge_vlans(
-        &self,
-        spec: &mut PoolSpec,
-        kept: &Pool,
-        other: &Pool,
-    ) -> Result<(), Rejection> {
-        let is_active = self.is_rule_active(VersionedRule::PoolsHaveVlans);
-        let Some(theirs) = self.vlan_of(other).filter(|_| is_active) else {
-            return Ok(());
-        };
-        let is_typed = other.spec.vlan.id.is_some() || self.vlan_domain_of(other).is_some();
-        let ours = match spec.own_vlan().or_else(|| self.vlan_of(kept)) {
-            Some(ours) if ours == theirs => return Ok(()),
-            Some(ours) => format!("VLAN {ours}"),
-            None if !is_typed => return Ok(()),
-            None if other.parent_id() == kept.parent_id() && other.spec.own_vlan().is_some() => {
-                spec.vlan.id = Some(VlanChoice::Id(theirs));
-                write_vlan_id(spec, theirs);
-                return Ok(());
-            }
-            None => "none".into(),
-        };
-        Err(plan_blocked_rejection(format!(
-            "The pool {} has VLAN {theirs}, and the pool {} has {ours}. Change or remove a VLAN first.",
-            other.spec.name, spec.name
-        )))
-    }
-
-    /// Whether a pool's parameter overrides its label. A merge copies no parameters, so that label would become the ID.
-    pub(super) fn has_overridden_vlan_label(&self, spec: &PoolSpec) -> bool {
-        self.is_rule_active(VersionedRule::PoolsHaveVlans)
-            && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
-    }
-
-    pub(super) fn plan_vlans_check(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        plan: &ValidatedPlan,
-    ) -> Result<(), Rejection> {
-        let lineage = |id| self.lineage_after_plan(plan, id);
-        let mut has_new_domain = false;
-        for (id, draft) in &plan.draft.pools {
-            if draft.spec.vlan != VlanSettings::default()
-                && lineage(*id).any(|it| it.spec.tenant != draft.spec.tenant)
-            {
-                return Err(plan_blocked_rejection(format!(
-                    "The pool {} would lie in a pool of another tenant, and inherit its VLAN. Remove vlan, vlanDomain and vlanRanges first.",
-                    draft.spec.name
-                )));
-            }
-            let domain = effective_vlan_domain(lineage(*id));
-            let mut sources = draft.sources.iter().map(|it| self.pool(*it));
-            has_new_domain |= sources.any(|it| self.vlan_domain_of(it) != domain);
-        }
-        if !has_new_domain {
+/// Gives the draft of the pool that stays the VLAN of a sibling, if it has none.
+pub(super) fn merge_vlans(
+    store: &Store,
+    spec: &mut PoolSpec,
+    kept: &Pool,
+    other: &Pool,
+) -> Result<(), Rejection> {
+    let is_active = store.is_rule_active(VersionedRule::PoolsHaveVlans);
+    let Some(theirs) = store.vlan_of(other).filter(|_| is_active) else {
+        return Ok(());
+    };
+    let is_typed = other.spec.vlan.id.is_some() || store.vlan_domain_of(other).is_some();
+    let ours = match spec.own_vlan().or_else(|| store.vlan_of(kept)) {
+        Some(ours) if ours == theirs => return Ok(()),
+        Some(ours) => format!("VLAN {ours}"),
+        None if !is_typed => return Ok(()),
+        None if other.parent_id() == kept.parent_id() && other.spec.own_vlan().is_some() => {
+            spec.vlan.id = Some(VlanChoice::Id(theirs));
+            write_vlan_id(spec, theirs);
             return Ok(());
         }
-        refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
-        let duplicates = self.new_vlan_duplicates(plan.draft.tenant, |vlan, id| {
-            let Some(successors) = plan.draft.removed_pools.get(&id) else {
-                return effective_vlan_domain(lineage(id));
-            };
-            let kept = *successors.first()?;
-            let has_it = |pool: &Pool| pool.spec.own_vlan() == Some(vlan);
-            let gains_it = has_it(self.pool_after_plan(plan, kept))
-                && !self.tables().pools.get(kept).is_some_and(has_it);
-            effective_vlan_domain(lineage(kept)).filter(|_| gains_it)
-        });
-        check_no_duplicates(&duplicates)
-    }
+        None => "none".into(),
+    };
+    Err(plan_blocked_rejection(format!(
+        "The pool {} has VLAN {theirs}, and the pool {} has {ours}. Change or remove a VLAN first.",
+        other.spec.name, spec.name
+    )))
+}
 
-    fn lineage_after_plan<'a>(
-        &'a self,
-        plan: &'a ValidatedPlan,
-        id: PoolId,
-    ) -> impl Iterator<Item = &'a Pool> {
-        let ids = self.pool_and_ancestors_after_plan(&plan.draft, id);
-        ids.map(|id| self.pool_after_plan(plan, id))
+/// Whether a pool's parameter overrides its label. A merge copies no parameters, so that label would become the ID.
+pub(super) fn has_overridden_vlan_label(store: &Store, spec: &PoolSpec) -> bool {
+    store.is_rule_active(VersionedRule::PoolsHaveVlans)
+        && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
+}
+
+pub(super) fn plan_vlans_check(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    plan: &ValidatedPlan,
+) -> Result<(), Rejection> {
+    let lineage = |id| lineage_after_plan(store, plan, id);
+    let mut has_new_domain = false;
+    for (id, draft) in &plan.draft.pools {
+        if draft.spec.vlan != VlanSettings::default()
+            && lineage(*id).any(|it| it.spec.tenant != draft.spec.tenant)
+        {
+            return Err(plan_blocked_rejection(format!(
+                "The pool {} would lie in a pool of another tenant, and inherit its VLAN. Remove vlan, vlanDomain and vlanRanges first.",
+                draft.spec.name
+            )));
+        }
+        let domain = effective_vlan_domain(lineage(*id));
+        let mut sources = draft.sources.iter().map(|it| store.pool(*it));
+        has_new_domain |= sources.any(|it| store.vlan_domain_of(it) != domain);
     }
+    if !has_new_domain {
+        return Ok(());
+    }
+    refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
+    let duplicates = store.new_vlan_duplicates(plan.draft.tenant, |vlan, id| {
+        let Some(successors) = plan.draft.removed_pools.get(&id) else {
+            return effective_vlan_domain(lineage(id));
+        };
+        let kept = *successors.first()?;
+        let has_it = |pool: &Pool| pool.spec.own_vlan() == Some(vlan);
+        let gains_it = has_it(pool_after_plan(store, plan, kept))
+            && !store.tables().pools.get(kept).is_some_and(has_it);
+        effective_vlan_domain(lineage(kept)).filter(|_| gains_it)
+    });
+    check_no_duplicates(&duplicates)
+}
+
+fn lineage_after_plan<'a>(
+    store: &'a Store,
+    plan: &'a ValidatedPlan,
+    id: PoolId,
+) -> impl Iterator<Item = &'a Pool> {
+    let ids = pool_and_ancestors_after_plan(store, &plan.draft, id);
+    ids.map(|id| pool_after_plan(store, plan, id))
 }

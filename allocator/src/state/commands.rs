@@ -9,6 +9,11 @@ use crate::types::{
     PoolEdit, Position, Rejection, Stamp,
 };
 
+use super::bulk::batch::{batch_apply_atomic, batch_apply_non_atomic};
+use super::bulk::cascade::pool_cascade_delete;
+use super::bulk::owner_release::release_owned_or_listed;
+use super::bulk::reconcile::owners_reconcile;
+use super::bulk::slice::slice_write;
 use super::plans::address_plan_change;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
@@ -145,7 +150,7 @@ impl Txn<'_> {
                 pool,
                 if_revision,
             } => self.pool_delete(tenant, pool, *if_revision),
-            Command::PoolCascade(cascade) => self.pool_cascade_delete(cascade),
+            Command::PoolCascade(cascade) => pool_cascade_delete(self, cascade),
             Command::PoolEdit(edit) if planted(Bug::RenumberedOnEdit) => {
                 self.planted_bug_renumber_claim(edit)
             }
@@ -156,8 +161,8 @@ impl Txn<'_> {
             Command::ClaimConfirm(confirm) => self.claim_confirm(confirm),
             Command::ClaimRenew(renew) => self.claim_renew(renew),
             Command::AllocationReclaim(reclaim) => self.allocation_reclaim(reclaim),
-            Command::OwnerRelease(release) => self.release_owned_or_listed(release),
-            Command::OwnersReconcile(reconcile) => self.owners_reconcile(reconcile),
+            Command::OwnerRelease(release) => release_owned_or_listed(self, release),
+            Command::OwnersReconcile(reconcile) => owners_reconcile(self, reconcile),
             Command::Expire { holds_max } => Ok(self.process_overdue_deadlines(*holds_max)),
             Command::SettingsEdit(edit) => self.settings_edit(edit),
             Command::ClockAdvance { ms } => Ok(self.clock_advance_for_test(*ms)),
@@ -165,10 +170,10 @@ impl Txn<'_> {
                 tenant,
                 atomic: true,
                 operations,
-            } => self.batch_apply_atomic(tenant, operations),
+            } => batch_apply_atomic(self, tenant, operations),
             Command::Batch {
                 tenant, operations, ..
-            } => self.batch_apply_non_atomic(tenant, operations),
+            } => batch_apply_non_atomic(self, tenant, operations),
             Command::IfRevision { revision, change } => {
                 self.apply_command_if_revision(*revision, change)
             }
@@ -192,7 +197,7 @@ impl Txn<'_> {
             Command::ClaimHandover(handover) => self.claim_handover(handover),
             Command::ClaimRename(rename) => self.claim_rename(rename),
             Command::ClaimMove(request) => self.claim_move(request),
-            Command::SliceWrite(write) => self.slice_write(write),
+            Command::SliceWrite(write) => slice_write(self, write),
             Command::ClassCreate(spec) => self.class_create(spec),
             Command::ClassEdit(edit) => self.class_edit(edit),
             Command::ClassDelete {

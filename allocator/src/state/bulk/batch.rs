@@ -19,130 +19,130 @@ use crate::types::{
     PoolRef, Rejection, ViewBytes, len_to_u64,
 };
 
-impl Txn<'_> {
-    pub(crate) fn batch_apply_atomic(
-        &mut self,
-        tenant: &Name,
-        operations: &[Operation],
-    ) -> Result<Outcome, Rejection> {
-        let outcomes = self.operations_apply_atomic(tenant, operations)?;
-        Ok(Outcome::Batch(outcomes.into_iter().map(Ok).collect()))
-    }
+use super::batch_refusal::rejection_after_rollback;
+use super::operation::apply_batch_operation;
 
-    pub(super) fn operations_apply_atomic(
-        &mut self,
-        tenant: &Name,
-        operations: &[Operation],
-    ) -> Result<Vec<Outcome>, Rejection> {
-        self.store().batch_check(tenant, operations)?;
-        let savepoint = self.savepoint();
-        let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.store().batch_response_bytes_max();
-        for operation in operations {
-            match abridge_view_if_over_budget(self.apply_batch_operation(operation), &mut room) {
-                Ok(outcome) => results.push(outcome),
-                Err(reason) => {
-                    self.savepoint_rollback(&savepoint);
-                    let index = results.len();
-                    let reason = if self
-                        .store()
-                        .is_rule_active(VersionedRule::RejectionShowsPreBatchState)
-                    {
-                        self.rejection_after_rollback(operations, index, reason)
-                    } else {
-                        reason
-                    };
-                    return Err(atomic_batch_rejection(index, operations.len(), reason));
-                }
-            }
-        }
-        self.savepoint_commit(&savepoint);
-        Ok(results)
-    }
-
-    pub(crate) fn batch_apply_non_atomic(
-        &mut self,
-        tenant: &Name,
-        operations: &[Operation],
-    ) -> Result<Outcome, Rejection> {
-        self.store().batch_check(tenant, operations)?;
-        let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.store().batch_response_bytes_max();
-        for operation in operations {
-            self.start_separate_change();
-            results.push(abridge_view_if_over_budget(
-                self.apply_batch_operation(operation),
-                &mut room,
-            ));
-        }
-        Ok(Outcome::Batch(results))
-    }
+pub(crate) fn batch_apply_atomic(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    operations: &[Operation],
+) -> Result<Outcome, Rejection> {
+    let outcomes = operations_apply_atomic(txn, tenant, operations)?;
+    Ok(Outcome::Batch(outcomes.into_iter().map(Ok).collect()))
 }
 
-impl Store {
-    /// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
-    pub(crate) fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
-        let config =
-            |pool| network_config_footprint(&self.effective_network_config(self.pool(pool)));
-        let sizes = operations.iter().filter_map(|operation| {
-            let (tenant, name) = match operation {
-                Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
-                Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
-            };
-            let tenant = self.tenant_find_or_reject(tenant).ok()?;
-            match (self.claim_find(tenant, name), operation) {
-                (Some(id), _) => {
-                    let allocation = self.allocation(id);
-                    Some(
-                        allocation
-                            .footprint()
-                            .saturating_add(config(allocation.pool)),
-                    )
-                }
-                (None, Operation::CreateClaim(spec)) => self
-                    .resolve_pool_reference((tenant, &spec.tenant), spec.pool()?)
-                    .ok()
-                    .map(config),
-                (None, Operation::ReleaseClaim(_)) => {
-                    let serial = self.tenant(tenant).serial;
-                    Some(
-                        self.index()
-                            .ended
-                            .newest_by_claim_name(self.tables(), serial, name)?
-                            .history_size_bytes(),
-                    )
-                }
+pub(super) fn operations_apply_atomic(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    operations: &[Operation],
+) -> Result<Vec<Outcome>, Rejection> {
+    batch_check(txn.store(), tenant, operations)?;
+    let savepoint = txn.savepoint();
+    let mut results = Vec::with_capacity(operations.len());
+    let mut room = batch_response_bytes_max(txn.store());
+    for operation in operations {
+        match abridge_view_if_over_budget(apply_batch_operation(txn, operation), &mut room) {
+            Ok(outcome) => results.push(outcome),
+            Err(reason) => {
+                txn.savepoint_rollback(&savepoint);
+                let index = results.len();
+                let reason = if txn
+                    .store()
+                    .is_rule_active(VersionedRule::RejectionShowsPreBatchState)
+                {
+                    rejection_after_rollback(txn, operations, index, reason)
+                } else {
+                    reason
+                };
+                return Err(atomic_batch_rejection(index, operations.len(), reason));
             }
-        });
-        let bytes = sizes.fold(0, u64::saturating_add);
-        bytes.min(self.batch_response_bytes_max())
+        }
     }
+    txn.savepoint_commit(&savepoint);
+    Ok(results)
+}
 
-    /// There is no limit before state version 4, which has the first budgets.
-    fn batch_response_bytes_max(&self) -> u64 {
-        let budget = self.memory_budget();
-        budget.map_or(u64::MAX, MemoryBudget::batch_result_bytes_max)
+pub(crate) fn batch_apply_non_atomic(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    operations: &[Operation],
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    batch_check(store, tenant, operations)?;
+    let mut results = Vec::with_capacity(operations.len());
+    let mut room = batch_response_bytes_max(store);
+    for operation in operations {
+        txn.start_separate_change();
+        results.push(abridge_view_if_over_budget(
+            apply_batch_operation(txn, operation),
+            &mut room,
+        ));
     }
+    Ok(Outcome::Batch(results))
+}
 
-    /// The checks that can reject a batch as a whole.
-    fn batch_check(&self, tenant: &Name, operations: &[Operation]) -> Result<(), Rejection> {
-        let limit = len_to_u64(BATCH_OPERATIONS_MAX);
-        count_limit_check("operations", len_to_u64(operations.len()), limit)?;
-        self.tenant_find_or_reject(tenant)?;
-        let foreign = operations.iter().position(|operation| match operation {
-            Operation::CreateClaim(spec) => spec.tenant != *tenant,
-            Operation::ReleaseClaim(release) => release.tenant != *tenant,
-        });
-        match foreign {
-            None => Ok(()),
-            Some(index) => {
-                let field = format!("operations[{index}].tenant");
-                Err(invalid_field_rejection(
-                    &field,
-                    "it is not the tenant of the batch",
-                    format!("{tenant}"),
-                ))
+/// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
+pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64 {
+    let config = |pool| network_config_footprint(&store.effective_network_config(store.pool(pool)));
+    let sizes = operations.iter().filter_map(|operation| {
+        let (tenant, name) = match operation {
+            Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
+            Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
+        };
+        let tenant = store.tenant_find_or_reject(tenant).ok()?;
+        match (store.claim_find(tenant, name), operation) {
+            (Some(id), _) => {
+                let allocation = store.allocation(id);
+                Some(
+                    allocation
+                        .footprint()
+                        .saturating_add(config(allocation.pool)),
+                )
             }
+            (None, Operation::CreateClaim(spec)) => store
+                .resolve_pool_reference((tenant, &spec.tenant), spec.pool()?)
+                .ok()
+                .map(config),
+            (None, Operation::ReleaseClaim(_)) => {
+                let serial = store.tenant(tenant).serial;
+                Some(
+                    store
+                        .index()
+                        .ended
+                        .newest_by_claim_name(store.tables(), serial, name)?
+                        .history_size_bytes(),
+                )
+            }
+        }
+    });
+    let bytes = sizes.fold(0, u64::saturating_add);
+    bytes.min(batch_response_bytes_max(store))
+}
+
+/// There is no limit before state version 4, which has the first budgets.
+fn batch_response_bytes_max(store: &Store) -> u64 {
+    let budget = store.memory_budget();
+    budget.map_or(u64::MAX, MemoryBudget::batch_result_bytes_max)
+}
+
+/// The checks that can reject a batch as a whole.
+fn batch_check(store: &Store, tenant: &Name, operations: &[Operation]) -> Result<(), Rejection> {
+    let limit = len_to_u64(BATCH_OPERATIONS_MAX);
+    count_limit_check("operations", len_to_u64(operations.len()), limit)?;
+    store.tenant_find_or_reject(tenant)?;
+    let foreign = operations.iter().position(|operation| match operation {
+        Operation::CreateClaim(spec) => spec.tenant != *tenant,
+        Operation::ReleaseClaim(release) => release.tenant != *tenant,
+    });
+    match foreign {
+        None => Ok(()),
+        Some(index) => {
+            let field = format!("operations[{index}].tenant");
+            Err(invalid_field_rejection(
+                &field,
+                "it is not the tenant of the batch",
+                format!("{tenant}"),
+            ))
         }
     }
 }

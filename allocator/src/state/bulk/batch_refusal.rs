@@ -9,121 +9,112 @@ use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
 
-impl Txn<'_> {
-    /// The rejection of the operation at index `position`, after the whole batch was rolled back.
-    pub(crate) fn rejection_after_rollback(
-        &mut self,
-        operations: &[Operation],
-        position: usize,
-        refusal: Rejection,
-    ) -> Rejection {
-        let Some(operation) = operations.get(position) else {
-            return refusal;
-        };
-        let is_of_holding = matches!(
-            refusal,
-            Rejection::AddressTaken { .. }
-                | Rejection::ClaimMismatch { .. }
-                | Rejection::ClaimNotFound { .. }
-                | Rejection::GenerationStale { .. }
-        );
-        if is_of_holding
-            && let Some(alone) = self.rejection_if_applied_alone(operation)
-            && discriminant(&alone) == discriminant(&refusal)
-        {
-            return alone;
+use super::operation::apply_batch_operation;
+
+/// The rejection of the operation at index `position`, after the whole batch was rolled back.
+pub(super) fn rejection_after_rollback(
+    txn: &mut Txn<'_>,
+    operations: &[Operation],
+    position: usize,
+    refusal: Rejection,
+) -> Rejection {
+    let Some(operation) = operations.get(position) else {
+        return refusal;
+    };
+    let is_of_holding = matches!(
+        refusal,
+        Rejection::AddressTaken { .. }
+            | Rejection::ClaimMismatch { .. }
+            | Rejection::ClaimNotFound { .. }
+            | Rejection::GenerationStale { .. }
+    );
+    if is_of_holding
+        && let Some(alone) = rejection_if_applied_alone(txn, operation)
+        && discriminant(&alone) == discriminant(&refusal)
+    {
+        return alone;
+    }
+    let store = txn.store();
+    match refusal {
+        Rejection::AddressTaken { cidr, held } if held.generation > store.meta().generation => {
+            Rejection::NotTogether(clash_with_allocation(cidr, &held))
         }
-        match refusal {
-            Rejection::AddressTaken { cidr, held }
-                if held.generation > self.store().meta().generation =>
-            {
-                Rejection::NotTogether(clash_with_allocation(cidr, &held))
-            }
-            Rejection::ClaimMismatch { claim, field } => {
-                Rejection::NotTogether(Clash::Claim { claim, field })
-            }
-            Rejection::ClaimNotFound { tenant, claim, .. } => {
-                Rejection::NotTogether(Clash::Release { tenant, claim })
-            }
-            Rejection::GenerationStale { given, .. } => Rejection::GenerationStale {
-                given,
-                current: None,
-            },
+        Rejection::ClaimMismatch { claim, field } => {
+            Rejection::NotTogether(Clash::Claim { claim, field })
+        }
+        Rejection::ClaimNotFound { tenant, claim, .. } => {
+            Rejection::NotTogether(Clash::Release { tenant, claim })
+        }
+        Rejection::GenerationStale { given, .. } => Rejection::GenerationStale {
+            given,
+            current: None,
+        },
+        Rejection::QuotaExceeded {
+            quota,
+            limit,
+            used,
+            asked,
+        } => {
+            let before = tenant_quota_usage(store, operation, &quota).unwrap_or(used);
             Rejection::QuotaExceeded {
                 quota,
                 limit,
-                used,
-                asked,
-            } => {
-                let before = self
-                    .store()
-                    .tenant_quota_usage(operation, &quota)
-                    .unwrap_or(used);
-                Rejection::QuotaExceeded {
-                    quota,
-                    limit,
-                    used: before,
-                    asked: used.saturating_add(asked).saturating_sub(before),
-                }
+                used: before,
+                asked: used.saturating_add(asked).saturating_sub(before),
             }
-            Rejection::PoolExhausted {
-                ref tenant,
-                ref pool,
-                prefix_length,
-                free,
-                ..
-            } => {
-                let index = self.store().pool_find_or_reject(tenant, pool).ok();
-                let index = index.map(|id| self.store().pool_index(id));
-                match index
-                    .map(|index| (index.available_address_count(), index.largest_free_length()))
-                {
-                    Some((before, largest)) if before != free => {
-                        Rejection::NotTogether(Clash::Room {
-                            tenant: tenant.clone(),
-                            pool: pool.clone(),
-                            prefix_length,
-                            claims: count_same_source_claims(operations, operation),
-                            free: before,
-                            largest_free_prefix_length: largest,
-                        })
-                    }
-                    _ => refusal,
-                }
-            }
-            // These do not mention allocations.
-            other => other,
         }
-    }
-
-    /// Why the operation would be rejected on its own; `None` if it would succeed.
-    fn rejection_if_applied_alone(&mut self, operation: &Operation) -> Option<Rejection> {
-        let savepoint = self.savepoint();
-        let refused = self.apply_batch_operation(operation).err();
-        self.savepoint_rollback(&savepoint);
-        refused
+        Rejection::PoolExhausted {
+            ref tenant,
+            ref pool,
+            prefix_length,
+            free,
+            ..
+        } => {
+            let index = store.pool_find_or_reject(tenant, pool).ok();
+            let index = index.map(|id| store.pool_index(id));
+            match index.map(|index| (index.available_address_count(), index.largest_free_length()))
+            {
+                Some((before, largest)) if before != free => Rejection::NotTogether(Clash::Room {
+                    tenant: tenant.clone(),
+                    pool: pool.clone(),
+                    prefix_length,
+                    claims: count_same_source_claims(operations, operation),
+                    free: before,
+                    largest_free_prefix_length: largest,
+                }),
+                _ => refusal,
+            }
+        }
+        // These do not mention allocations.
+        other => other,
     }
 }
 
-impl Store {
-    /// A tenant's usage of the quota with that API name.
-    fn tenant_quota_usage(&self, operation: &Operation, quota: &str) -> Option<u128> {
-        let tenant: &Name = match operation {
-            Operation::CreateClaim(spec) => &spec.tenant,
-            Operation::ReleaseClaim(release) => &release.tenant,
-        };
-        let tenant = self.tenant_find_or_reject(tenant).ok()?;
-        let used = self
-            .index()
-            .tenant_usage(tenant)
-            .copied()
-            .unwrap_or_default();
-        match quota {
-            "claims" => Some(used.claims.into()),
-            "ipv4Addresses" => Some(used.ipv4_addresses.into()),
-            "ipv6Prefixes64" => Some(used.ipv6_prefixes_64),
-            _ => None,
-        }
+/// Why the operation would be rejected on its own; `None` if it would succeed.
+fn rejection_if_applied_alone(txn: &mut Txn<'_>, operation: &Operation) -> Option<Rejection> {
+    let savepoint = txn.savepoint();
+    let refused = apply_batch_operation(txn, operation).err();
+    txn.savepoint_rollback(&savepoint);
+    refused
+}
+
+/// A tenant's usage of the quota with that API name.
+fn tenant_quota_usage(store: &Store, operation: &Operation, quota: &str) -> Option<u128> {
+    let tenant: &Name = match operation {
+        Operation::CreateClaim(spec) => &spec.tenant,
+        Operation::ReleaseClaim(release) => &release.tenant,
+    };
+    let tenant = store.tenant_find_or_reject(tenant).ok()?;
+    let used = store
+        .index()
+        .tenant_usage(tenant)
+        .copied()
+        .unwrap_or_default();
+    match quota {
+        "claims" => Some(used.claims.into()),
+        "ipv4Addresses" => Some(used.ipv4_addresses.into()),
+        "ipv6Prefixes64" => Some(used.ipv6_prefixes_64),
+        _ => None,
     }
 }
 

@@ -22,7 +22,7 @@ use crate::types::{
     PoolTally, RELEASE_BLOCKS_MAX, Rejection, len_to_u64,
 };
 
-use super::owner_release::check_release_limit;
+use super::owner_release::{check_release_limit, check_revision_not_future, to_release_tallies};
 
 /// An object that the cascade removes.
 enum CascadeRemoval {
@@ -66,246 +66,235 @@ struct CascadeDeleteStep {
     allocation_views: Vec<AllocationView>,
 }
 
-impl Txn<'_> {
-    pub(crate) fn pool_cascade_delete(
-        &mut self,
-        request: &PoolCascade,
-    ) -> Result<Outcome, Rejection> {
-        let (id, decision) = self.store().cascade_decide(request)?;
-        let mut outcome = PoolCascaded {
-            released: len_to_u64(decision.removals.len()),
-            remaining: decision.remaining,
-            newer: decision.newer_count,
-            deleted: decision.deleted,
-            reclaimed: 0,
-            pools: self.store().cascade_releases_by_pool(&decision.removals),
-        };
-        for pool in decision.surviving_pools {
-            self.mark_pool_draining(pool);
-        }
-        for end in decision.removals {
-            match end {
-                CascadeRemoval::Claim(id) => {
-                    self.allocation_free_commit(id, EventKind::Released);
-                }
-                CascadeRemoval::GraceBlock(id) => {
-                    self.allocation_free_commit(id, EventKind::Reclaimed);
-                    outcome.reclaimed = outcome.reclaimed.saturating_add(1);
-                }
-                CascadeRemoval::ChildPool(id) => {
-                    self.pool_delete_commit(id);
-                }
+pub(crate) fn pool_cascade_delete(
+    txn: &mut Txn<'_>,
+    request: &PoolCascade,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let (id, decision) = cascade_decide(store, request)?;
+    let mut outcome = PoolCascaded {
+        released: len_to_u64(decision.removals.len()),
+        remaining: decision.remaining,
+        newer: decision.newer_count,
+        deleted: decision.deleted,
+        reclaimed: 0,
+        pools: cascade_releases_by_pool(store, &decision.removals),
+    };
+    for pool in decision.surviving_pools {
+        mark_pool_draining(txn, pool);
+    }
+    for end in decision.removals {
+        match end {
+            CascadeRemoval::Claim(id) => {
+                txn.allocation_free_commit(id, EventKind::Released);
+            }
+            CascadeRemoval::GraceBlock(id) => {
+                txn.allocation_free_commit(id, EventKind::Reclaimed);
+                outcome.reclaimed = outcome.reclaimed.saturating_add(1);
+            }
+            CascadeRemoval::ChildPool(id) => {
+                txn.pool_delete_commit(id);
             }
         }
-        if outcome.deleted {
-            self.pool_delete_commit(id);
+    }
+    if outcome.deleted {
+        txn.pool_delete_commit(id);
+    }
+    Ok(Outcome::PoolCascaded(Box::new(outcome)))
+}
+
+fn cascade_decide(
+    store: &Store,
+    request: &PoolCascade,
+) -> Result<(PoolId, CascadeDeleteStep), Rejection> {
+    check_release_limit(request.limit)?;
+    let id = store.pool_find_or_reject(&request.tenant, &request.pool)?;
+    check_revision_not_future(store, request.as_of_revision)?;
+    let pool = store.pool(id);
+    check_expected_revision(request.if_revision, pool.revision)?;
+    let most = request.limit.unwrap_or(RELEASE_BLOCKS_MAX);
+    let mut decision = CascadeDeleteStep {
+        tenant: pool.tenant,
+        as_of_revision: request.as_of_revision,
+        limit: usize::try_from(most).unwrap_or(usize::MAX),
+        removals: Vec::new(),
+        reservations: 0,
+        remaining: 0,
+        newer_count: 0,
+        deleted: false,
+        pools: 0,
+        surviving_pools: Vec::new(),
+        other_tenants: (0, 0),
+        allocation_views: Vec::new(),
+    };
+    if pool.created_revision.max(pool.replanned_revision) > request.as_of_revision {
+        // A newer pool with the same name, or one that may have absorbed others since, which a late retry must not touch.
+        decision.newer_count = 1;
+        return Ok((id, decision));
+    }
+    store.check_delete_keeps_gateways(id, id)?;
+    decision.deleted = cascade_schedule_pool(store, &mut decision, id) == CascadeRemainder::Nothing;
+    // If the search stopped at the limit on pools, the rest of the decision is incomplete.
+    count_limit_check("pools", decision.pools.into(), CASCADE_POOLS_MAX.into())?;
+    if decision.other_tenants != (0, 0) {
+        return Err(Rejection::PoolInUse {
+            pool: request.pool.clone(),
+            claims: decision.other_tenants.0,
+            children: decision.other_tenants.1,
+            holders: decision.allocation_views,
+        });
+    }
+    for end in &decision.removals {
+        if let CascadeRemoval::ChildPool(child) = end {
+            store.check_delete_keeps_gateways(*child, id)?;
         }
-        Ok(Outcome::PoolCascaded(Box::new(outcome)))
+    }
+    if request.limit.is_none() && decision.remaining > 0 {
+        return Err(Rejection::TooMany {
+            what: String::from("blocks"),
+            count: len_to_u64(decision.removals.len())
+                .saturating_add(len_to_u64(decision.reservations))
+                .saturating_add(decision.remaining),
+            limit: u64::from(RELEASE_BLOCKS_MAX),
+        });
+    }
+    Ok((id, decision))
+}
+
+/// Schedules the removal of a pool's contents, unless the limit on pools is exceeded. The recursion is as deep as
+/// the pool tree.
+fn cascade_schedule_pool(
+    store: &Store,
+    decision: &mut CascadeDeleteStep,
+    id: PoolId,
+) -> CascadeRemainder {
+    decision.pools = decision.pools.saturating_add(1);
+    let (mut more, mut newer) = (false, false);
+    for trie in &store.pool_index(id).tries {
+        let _end = trie.visit_allocations_from(&store.index().nodes, None, &mut |allocation| {
+            if decision.pools > CASCADE_POOLS_MAX {
+                return ControlFlow::Break(());
+            }
+            match cascade_schedule_allocation(store, decision, allocation) {
+                CascadeRemainder::Nothing => {}
+                CascadeRemainder::NextStep => more = true,
+                CascadeRemainder::NewerAllocations => newer = true,
+            }
+            ControlFlow::Continue(())
+        });
+    }
+    if let Some(range) = store.index().classes.range_claim_of_pool(id)
+        && !more
+        && !newer
+    {
+        // The range claim goes last, so that it holds the pool as long as anything is left in it.
+        let left = cascade_schedule_allocation(store, decision, range);
+        (more, newer) = (
+            left == CascadeRemainder::NextStep,
+            left == CascadeRemainder::NewerAllocations,
+        );
+    }
+    if !more && !newer {
+        return CascadeRemainder::Nothing;
+    }
+    decision.surviving_pools.push(id);
+    if newer {
+        CascadeRemainder::NewerAllocations
+    } else {
+        CascadeRemainder::NextStep
     }
 }
 
-impl Store {
-    fn cascade_decide(
-        &self,
-        request: &PoolCascade,
-    ) -> Result<(PoolId, CascadeDeleteStep), Rejection> {
-        check_release_limit(request.limit)?;
-        let id = self.pool_find_or_reject(&request.tenant, &request.pool)?;
-        self.check_revision_not_future(request.as_of_revision)?;
-        let pool = self.pool(id);
-        check_expected_revision(request.if_revision, pool.revision)?;
-        let most = request.limit.unwrap_or(RELEASE_BLOCKS_MAX);
-        let mut decision = CascadeDeleteStep {
-            tenant: pool.tenant,
-            as_of_revision: request.as_of_revision,
-            limit: usize::try_from(most).unwrap_or(usize::MAX),
-            removals: Vec::new(),
-            reservations: 0,
-            remaining: 0,
-            newer_count: 0,
-            deleted: false,
-            pools: 0,
-            surviving_pools: Vec::new(),
-            other_tenants: (0, 0),
-            allocation_views: Vec::new(),
-        };
-        if pool.created_revision.max(pool.replanned_revision) > request.as_of_revision {
-            // A newer pool with the same name, or one that may have absorbed others since, which a late retry must not touch.
-            decision.newer_count = 1;
-            return Ok((id, decision));
-        }
-        self.check_delete_keeps_gateways(id, id)?;
-        decision.deleted =
-            self.cascade_schedule_pool(&mut decision, id) == CascadeRemainder::Nothing;
-        // If the search stopped at the limit on pools, the rest of the decision is incomplete.
-        count_limit_check("pools", decision.pools.into(), CASCADE_POOLS_MAX.into())?;
-        if decision.other_tenants != (0, 0) {
-            return Err(Rejection::PoolInUse {
-                pool: request.pool.clone(),
-                claims: decision.other_tenants.0,
-                children: decision.other_tenants.1,
-                holders: decision.allocation_views,
-            });
-        }
-        for end in &decision.removals {
-            if let CascadeRemoval::ChildPool(child) = end {
-                self.check_delete_keeps_gateways(*child, id)?;
-            }
-        }
-        if request.limit.is_none() && decision.remaining > 0 {
-            return Err(Rejection::TooMany {
-                what: String::from("blocks"),
-                count: len_to_u64(decision.removals.len())
-                    .saturating_add(len_to_u64(decision.reservations))
-                    .saturating_add(decision.remaining),
-                limit: u64::from(RELEASE_BLOCKS_MAX),
-            });
-        }
-        Ok((id, decision))
-    }
-
-    /// Schedules the removal of a pool's contents, unless the limit on pools is exceeded. The recursion is as deep as
-    /// the pool tree.
-    fn cascade_schedule_pool(
-        &self,
-        decision: &mut CascadeDeleteStep,
-        id: PoolId,
-    ) -> CascadeRemainder {
-        decision.pools = decision.pools.saturating_add(1);
-        let (mut more, mut newer) = (false, false);
-        for trie in &self.pool_index(id).tries {
-            let _end = trie.visit_allocations_from(&self.index().nodes, None, &mut |allocation| {
-                if decision.pools > CASCADE_POOLS_MAX {
-                    return ControlFlow::Break(());
-                }
-                match self.cascade_schedule_allocation(decision, allocation) {
-                    CascadeRemainder::Nothing => {}
-                    CascadeRemainder::NextStep => more = true,
-                    CascadeRemainder::NewerAllocations => newer = true,
-                }
-                ControlFlow::Continue(())
-            });
-        }
-        if let Some(range) = self.index().classes.range_claim_of_pool(id)
-            && !more
-            && !newer
-        {
-            // The range claim goes last, so that it holds the pool as long as anything is left in it.
-            let left = self.cascade_schedule_allocation(decision, range);
-            (more, newer) = (
-                left == CascadeRemainder::NextStep,
-                left == CascadeRemainder::NewerAllocations,
-            );
-        }
-        if !more && !newer {
+fn cascade_schedule_allocation(
+    store: &Store,
+    decision: &mut CascadeDeleteStep,
+    id: AllocationId,
+) -> CascadeRemainder {
+    let allocation = store.allocation(id);
+    let mut given = allocation.allocated_revision() <= decision.as_of_revision;
+    if let Holder::Child { pool } = allocation.holder {
+        let child = store.pool(pool);
+        if child.further.contains(&id) {
+            // The child pool is handled at its first block.
             return CascadeRemainder::Nothing;
         }
-        decision.surviving_pools.push(id);
-        if newer {
-            CascadeRemainder::NewerAllocations
-        } else {
-            CascadeRemainder::NextStep
-        }
+        given &= child.replanned_revision <= decision.as_of_revision;
     }
-
-    fn cascade_schedule_allocation(
-        &self,
-        decision: &mut CascadeDeleteStep,
-        id: AllocationId,
-    ) -> CascadeRemainder {
-        let allocation = self.allocation(id);
-        let mut given = allocation.allocated_revision() <= decision.as_of_revision;
-        if let Holder::Child { pool } = allocation.holder {
-            let child = self.pool(pool);
-            if child.further.contains(&id) {
-                // The child pool is handled at its first block.
-                return CascadeRemainder::Nothing;
-            }
-            given &= child.replanned_revision <= decision.as_of_revision;
+    match &allocation.holder {
+        // It is removed with the pool.
+        Holder::Reservation { .. } => CascadeRemainder::Nothing,
+        Holder::Claim(claim) if claim.tenant != decision.tenant => {
+            decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
+            cascade_record_foreign_holder(store, decision, id)
         }
-        match &allocation.holder {
-            // It is removed with the pool.
-            Holder::Reservation { .. } => CascadeRemainder::Nothing,
-            Holder::Claim(claim) if claim.tenant != decision.tenant => {
-                decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
-                self.cascade_record_foreign_holder(decision, id)
-            }
-            Holder::Child { pool } if self.pool(*pool).tenant != decision.tenant => {
-                decision.other_tenants.1 = decision.other_tenants.1.saturating_add(1);
-                self.cascade_record_foreign_holder(decision, id)
-            }
-            Holder::Claim(_) | Holder::Child { .. } if !given => {
-                decision.tally_remaining_object(CascadeRemainder::NewerAllocations)
-            }
-            Holder::Claim(_) => decision.schedule_removal(to_cascade_removal(id, allocation)),
-            Holder::Child { pool } => match self.cascade_schedule_pool(decision, *pool) {
-                CascadeRemainder::Nothing => {
-                    let left = decision.schedule_child_removal(
-                        *pool,
-                        self.pool_index(*pool).excluded_blocks.len(),
-                    );
-                    if left != CascadeRemainder::Nothing {
-                        decision.surviving_pools.push(*pool);
-                    }
-                    left
+        Holder::Child { pool } if store.pool(*pool).tenant != decision.tenant => {
+            decision.other_tenants.1 = decision.other_tenants.1.saturating_add(1);
+            cascade_record_foreign_holder(store, decision, id)
+        }
+        Holder::Claim(_) | Holder::Child { .. } if !given => {
+            decision.tally_remaining_object(CascadeRemainder::NewerAllocations)
+        }
+        Holder::Claim(_) => decision.schedule_removal(to_cascade_removal(id, allocation)),
+        Holder::Child { pool } => match cascade_schedule_pool(store, decision, *pool) {
+            CascadeRemainder::Nothing => {
+                let left = decision
+                    .schedule_child_removal(*pool, store.pool_index(*pool).excluded_blocks.len());
+                if left != CascadeRemainder::Nothing {
+                    decision.surviving_pools.push(*pool);
                 }
-                left => decision.tally_remaining_object(left),
-            },
-        }
-    }
-
-    /// Records another tenant's allocation, which causes the whole cascade to be rejected.
-    fn cascade_record_foreign_holder(
-        &self,
-        decision: &mut CascadeDeleteStep,
-        id: AllocationId,
-    ) -> CascadeRemainder {
-        if decision.allocation_views.len() < REJECTION_HOLDERS_MAX {
-            decision.allocation_views.push(self.allocation_view(id));
-        }
-        CascadeRemainder::NewerAllocations
-    }
-
-    /// Counts the released claims by pool.
-    fn cascade_releases_by_pool(&self, ends: &[CascadeRemoval]) -> Box<[PoolTally]> {
-        let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
-        for end in ends {
-            if let CascadeRemoval::Claim(id) = end {
-                let released = pools.entry(self.allocation(*id).pool).or_default();
-                *released = released.saturating_add(1);
+                left
             }
-        }
-        self.to_release_tallies(&pools)
+            left => decision.tally_remaining_object(left),
+        },
     }
 }
 
-impl Txn<'_> {
-    /// Marks the pool as draining.
-    fn mark_pool_draining(&mut self, id: PoolId) {
-        let pool = self.store().pool(id);
-        if pool.spec.drain {
-            return;
-        }
-        let pool = pool.clone();
-        let (revision, wall_ms) = (
-            self.ensure_command_revision(),
-            self.store().clock().wall_ms(),
-        );
-        let tenant = self.store().tenant(pool.tenant).text;
-        let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
-        let drained = Pool {
-            spec: Arc::new(PoolSpec {
-                drain: true,
-                ..PoolSpec::clone(&pool.spec)
-            }),
-            draining_since_ms: Some(wall_ms),
-            revision,
-            updated_at_ms: wall_ms,
-            ..pool
-        };
-        self.pool_replace(id, drained);
-        self.event_push(new_event);
+/// Records another tenant's allocation, which causes the whole cascade to be rejected.
+fn cascade_record_foreign_holder(
+    store: &Store,
+    decision: &mut CascadeDeleteStep,
+    id: AllocationId,
+) -> CascadeRemainder {
+    if decision.allocation_views.len() < REJECTION_HOLDERS_MAX {
+        decision.allocation_views.push(store.allocation_view(id));
     }
+    CascadeRemainder::NewerAllocations
+}
+
+/// Counts the released claims by pool.
+fn cascade_releases_by_pool(store: &Store, ends: &[CascadeRemoval]) -> Box<[PoolTally]> {
+    let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
+    for end in ends {
+        if let CascadeRemoval::Claim(id) = end {
+            let released = pools.entry(store.allocation(*id).pool).or_default();
+            *released = released.saturating_add(1);
+        }
+    }
+    to_release_tallies(store, &pools)
+}
+
+/// Marks the pool as draining.
+fn mark_pool_draining(txn: &mut Txn<'_>, id: PoolId) {
+    let pool = txn.store().pool(id);
+    if pool.spec.drain {
+        return;
+    }
+    let pool = pool.clone();
+    let (revision, wall_ms) = (txn.ensure_command_revision(), txn.store().clock().wall_ms());
+    let tenant = txn.store().tenant(pool.tenant).text;
+    let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
+    let drained = Pool {
+        spec: Arc::new(PoolSpec {
+            drain: true,
+            ..PoolSpec::clone(&pool.spec)
+        }),
+        draining_since_ms: Some(wall_ms),
+        revision,
+        updated_at_ms: wall_ms,
+        ..pool
+    };
+    txn.pool_replace(id, drained);
+    txn.event_push(new_event);
 }
 
 fn to_cascade_removal(id: AllocationId, allocation: &Allocation) -> CascadeRemoval {

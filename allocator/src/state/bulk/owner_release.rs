@@ -26,218 +26,210 @@ struct BulkReleaseDecision {
     remaining: u64,
 }
 
-impl Txn<'_> {
-    pub(crate) fn release_owned_or_listed(
-        &mut self,
-        release: &OwnerRelease,
-    ) -> Result<Outcome, Rejection> {
-        match &release.what {
-            OwnerHoldings::Owned(owned) => check_release_limit(owned.limit)?,
-            OwnerHoldings::Listed(holdings) => {
-                let limit = RELEASE_BLOCKS_MAX.into();
-                count_limit_check("holdings", len_to_u64(holdings.len()), limit)?;
-            }
+pub(crate) fn release_owned_or_listed(
+    txn: &mut Txn<'_>,
+    release: &OwnerRelease,
+) -> Result<Outcome, Rejection> {
+    match &release.what {
+        OwnerHoldings::Owned(owned) => check_release_limit(owned.limit)?,
+        OwnerHoldings::Listed(holdings) => {
+            let limit = RELEASE_BLOCKS_MAX.into();
+            count_limit_check("holdings", len_to_u64(holdings.len()), limit)?;
         }
-        let tenant = self.store().tenant_find_or_reject(&release.tenant)?;
-        let decision = match &release.what {
-            OwnerHoldings::Owned(owned) => {
-                self.store()
-                    .owner_release_decide(tenant, &release.tenant, owned)?
-            }
-            OwnerHoldings::Listed(holdings) => {
-                self.store().listed_release_decide(tenant, holdings)?
-            }
-        };
-        let pools = self.allocations_release(&decision.allocations);
-        Ok(Outcome::OwnerReleased(Box::new(OwnerReleased {
-            released: len_to_u64(decision.allocations.len()),
-            already_ended: decision.already_ended,
-            remaining: decision.remaining,
-            pools,
-        })))
     }
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&release.tenant)?;
+    let decision = match &release.what {
+        OwnerHoldings::Owned(owned) => owner_release_decide(store, tenant, &release.tenant, owned)?,
+        OwnerHoldings::Listed(holdings) => listed_release_decide(store, tenant, holdings)?,
+    };
+    let pools = allocations_release(txn, &decision.allocations);
+    Ok(Outcome::OwnerReleased(Box::new(OwnerReleased {
+        released: len_to_u64(decision.allocations.len()),
+        already_ended: decision.already_ended,
+        remaining: decision.remaining,
+        pools,
+    })))
 }
 
-impl Store {
-    fn owner_release_decide(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-        owned: &OwnedBefore,
-    ) -> Result<BulkReleaseDecision, Rejection> {
-        self.check_revision_not_future(owned.as_of_revision)?;
-        let mut pools: BTreeMap<PoolId, Vec<&Name>> = BTreeMap::new();
-        for pool in &owned.pools {
-            for id in self.resolve_pool_or_alias((tenant, name), pool)? {
-                pools.entry(id).or_default().push(&pool.name);
-            }
+fn owner_release_decide(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+    owned: &OwnedBefore,
+) -> Result<BulkReleaseDecision, Rejection> {
+    check_revision_not_future(store, owned.as_of_revision)?;
+    let mut pools: BTreeMap<PoolId, Vec<&Name>> = BTreeMap::new();
+    for pool in &owned.pools {
+        for id in store.resolve_pool_or_alias((tenant, name), pool)? {
+            pools.entry(id).or_default().push(&pool.name);
         }
-        let matching = self
-            .allocations_of_owners(tenant, &owned.owners)
-            .filter_map(|id| {
-                let allocation = self.allocation(id);
-                let given = allocation.allocated_revision() <= owned.as_of_revision;
-                let spec = &self.pool(allocation.pool).spec;
-                let mut names = pools.get(&allocation.pool).into_iter().flatten();
-                let from = pools.is_empty()
-                    || names.any(|name| spec.matches_name_or_alias(name, allocation.block));
-                (given && from).then_some((allocation.block, id))
-            })
-            .collect();
-        let (allocations, remaining) = take_lowest_allocations(matching, owned.limit)?;
-        Ok(BulkReleaseDecision {
-            allocations,
-            already_ended: 0,
-            remaining,
+    }
+    let matching = store
+        .allocations_of_owners(tenant, &owned.owners)
+        .filter_map(|id| {
+            let allocation = store.allocation(id);
+            let given = allocation.allocated_revision() <= owned.as_of_revision;
+            let spec = &store.pool(allocation.pool).spec;
+            let mut names = pools.get(&allocation.pool).into_iter().flatten();
+            let from = pools.is_empty()
+                || names.any(|name| spec.matches_name_or_alias(name, allocation.block));
+            (given && from).then_some((allocation.block, id))
         })
-    }
+        .collect();
+    let (allocations, remaining) = take_lowest_allocations(matching, owned.limit)?;
+    Ok(BulkReleaseDecision {
+        allocations,
+        already_ended: 0,
+        remaining,
+    })
+}
 
-    fn listed_release_decide(
-        &self,
-        tenant: TenantId,
-        holdings: &[HoldingRef],
-    ) -> Result<BulkReleaseDecision, Rejection> {
-        let mut held = BTreeSet::new();
-        let mut ended = BTreeSet::new();
-        for (index, holding) in holdings.iter().enumerate() {
-            match self.find_referenced_allocation(tenant, index, holding)? {
-                Some(id) => held.insert((self.allocation(id).block, id)),
-                None => ended.insert((holding.cidr, holding.generation)),
-            };
-        }
-        Ok(BulkReleaseDecision {
-            allocations: held.into_iter().map(|(_, id)| id).collect(),
-            already_ended: len_to_u64(ended.len()),
-            remaining: 0,
-        })
+fn listed_release_decide(
+    store: &Store,
+    tenant: TenantId,
+    holdings: &[HoldingRef],
+) -> Result<BulkReleaseDecision, Rejection> {
+    let mut held = BTreeSet::new();
+    let mut ended = BTreeSet::new();
+    for (index, holding) in holdings.iter().enumerate() {
+        match find_referenced_allocation(store, tenant, index, holding)? {
+            Some(id) => held.insert((store.allocation(id).block, id)),
+            None => ended.insert((holding.cidr, holding.generation)),
+        };
     }
+    Ok(BulkReleaseDecision {
+        allocations: held.into_iter().map(|(_, id)| id).collect(),
+        already_ended: len_to_u64(ended.len()),
+        remaining: 0,
+    })
+}
 
-    /// Finds the tenant's allocation that a reference identifies; `None` if it has ended.
-    fn find_referenced_allocation(
-        &self,
-        tenant: TenantId,
-        index: usize,
-        holding: &HoldingRef,
-    ) -> Result<Option<AllocationId>, Rejection> {
-        let last = self.meta().generation;
-        if holding.generation == 0 || holding.generation > last {
-            return Err(invalid_field_rejection(
-                &format!("holdings[{index}].generation"),
-                "it was never given",
-                format!("1 to {last}"),
-            ));
-        }
-        let owner = match &holding.tenant {
-            None => tenant,
-            // A deleted tenant has no pools, so allocations in them have ended.
-            Some(name) => match self.tenant_find_or_reject(name) {
-                Ok(id) => id,
-                Err(_) => return Ok(None),
-            },
-        };
-        let is_match = |id: &AllocationId| {
-            let allocation = self.allocation(*id);
-            (allocation.block, allocation.generation) == (holding.cidr, holding.generation)
-        };
-        let existing = self
-            .containment_chains(owner, &holding.space, holding.cidr)
-            .find_map(|(_, allocations)| allocations.into_iter().rev().find(is_match));
-        let Some(id) = existing else {
-            return self
-                .check_generation_not_live(tenant, index, holding)
-                .map(|()| None);
-        };
-        let allocation = self.allocation(id);
-        match allocation.claim() {
-            Some(claim) if claim.tenant == tenant => {
-                Ok(allocation.grace_period().is_none().then_some(id))
-            }
-            // Do not reveal the contents of another tenant's pool.
-            Some(_) | None if self.pool(allocation.pool).tenant != tenant => Ok(None),
-            Some(_) | None => Err(invalid_field_rejection(
-                &format!("holdings[{index}].cidr"),
-                "it is not held by a claim of the tenant",
-                String::from("a block that a claim of the tenant holds or held"),
-            )),
-        }
+/// Finds the tenant's allocation that a reference identifies; `None` if it has ended.
+fn find_referenced_allocation(
+    store: &Store,
+    tenant: TenantId,
+    index: usize,
+    holding: &HoldingRef,
+) -> Result<Option<AllocationId>, Rejection> {
+    let last = store.meta().generation;
+    if holding.generation == 0 || holding.generation > last {
+        return Err(invalid_field_rejection(
+            &format!("holdings[{index}].generation"),
+            "it was never given",
+            format!("1 to {last}"),
+        ));
     }
-
-    /// Checks that an allocation that was not found has really ended: the events must not show it elsewhere in the
-    /// tenant.
-    fn check_generation_not_live(
-        &self,
-        tenant: TenantId,
-        index: usize,
-        holding: &HoldingRef,
-    ) -> Result<(), Rejection> {
-        let found = self.live_allocation_by_generation(holding.generation);
-        let own = found.filter(|allocation| {
-            allocation.grace_period().is_none()
-                && allocation
-                    .claim()
-                    .is_some_and(|claim| claim.tenant == tenant)
-        });
-        match own {
-            None => Ok(()),
-            Some(allocation) => Err(invalid_field_rejection(
-                &format!("holdings[{index}].cidr"),
-                "the allocation of that generation has another block or space",
-                format!(
-                    "{} in {}",
-                    allocation.block,
-                    self.pool(allocation.pool).space
-                ),
-            )),
+    let owner = match &holding.tenant {
+        None => tenant,
+        // A deleted tenant has no pools, so allocations in them have ended.
+        Some(name) => match store.tenant_find_or_reject(name) {
+            Ok(id) => id,
+            Err(_) => return Ok(None),
+        },
+    };
+    let is_match = |id: &AllocationId| {
+        let allocation = store.allocation(*id);
+        (allocation.block, allocation.generation) == (holding.cidr, holding.generation)
+    };
+    let existing = store
+        .containment_chains(owner, &holding.space, holding.cidr)
+        .find_map(|(_, allocations)| allocations.into_iter().rev().find(is_match));
+    let Some(id) = existing else {
+        return check_generation_not_live(store, tenant, index, holding).map(|()| None);
+    };
+    let allocation = store.allocation(id);
+    match allocation.claim() {
+        Some(claim) if claim.tenant == tenant => {
+            Ok(allocation.grace_period().is_none().then_some(id))
         }
+        // Do not reveal the contents of another tenant's pool.
+        Some(_) | None if store.pool(allocation.pool).tenant != tenant => Ok(None),
+        Some(_) | None => Err(invalid_field_rejection(
+            &format!("holdings[{index}].cidr"),
+            "it is not held by a claim of the tenant",
+            String::from("a block that a claim of the tenant holds or held"),
+        )),
     }
 }
 
-impl Txn<'_> {
-    /// Releases the allocations as individual releases would, and counts them by pool.
-    pub(crate) fn allocations_release(&mut self, allocations: &[AllocationId]) -> Box<[PoolTally]> {
-        let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
-        for id in allocations {
-            let released = pools.entry(self.store().allocation(*id).pool).or_default();
-            *released = released.saturating_add(1);
-            self.release_commit(*id, EventKind::Released);
-        }
-        self.store().to_release_tallies(&pools)
+/// Checks that an allocation that was not found has really ended: the events must not show it elsewhere in the
+/// tenant.
+fn check_generation_not_live(
+    store: &Store,
+    tenant: TenantId,
+    index: usize,
+    holding: &HoldingRef,
+) -> Result<(), Rejection> {
+    let found = store.live_allocation_by_generation(holding.generation);
+    let own = found.filter(|allocation| {
+        allocation.grace_period().is_none()
+            && allocation
+                .claim()
+                .is_some_and(|claim| claim.tenant == tenant)
+    });
+    match own {
+        None => Ok(()),
+        Some(allocation) => Err(invalid_field_rejection(
+            &format!("holdings[{index}].cidr"),
+            "the allocation of that generation has another block or space",
+            format!(
+                "{} in {}",
+                allocation.block,
+                store.pool(allocation.pool).space
+            ),
+        )),
     }
 }
 
-impl Store {
-    pub(crate) fn to_release_tallies(&self, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
-        let tally = |(id, released): (&PoolId, &u64)| {
-            let (tenant, pool) = self.tenant_and_pool_name(*id);
-            PoolTally {
-                tenant,
-                pool,
-                family: self.pool(*id).family,
-                released: *released,
-            }
-        };
-        pools.iter().map(tally).collect()
+/// Releases the allocations as individual releases would, and counts them by pool.
+pub(super) fn allocations_release(
+    txn: &mut Txn<'_>,
+    allocations: &[AllocationId],
+) -> Box<[PoolTally]> {
+    let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
+    for id in allocations {
+        let released = pools.entry(txn.store().allocation(*id).pool).or_default();
+        *released = released.saturating_add(1);
+        txn.release_commit(*id, EventKind::Released);
     }
+    to_release_tallies(txn.store(), &pools)
+}
 
-    /// Checks that the request's revision is not in the future.
-    pub(crate) fn check_revision_not_future(&self, as_of_revision: u64) -> Result<(), Rejection> {
-        let revision = self.meta().revision;
-        if self.restore_that_lost(as_of_revision).is_some() {
-            return Err(invalid_field_rejection(
-                "asOfRevision",
-                "it is a revision of a cluster that was lost before a restore",
-                format!("a revision of this cluster, such as {revision}"),
-            ));
+pub(super) fn to_release_tallies(store: &Store, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
+    let tally = |(id, released): (&PoolId, &u64)| {
+        let (tenant, pool) = store.tenant_and_pool_name(*id);
+        PoolTally {
+            tenant,
+            pool,
+            family: store.pool(*id).family,
+            released: *released,
         }
-        if as_of_revision <= revision {
-            return Ok(());
-        }
-        Err(invalid_field_rejection(
+    };
+    pools.iter().map(tally).collect()
+}
+
+/// Checks that the request's revision is not in the future.
+pub(super) fn check_revision_not_future(
+    store: &Store,
+    as_of_revision: u64,
+) -> Result<(), Rejection> {
+    let revision = store.meta().revision;
+    if store.restore_that_lost(as_of_revision).is_some() {
+        return Err(invalid_field_rejection(
             "asOfRevision",
-            "it is above the state's revision",
-            format!("0 to {revision}"),
-        ))
+            "it is a revision of a cluster that was lost before a restore",
+            format!("a revision of this cluster, such as {revision}"),
+        ));
     }
+    if as_of_revision <= revision {
+        return Ok(());
+    }
+    Err(invalid_field_rejection(
+        "asOfRevision",
+        "it is above the state's revision",
+        format!("0 to {revision}"),
+    ))
 }
 
 /// Checks that the limit, if any, is in range.

@@ -22,150 +22,146 @@ use crate::types::{
     SliceRecord, SliceVersion, SliceWrite, len_to_u64,
 };
 
-impl Store {
-    /// Implements [`State::slice_record`](crate::State::slice_record).
-    pub(crate) fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
-        let id = self.pool_find_or_reject(tenant, pool).ok()?;
-        self.pool(id).slice.as_deref()
-    }
+use super::batch::operations_apply_atomic;
+use super::cascade::pool_cascade_delete;
+
+/// Implements [`State::slice_record`](crate::State::slice_record).
+pub(crate) fn slice_record<'s>(
+    store: &'s Store,
+    tenant: &Name,
+    pool: &Name,
+) -> Option<&'s SliceRecord> {
+    let id = store.pool_find_or_reject(tenant, pool).ok()?;
+    store.pool(id).slice.as_deref()
 }
 
-impl Txn<'_> {
-    pub(crate) fn slice_write(&mut self, write: &SliceWrite) -> Result<Outcome, Rejection> {
-        self.with_rollback_on_rejection(|txn| match write {
-            SliceWrite::Create(spec, clusters) => {
-                let Outcome::PoolCreated(_) = txn.pool_create(spec)? else {
-                    return Err(Rejection::AlreadyExists {
-                        kind: ObjectKind::Pool,
-                        name: spec.name.clone(),
-                        field: String::from("name"),
-                    });
-                };
-                let id = txn.store().open_slice_find(&spec.tenant, &spec.name)?;
-                txn.slice_clusters_change(id, clusters)
+pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outcome, Rejection> {
+    txn.with_rollback_on_rejection(|txn| match write {
+        SliceWrite::Create(spec, clusters) => {
+            let Outcome::PoolCreated(_) = txn.pool_create(spec)? else {
+                return Err(Rejection::AlreadyExists {
+                    kind: ObjectKind::Pool,
+                    name: spec.name.clone(),
+                    field: String::from("name"),
+                });
+            };
+            let id = open_slice_find(txn.store(), &spec.tenant, &spec.name)?;
+            slice_clusters_change(txn, id, clusters)
+        }
+        SliceWrite::Update(version, changes, clusters) => {
+            let store = txn.store();
+            let id = unchanged_slice_find(store, version)?;
+            let mut edit = PoolEdit {
+                tenant: version.tenant.clone(),
+                pool: version.pool.clone(),
+                if_revision: None,
+                changes: changes.clone(),
+            };
+            // A pool that was created by hand may lack one, and would give the subnet away at once.
+            if store.pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty() {
+                edit.changes
+                    .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
             }
-            SliceWrite::Update(version, changes, clusters) => {
-                let id = txn.store().unchanged_slice_find(version)?;
-                let mut edit = PoolEdit {
-                    tenant: version.tenant.clone(),
-                    pool: version.pool.clone(),
-                    if_revision: None,
-                    changes: changes.clone(),
-                };
-                // A pool that was created by hand may lack one, and would give the subnet away at once.
-                if txn.store().pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty()
-                {
-                    edit.changes
-                        .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
-                }
-                txn.pool_edit(&edit)?;
-                txn.slice_clusters_change(id, clusters)
-            }
-            SliceWrite::Delete(version) => {
-                txn.store().unchanged_slice_find(version)?;
-                let cascade = PoolCascade {
-                    tenant: version.tenant.clone(),
-                    pool: version.pool.clone(),
-                    if_revision: None,
-                    as_of_revision: txn.store().meta().revision,
-                    limit: None,
-                };
-                txn.pool_cascade_delete(&cascade)
-            }
-        })
-    }
+            txn.pool_edit(&edit)?;
+            slice_clusters_change(txn, id, clusters)
+        }
+        SliceWrite::Delete(version) => {
+            let store = txn.store();
+            unchanged_slice_find(store, version)?;
+            let cascade = PoolCascade {
+                tenant: version.tenant.clone(),
+                pool: version.pool.clone(),
+                if_revision: None,
+                as_of_revision: store.meta().revision,
+                limit: None,
+            };
+            pool_cascade_delete(txn, &cascade)
+        }
+    })
 }
 
-impl Store {
-    fn unchanged_slice_find(&self, version: &SliceVersion) -> Result<PoolId, Rejection> {
-        let id = self.open_slice_find(&version.tenant, &version.pool)?;
-        check_expected_revision(Some(version.revision), self.last_pool_change(id))?;
-        Ok(id)
-    }
-
-    /// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
-    fn open_slice_find(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
-        let id = self.pool_find_or_reject(tenant, pool)?;
-        if self.pool(id).is_closed() {
-            return Err(Rejection::PoolClosed {
-                tenant: tenant.clone(),
-                pool: pool.clone(),
-            });
-        }
-        Ok(id)
-    }
+fn unchanged_slice_find(store: &Store, version: &SliceVersion) -> Result<PoolId, Rejection> {
+    let id = open_slice_find(store, &version.tenant, &version.pool)?;
+    check_expected_revision(Some(version.revision), store.last_pool_change(id))?;
+    Ok(id)
 }
 
-impl Txn<'_> {
-    /// The caller rolls back after a rejection.
-    fn slice_clusters_change(
-        &mut self,
-        id: PoolId,
-        changes: &ClusterChanges,
-    ) -> Result<Outcome, Rejection> {
-        let record = &changes.record;
-        for (what, count, limit) in [
-            ("clusters", record.order.len(), SLICE_CLUSTERS_MAX),
-            (
-                "bytes of long annotations and managed fields",
-                record.client_metadata.len(),
-                SLICE_METADATA_BYTES_MAX,
-            ),
-        ] {
-            count_limit_check(what, len_to_u64(count), len_to_u64(limit))?;
-        }
-        let spec = Arc::clone(&self.store().pool(id).spec);
-        let releases = changes.leaving.iter().cloned().map(Operation::ReleaseClaim);
-        let claims = changes.joining.iter().cloned().map(Box::new);
-        let operations: Vec<Operation> =
-            releases.chain(claims.map(Operation::CreateClaim)).collect();
-        let outcomes = self
-            .operations_apply_atomic(&spec.tenant, &operations)
-            .map_err(reason_of_failed_operation)?;
-        for (operation, outcome) in operations.iter().zip(&outcomes) {
-            if !matches!(outcome, Outcome::ClaimCreated(view) | Outcome::ClaimReleased(view)
-                if (&view.pool_tenant, &view.pool) == (&spec.tenant, &spec.name))
-            {
-                let claim = match operation {
-                    Operation::CreateClaim(claim) => &claim.name,
-                    Operation::ReleaseClaim(release) => &release.name,
-                };
-                return Err(plan_blocked_rejection(format!(
-                    "The claim {claim} would neither join nor leave the pool {}. It may belong to another pool.",
-                    spec.name
-                )));
-            }
-        }
-        // A release can delete a carved pool.
-        let id = self.store().pool_find_or_reject(&spec.tenant, &spec.name)?;
-        self.slice_record_store(id, record);
-        Ok(Outcome::SliceWritten(
-            Box::new(self.store().pool_view(id)),
-            outcomes,
-        ))
+/// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
+fn open_slice_find(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
+    let id = store.pool_find_or_reject(tenant, pool)?;
+    if store.pool(id).is_closed() {
+        return Err(Rejection::PoolClosed {
+            tenant: tenant.clone(),
+            pool: pool.clone(),
+        });
     }
+    Ok(id)
+}
 
-    /// The record gets a revision and an event of its own only if the write has changed nothing else.
-    fn slice_record_store(&mut self, id: PoolId, record: &SliceRecord) {
-        let before = self.store().pool(id);
-        if before.slice.as_deref() == Some(record) {
-            return;
-        }
-        let mut pool = Pool {
-            slice: Some(Arc::new(record.clone())),
-            ..before.clone()
-        };
-        if !self.has_new_revision() {
-            (pool.revision, pool.updated_at_ms) = (
-                self.ensure_command_revision(),
-                self.store().clock().wall_ms(),
-            );
-            let tenant = self.store().tenant(pool.tenant).text;
-            let event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
-            self.event_push(event);
-        }
-        self.pool_replace(id, pool);
+/// The caller rolls back after a rejection.
+fn slice_clusters_change(
+    txn: &mut Txn<'_>,
+    id: PoolId,
+    changes: &ClusterChanges,
+) -> Result<Outcome, Rejection> {
+    let record = &changes.record;
+    for (what, count, limit) in [
+        ("clusters", record.order.len(), SLICE_CLUSTERS_MAX),
+        (
+            "bytes of long annotations and managed fields",
+            record.client_metadata.len(),
+            SLICE_METADATA_BYTES_MAX,
+        ),
+    ] {
+        count_limit_check(what, len_to_u64(count), len_to_u64(limit))?;
     }
+    let spec = Arc::clone(&txn.store().pool(id).spec);
+    let releases = changes.leaving.iter().cloned().map(Operation::ReleaseClaim);
+    let claims = changes.joining.iter().cloned().map(Box::new);
+    let operations: Vec<Operation> = releases.chain(claims.map(Operation::CreateClaim)).collect();
+    let outcomes = operations_apply_atomic(txn, &spec.tenant, &operations)
+        .map_err(reason_of_failed_operation)?;
+    for (operation, outcome) in operations.iter().zip(&outcomes) {
+        if !matches!(outcome, Outcome::ClaimCreated(view) | Outcome::ClaimReleased(view)
+            if (&view.pool_tenant, &view.pool) == (&spec.tenant, &spec.name))
+        {
+            let claim = match operation {
+                Operation::CreateClaim(claim) => &claim.name,
+                Operation::ReleaseClaim(release) => &release.name,
+            };
+            return Err(plan_blocked_rejection(format!(
+                "The claim {claim} would neither join nor leave the pool {}. It may belong to another pool.",
+                spec.name
+            )));
+        }
+    }
+    // A release can delete a carved pool.
+    let id = txn.store().pool_find_or_reject(&spec.tenant, &spec.name)?;
+    slice_record_store(txn, id, record);
+    Ok(Outcome::SliceWritten(
+        Box::new(txn.store().pool_view(id)),
+        outcomes,
+    ))
+}
+
+/// The record gets a revision and an event of its own only if the write has changed nothing else.
+fn slice_record_store(txn: &mut Txn<'_>, id: PoolId, record: &SliceRecord) {
+    let before = txn.store().pool(id);
+    if before.slice.as_deref() == Some(record) {
+        return;
+    }
+    let mut pool = Pool {
+        slice: Some(Arc::new(record.clone())),
+        ..before.clone()
+    };
+    if !txn.has_new_revision() {
+        (pool.revision, pool.updated_at_ms) =
+            (txn.ensure_command_revision(), txn.store().clock().wall_ms());
+        let tenant = txn.store().tenant(pool.tenant).text;
+        let event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
+        txn.event_push(event);
+    }
+    txn.pool_replace(id, pool);
 }
 
 fn reason_of_failed_operation(rejection: Rejection) -> Rejection {

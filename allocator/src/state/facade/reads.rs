@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 
 use ipam_types::cells::GridView;
 
+use crate::state::bulk::batch::batch_answer_bytes;
+use crate::state::bulk::slice::slice_record;
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
 use crate::state::reads::list::{
@@ -33,12 +35,12 @@ use super::State;
 impl State {
     /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
     pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
-        self.store.batch_answer_bytes(operations)
+        batch_answer_bytes(&self.store, operations)
     }
 
     /// The record of a pool's last write as a slice.
     pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
-        self.store.slice_record(tenant, pool)
+        slice_record(&self.store, tenant, pool)
     }
 
     /// The next deadline by the log clock; `None` if there is none.

@@ -14,6 +14,8 @@ use super::bulk::cascade::pool_cascade_delete;
 use super::bulk::owner_release::release_owned_or_listed;
 use super::bulk::reconcile::owners_reconcile;
 use super::bulk::slice::slice_write;
+use super::claim_sources::claim_create;
+use super::classes::commands::{class_create, class_delete, class_edit};
 use super::plans::address_plan_change;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
@@ -156,7 +158,7 @@ impl Txn<'_> {
             }
             Command::PoolEdit(edit) => self.pool_edit(edit),
             Command::ClaimEdit(edit) => self.claim_edit(edit),
-            Command::ClaimCreate(spec) => self.claim_create(spec),
+            Command::ClaimCreate(spec) => claim_create(self, spec),
             Command::ClaimRelease(release) => self.claim_release(release),
             Command::ClaimConfirm(confirm) => self.claim_confirm(confirm),
             Command::ClaimRenew(renew) => self.claim_renew(renew),
@@ -198,13 +200,13 @@ impl Txn<'_> {
             Command::ClaimRename(rename) => self.claim_rename(rename),
             Command::ClaimMove(request) => self.claim_move(request),
             Command::SliceWrite(write) => slice_write(self, write),
-            Command::ClassCreate(spec) => self.class_create(spec),
-            Command::ClassEdit(edit) => self.class_edit(edit),
+            Command::ClassCreate(spec) => class_create(self, spec),
+            Command::ClassEdit(edit) => class_edit(self, edit),
             Command::ClassDelete {
                 tenant,
                 class,
                 if_revision,
-            } => self.class_delete(tenant, class, *if_revision),
+            } => class_delete(self, tenant, class, *if_revision),
         }
     }
 
@@ -229,7 +231,7 @@ impl Txn<'_> {
             });
         if let Some((id, spec)) = held.filter(|_| self.has_new_revision()) {
             self.release_commit(id, EventKind::Released);
-            self.claim_create(&spec)?;
+            claim_create(self, &spec)?;
         }
         Ok(outcome)
     }

@@ -9,6 +9,7 @@ use crate::types::{
     EventKind, Name, ObjectKind, Outcome, Rejection, TenantChange, TenantEdit, TenantSpec,
 };
 
+use super::classes::commands::delete_tenant_classes;
 use super::store::journal::NewEvent;
 use super::store::txn::Txn;
 use super::validation;
@@ -72,7 +73,7 @@ impl Txn<'_> {
         self.ensure_command_revision();
         let view = self.store().tenant_view(id);
         self.remove_tenant_scopes(id);
-        self.delete_tenant_classes(id);
+        delete_tenant_classes(self, id);
         self.tenant_remove(id);
         self.record_tenant_event(EventKind::TenantDeleted, tenant);
         Ok(Outcome::TenantDeleted(Box::new(view)))

@@ -1,5 +1,6 @@
 //! Applies one operation of a batch, with the checks that a command of its own would get.
 
+use crate::state::claim_sources::claim_create;
 use crate::state::memory::MemoryGrowthClass;
 use crate::state::store::txn::Txn;
 use crate::types::{Operation, Outcome, Rejection};
@@ -11,7 +12,7 @@ pub(super) fn apply_batch_operation(
     txn.operation_within_pool_limit(operation, |txn| match operation {
         Operation::CreateClaim(spec) => txn
             .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |txn| {
-                txn.claim_create(spec)
+                claim_create(txn, spec)
             }),
         Operation::ReleaseClaim(release) => txn.claim_release(release),
     })

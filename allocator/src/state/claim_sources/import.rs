@@ -19,6 +19,7 @@ use crate::record::{
 use crate::rules::VersionedRule;
 use crate::state::claims::checks::validate_claim_fields;
 use crate::state::claims::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
+use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::Store;
@@ -30,360 +31,344 @@ use crate::types::{
     PoolLifecycle, Prefix, Rejection,
 };
 
-impl Txn<'_> {
-    /// Imports an exported claim. The caller rolls back a rejection.
-    pub(super) fn claim_import(
-        &mut self,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
-        if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
-            return self.range_claim_import(spec, choice, status, tenant);
-        }
-        let (pool, cidr) =
-            self.store()
-                .validate_claim_import(self.pool_limit(), spec, status, tenant)?;
-        if let Some(id) =
-            self.store()
-                .import_find_existing_claim(spec, status, tenant, (pool, cidr))
-        {
-            if !(spec.recovery && self.store().is_unrecovered_backup_claim(id)) {
-                return match self.store().first_differing_claim_field(id, spec) {
-                    None => Ok(Outcome::ClaimRepeated(Box::new(
-                        self.store().claim_view_by_id(id),
-                    ))),
-                    Some(field) => Err(Rejection::ClaimMismatch {
-                        claim: spec.name.clone(),
-                        field: String::from(field),
-                    }),
-                };
-            }
-            let there = self.store().allocation(id);
-            let is_same = |claim: &Claim| {
-                claim.owner() == spec.owner.as_ref() && claim.asked.reservation == spec.reservation
+/// Imports an exported claim. The caller rolls back a rejection.
+pub(super) fn claim_import(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+) -> Result<Outcome, Rejection> {
+    let tenant = txn.store().tenant_find_or_reject(&spec.tenant)?;
+    if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
+        return range_claim_import(txn, spec, choice, status, tenant);
+    }
+    let (pool, cidr) = validate_claim_import(txn.store(), txn.pool_limit(), spec, status, tenant)?;
+    if let Some(id) = import_find_existing_claim(txn.store(), spec, status, tenant, (pool, cidr)) {
+        let store = txn.store();
+        if !(spec.recovery && store.is_unrecovered_backup_claim(id)) {
+            return match store.first_differing_claim_field(id, spec) {
+                None => Ok(Outcome::ClaimRepeated(Box::new(store.claim_view_by_id(id)))),
+                Some(field) => Err(Rejection::ClaimMismatch {
+                    claim: spec.name.clone(),
+                    field: String::from(field),
+                }),
             };
-            if (there.pool, there.block) == (pool, cidr)
-                && there.grace_period().is_none()
-                && there.claim().is_some_and(is_same)
-            {
-                self.import_update_restored_claim(spec, status, id);
-                return Ok(Outcome::ClaimRepeated(Box::new(
-                    self.store().claim_view_by_id(id),
-                )));
-            }
-            self.end_replaced_claim(id);
         }
-        if spec.recovery {
-            self.evict_backup_allocations(pool, cidr)?;
-        }
-        // The holder in a recovery may have been there before the gateway.
-        let is_foreign = !(spec.recovery && self.store().is_recovering())
-            && self.store().has_foreign_gateway(pool, cidr);
-        self.store()
-            .check_exact_block_obtainable(pool, cidr, |id| {
-                self.store().allocation(id).is_pool_reservation() && !is_foreign
-            })?;
-        self.store().claim_quota_check(tenant, cidr)?;
-        let id = self.import_commit(spec, status, tenant, (pool, cidr));
-        Ok(Outcome::ClaimCreated(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
-    }
-
-    /// A range holds a whole pool and has no deadlines, so it is claimed as usual. Only its confirmation is imported, and in a
-    /// recovery its labels, annotations and description.
-    fn range_claim_import(
-        &mut self,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-        status: ExportedStatus,
-        tenant: TenantId,
-    ) -> Result<Outcome, Rejection> {
-        if status.phase == Phase::Released || status.ends_at_ms.is_some() {
-            return Err(range_claim_field_rejection("exported"));
-        }
-        let plain = ClaimSpec {
-            exported: None,
-            exported_marks: ExportedMarks::default(),
-            ..spec.clone()
+        let there = store.allocation(id);
+        let is_same = |claim: &Claim| {
+            claim.owner() == spec.owner.as_ref() && claim.asked.reservation == spec.reservation
         };
-        let restored = (self.store().claim_find(tenant, &spec.name))
-            .filter(|id| spec.recovery && self.store().is_unrecovered_backup_claim(*id));
-        let mut outcome = self.claim_create_from_class(&plain, choice)?;
-        if let Some(id) = restored
-            && let Outcome::ClaimRepeated(view) = &mut outcome
+        if (there.pool, there.block) == (pool, cidr)
+            && there.grace_period().is_none()
+            && there.claim().is_some_and(is_same)
         {
-            self.import_update_range_claim(spec, id);
-            **view = self.store().claim_view_by_id(id);
+            import_update_restored_claim(txn, spec, status, id);
+            return Ok(Outcome::ClaimRepeated(Box::new(
+                txn.store().claim_view_by_id(id),
+            )));
         }
-        let is_taken_over = spec.recovery || matches!(outcome, Outcome::ClaimCreated(_));
-        if let Some(id) = self.store().claim_find(tenant, &spec.name)
-            && let Outcome::ClaimCreated(view) | Outcome::ClaimRepeated(view) = &mut outcome
-            && is_taken_over
-            && status.phase == Phase::InUse
-        {
-            self.mark_allocation_in_use(id);
-            **view = self.store().claim_view_by_id(id);
-        }
-        Ok(outcome)
+        txn.end_replaced_claim(id);
     }
-
-    fn import_update_range_claim(&mut self, spec: &ClaimSpec, id: AllocationId) {
-        let mut after = self.store().allocation(id).clone();
-        let Holder::Claim(Claim {
-            extras: Some(extras),
-            asked,
-            ..
-        }) = &mut after.holder
-        else {
-            return;
-        };
-        asked.marks.manager = self.store().manager_to_store(spec);
-        let extras = Arc::make_mut(extras);
-        extras.labels = PackedLabels::new(&spec.labels);
-        extras.annotations = PackedLabels::new(&spec.annotations);
-        extras.description.clone_from(&spec.description);
-        after.revision = self.ensure_command_revision();
-        self.allocation_replace(id, after);
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::ClaimChanged, id, false),
-        );
+    if spec.recovery {
+        txn.evict_backup_allocations(pool, cidr)?;
     }
+    let store = txn.store();
+    // The holder in a recovery may have been there before the gateway.
+    let is_foreign =
+        !(spec.recovery && store.is_recovering()) && store.has_foreign_gateway(pool, cidr);
+    store.check_exact_block_obtainable(pool, cidr, |id| {
+        store.allocation(id).is_pool_reservation() && !is_foreign
+    })?;
+    store.claim_quota_check(tenant, cidr)?;
+    let id = import_commit(txn, spec, status, tenant, (pool, cidr));
+    Ok(Outcome::ClaimCreated(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
 }
 
-impl Store {
-    /// Validates the request, and returns its pool and block.
-    fn validate_claim_import(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-        tenant: TenantId,
-    ) -> Result<(PoolId, Prefix), Rejection> {
-        validate_claim_fields(spec)?;
-        let refused = |problem| {
-            invalid_field_rejection(
-                "exported",
-                problem,
-                String::from("only with cidr and a pool of the tenant"),
-            )
-        };
-        let names_pool = match &spec.from {
-            ClaimFrom::Pool(pool) => pool.tenant.as_ref().is_none_or(|it| *it == spec.tenant),
-            ClaimFrom::Class(choice) => choice.pool.is_some(),
-            ClaimFrom::Selector(_) => false,
-        };
-        let Some(cidr) = spec
-            .cidr
-            .filter(|_| names_pool && spec.node_block.is_none())
-        else {
-            return Err(refused("the claim does not name its block and its pool"));
-        };
-        if spec.reservation && status.phase == Phase::Released {
-            let allowed = String::from("Allocated or InUse");
-            return Err(invalid_field_rejection(
-                "exported.phase",
-                "a reservation has no grace period",
-                allowed,
-            ));
-        }
-        if spec.exported_marks.moved == Some(true) && status.phase != Phase::Released {
-            return Err(invalid_field_rejection(
-                "moved",
-                "the claim still holds the block",
-                String::from("only with the phase Released"),
-            ));
-        }
-        self.imported_class_check(tenant, spec)?;
-        let unlimited = PoolLifecycle {
-            max_grace_seconds: Some(u32::MAX),
-            allow_retain: Some(true),
-            ..PoolLifecycle::default()
-        };
-        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &unlimited)?;
-        let named = self
-            .claim_candidate_pools(pool_limit, spec)?
-            .first()
-            .copied();
-        let pool = self
-            .claim_pool_containing(pool_limit, spec, cidr)?
-            .or(named);
-        let pool = pool.expect("a reference that resolves has a pool");
-        check_family_matches_pool("family", spec.family, cidr.family())?;
-        self.check_block_in_pool("cidr", pool, cidr)?;
-        if !spec.recovery {
-            check_pool_open(self.pool(pool))?;
-        }
-        Ok((pool, cidr))
+/// A range holds a whole pool and has no deadlines, so it is claimed as usual. Only its confirmation is imported, and in a
+/// recovery its labels, annotations and description.
+fn range_claim_import(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    choice: &ClassChoice,
+    status: ExportedStatus,
+    tenant: TenantId,
+) -> Result<Outcome, Rejection> {
+    if status.phase == Phase::Released || status.ends_at_ms.is_some() {
+        return Err(range_claim_field_rejection("exported"));
     }
+    let plain = ClaimSpec {
+        exported: None,
+        exported_marks: ExportedMarks::default(),
+        ..spec.clone()
+    };
+    let store = txn.store();
+    let restored = (store.claim_find(tenant, &spec.name))
+        .filter(|id| spec.recovery && store.is_unrecovered_backup_claim(*id));
+    let mut outcome = claim_create_from_class(txn, &plain, choice)?;
+    if let Some(id) = restored
+        && let Outcome::ClaimRepeated(view) = &mut outcome
+    {
+        import_update_range_claim(txn, spec, id);
+        **view = txn.store().claim_view_by_id(id);
+    }
+    let is_taken_over = spec.recovery || matches!(outcome, Outcome::ClaimCreated(_));
+    if let Some(id) = txn.store().claim_find(tenant, &spec.name)
+        && let Outcome::ClaimCreated(view) | Outcome::ClaimRepeated(view) = &mut outcome
+        && is_taken_over
+        && status.phase == Phase::InUse
+    {
+        txn.mark_allocation_in_use(id);
+        **view = txn.store().claim_view_by_id(id);
+    }
+    Ok(outcome)
+}
 
-    /// The claim of that name. Several blocks in a grace period may have one name, so those are found by their address.
-    fn import_find_existing_claim(
-        &self,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-        tenant: TenantId,
-        (pool, cidr): (PoolId, Prefix),
-    ) -> Option<AllocationId> {
-        if status.phase != Phase::Released {
-            return self.claim_find(tenant, &spec.name);
-        }
-        let id = self
-            .pool_index(pool)
-            .trie_containing(cidr)?
-            .covering_allocation(&self.index().nodes, cidr)?;
-        let there = self.allocation(id);
-        let is_same = |claim: &Claim| claim.tenant == tenant && claim.name == spec.name;
-        (there.block == cidr
-            && there.grace_period().is_some()
-            && there.claim().is_some_and(is_same))
+fn import_update_range_claim(txn: &mut Txn<'_>, spec: &ClaimSpec, id: AllocationId) {
+    let store = txn.store();
+    let mut after = store.allocation(id).clone();
+    let Holder::Claim(Claim {
+        extras: Some(extras),
+        asked,
+        ..
+    }) = &mut after.holder
+    else {
+        return;
+    };
+    asked.marks.manager = store.manager_to_store(spec);
+    let extras = Arc::make_mut(extras);
+    extras.labels = PackedLabels::new(&spec.labels);
+    extras.annotations = PackedLabels::new(&spec.annotations);
+    extras.description.clone_from(&spec.description);
+    after.revision = txn.ensure_command_revision();
+    txn.allocation_replace(id, after);
+    txn.event_push(
+        txn.store()
+            .build_claim_event(EventKind::ClaimChanged, id, false),
+    );
+}
+
+/// Validates the request, and returns its pool and block.
+fn validate_claim_import(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+    tenant: TenantId,
+) -> Result<(PoolId, Prefix), Rejection> {
+    validate_claim_fields(spec)?;
+    let refused = |problem| {
+        invalid_field_rejection(
+            "exported",
+            problem,
+            String::from("only with cidr and a pool of the tenant"),
+        )
+    };
+    let names_pool = match &spec.from {
+        ClaimFrom::Pool(pool) => pool.tenant.as_ref().is_none_or(|it| *it == spec.tenant),
+        ClaimFrom::Class(choice) => choice.pool.is_some(),
+        ClaimFrom::Selector(_) => false,
+    };
+    let Some(cidr) = spec
+        .cidr
+        .filter(|_| names_pool && spec.node_block.is_none())
+    else {
+        return Err(refused("the claim does not name its block and its pool"));
+    };
+    if spec.reservation && status.phase == Phase::Released {
+        let allowed = String::from("Allocated or InUse");
+        return Err(invalid_field_rejection(
+            "exported.phase",
+            "a reservation has no grace period",
+            allowed,
+        ));
+    }
+    if spec.exported_marks.moved == Some(true) && status.phase != Phase::Released {
+        return Err(invalid_field_rejection(
+            "moved",
+            "the claim still holds the block",
+            String::from("only with the phase Released"),
+        ));
+    }
+    imported_class_check(store, tenant, spec)?;
+    let unlimited = PoolLifecycle {
+        max_grace_seconds: Some(u32::MAX),
+        allow_retain: Some(true),
+        ..PoolLifecycle::default()
+    };
+    claim_lifecycle_check(spec.reservation, &spec.lifecycle, &unlimited)?;
+    let named = store
+        .claim_candidate_pools(pool_limit, spec)?
+        .first()
+        .copied();
+    let pool = store
+        .claim_pool_containing(pool_limit, spec, cidr)?
+        .or(named);
+    let pool = pool.expect("a reference that resolves has a pool");
+    check_family_matches_pool("family", spec.family, cidr.family())?;
+    store.check_block_in_pool("cidr", pool, cidr)?;
+    if !spec.recovery {
+        check_pool_open(store.pool(pool))?;
+    }
+    Ok((pool, cidr))
+}
+
+/// The claim of that name. Several blocks in a grace period may have one name, so those are found by their address.
+fn import_find_existing_claim(
+    store: &Store,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+    tenant: TenantId,
+    (pool, cidr): (PoolId, Prefix),
+) -> Option<AllocationId> {
+    if status.phase != Phase::Released {
+        return store.claim_find(tenant, &spec.name);
+    }
+    let id = store
+        .pool_index(pool)
+        .trie_containing(cidr)?
+        .covering_allocation(&store.index().nodes, cidr)?;
+    let there = store.allocation(id);
+    let is_same = |claim: &Claim| claim.tenant == tenant && claim.name == spec.name;
+    (there.block == cidr && there.grace_period().is_some() && there.claim().is_some_and(is_same))
         .then_some(id)
-    }
 }
 
-impl Txn<'_> {
-    /// Gives a claim from the backup the exported fields. It keeps its generation.
-    fn import_update_restored_claim(
-        &mut self,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-        id: AllocationId,
-    ) {
-        let before = self.store().allocation(id).clone();
-        let old = before.claim().expect("a name leads to a claim");
-        let mut claim = self.build_imported_claim_record(spec, status, old.tenant, before.pool);
-        claim.asked = RequestedClaimFields {
-            marks: claim.asked.marks,
-            ..old.asked
-        };
-        if let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut) {
-            lifecycle.given_revision = Some(before.allocated_revision());
-            lifecycle.origin = before.lifecycle_copy_for_update().origin;
-        }
-        let after = Allocation {
-            phase: status.phase,
-            revision: self.ensure_command_revision(),
-            holder: Holder::Claim(claim),
-            ..before
-        };
-        self.allocation_replace(id, after);
-        self.mark_allocations_changed(before.pool);
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::ClaimChanged, id, false),
-        );
+/// Gives a claim from the backup the exported fields. It keeps its generation.
+fn import_update_restored_claim(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+    id: AllocationId,
+) {
+    let before = txn.store().allocation(id).clone();
+    let old = before.claim().expect("a name leads to a claim");
+    let mut claim = build_imported_claim_record(txn, spec, status, old.tenant, before.pool);
+    claim.asked = RequestedClaimFields {
+        marks: claim.asked.marks,
+        ..old.asked
+    };
+    if let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut) {
+        lifecycle.given_revision = Some(before.allocated_revision());
+        lifecycle.origin = before.lifecycle_copy_for_update().origin;
     }
+    let after = Allocation {
+        phase: status.phase,
+        revision: txn.ensure_command_revision(),
+        holder: Holder::Claim(claim),
+        ..before
+    };
+    txn.allocation_replace(id, after);
+    txn.mark_allocations_changed(before.pool);
+    txn.event_push(
+        txn.store()
+            .build_claim_event(EventKind::ClaimChanged, id, false),
+    );
+}
 
-    fn import_commit(
-        &mut self,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-        tenant: TenantId,
-        (pool, block): (PoolId, Prefix),
-    ) -> AllocationId {
-        let revision = self.ensure_command_revision();
-        self.unreserve_block(pool, block);
-        let mut claim = self.build_imported_claim_record(spec, status, tenant, pool);
-        claim
-            .lifecycle
-            .take_if(|lifecycle| **lifecycle == Lifecycle::default());
-        let generation = self.issue_generation();
-        let id = self.allocation_insert(Allocation {
-            block,
-            phase: status.phase,
-            returned: false,
-            pool,
-            generation,
-            revision,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            holder: Holder::Claim(claim),
-        });
-        self.mark_allocations_changed(pool);
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::Allocated, id, false),
+fn import_commit(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+    tenant: TenantId,
+    (pool, block): (PoolId, Prefix),
+) -> AllocationId {
+    let revision = txn.ensure_command_revision();
+    txn.unreserve_block(pool, block);
+    let mut claim = build_imported_claim_record(txn, spec, status, tenant, pool);
+    claim
+        .lifecycle
+        .take_if(|lifecycle| **lifecycle == Lifecycle::default());
+    let generation = txn.issue_generation();
+    let id = txn.allocation_insert(Allocation {
+        block,
+        phase: status.phase,
+        returned: false,
+        pool,
+        generation,
+        revision,
+        allocated_at_ms: txn.store().clock().wall_ms(),
+        holder: Holder::Claim(claim),
+    });
+    txn.mark_allocations_changed(pool);
+    txn.event_push(
+        txn.store()
+            .build_claim_event(EventKind::Allocated, id, false),
+    );
+    if status.phase == Phase::Released {
+        txn.event_push(
+            txn.store()
+                .build_claim_event(EventKind::Released, id, false),
         );
-        if status.phase == Phase::Released {
-            self.event_push(
-                self.store()
-                    .build_claim_event(EventKind::Released, id, false),
+        // Watch clients know claims by name, and would take this one for released.
+        if let Some(namesake) = txn.store().claim_find(tenant, &spec.name) {
+            txn.event_push(
+                txn.store()
+                    .build_claim_event(EventKind::ClaimChanged, namesake, false),
             );
-            // Watch clients know claims by name, and would take this one for released.
-            if let Some(namesake) = self.store().claim_find(tenant, &spec.name) {
-                self.event_push(self.store().build_claim_event(
-                    EventKind::ClaimChanged,
-                    namesake,
-                    false,
-                ));
-            }
         }
-        id
     }
+    id
+}
 
-    /// The record of an imported claim, always with its lifecycle fields.
-    fn build_imported_claim_record(
-        &mut self,
-        spec: &ClaimSpec,
-        status: ExportedStatus,
-        tenant: TenantId,
-        pool: PoolId,
-    ) -> Claim {
-        let revision = self.ensure_command_revision();
-        let (now_ms, wall_ms) = (
-            self.store().clock().now_ms(),
-            self.store().clock().wall_ms(),
-        );
-        let left_ms = status
-            .ends_at_ms
-            .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
-        let end_ms = left_ms.map(|left| now_ms.saturating_add(left));
-        let mut lifecycle = Lifecycle {
-            asked: spec.lifecycle,
-            grown_from: spec.grown_from,
-            ..Lifecycle::default()
-        };
-        if status.phase == Phase::InUse {
-            (lifecycle.in_use_at_ms, lifecycle.in_use_revision) = (Some(wall_ms), Some(revision));
-        }
-        if status.phase == Phase::Released {
-            let (key, value) = legacy::MOVED_ANNOTATION;
-            let is_annotated = spec.annotations.get(key).is_some_and(|it| &**it == value);
-            lifecycle.kept = Some(GracePeriod {
-                released_at_ms: wall_ms,
-                expired: false,
-                reclaim_ms: end_ms.filter(|_| !planted(Bug::ImportedGraceEndless)),
-                serial: self.store().tables().events.next_sequence_number(),
-                moved: spec.exported_marks.moved.unwrap_or(is_annotated)
-                    && self.store().is_rule_active(VersionedRule::MarksAreTyped),
-            });
-        } else {
-            // The holder may have renewed its lease since the export, so it gets at least a full one.
-            let left = left_ms.map(|left| {
-                u32::try_from(left.div_ceil(1_000))
-                    .unwrap_or(u32::MAX)
-                    .max(1)
-            });
-            let of_pool = self
-                .store()
-                .pool(pool)
-                .spec
-                .lifecycle
-                .max_ttl_seconds
-                .filter(|_| left.is_some());
-            lifecycle.lease = spec.lifecycle.ttl_seconds.or(of_pool).or(left).map(|ttl| {
-                let lease = Lease::new(ttl, now_ms);
-                Lease {
-                    expires_ms: lease.expires_ms.max(end_ms.unwrap_or(0)),
-                    ..lease
-                }
-            });
-        }
-        let mut claim = self.store().build_claim_record(tenant, pool, spec, None);
-        claim.lifecycle = Some(Arc::new(lifecycle));
-        claim.asked.marks.taken_in = spec.exported_marks.taken_in != Some(false)
-            && !self.store().pool(pool).spec.taken_from.is_empty();
-        claim
+/// The record of an imported claim, always with its lifecycle fields.
+fn build_imported_claim_record(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    status: ExportedStatus,
+    tenant: TenantId,
+    pool: PoolId,
+) -> Claim {
+    let revision = txn.ensure_command_revision();
+    let store = txn.store();
+    let (now_ms, wall_ms) = (store.clock().now_ms(), store.clock().wall_ms());
+    let left_ms = status
+        .ends_at_ms
+        .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
+    let end_ms = left_ms.map(|left| now_ms.saturating_add(left));
+    let mut lifecycle = Lifecycle {
+        asked: spec.lifecycle,
+        grown_from: spec.grown_from,
+        ..Lifecycle::default()
+    };
+    if status.phase == Phase::InUse {
+        (lifecycle.in_use_at_ms, lifecycle.in_use_revision) = (Some(wall_ms), Some(revision));
     }
+    if status.phase == Phase::Released {
+        let (key, value) = legacy::MOVED_ANNOTATION;
+        let is_annotated = spec.annotations.get(key).is_some_and(|it| &**it == value);
+        lifecycle.kept = Some(GracePeriod {
+            released_at_ms: wall_ms,
+            expired: false,
+            reclaim_ms: end_ms.filter(|_| !planted(Bug::ImportedGraceEndless)),
+            serial: store.tables().events.next_sequence_number(),
+            moved: spec.exported_marks.moved.unwrap_or(is_annotated)
+                && store.is_rule_active(VersionedRule::MarksAreTyped),
+        });
+    } else {
+        // The holder may have renewed its lease since the export, so it gets at least a full one.
+        let left = left_ms.map(|left| {
+            u32::try_from(left.div_ceil(1_000))
+                .unwrap_or(u32::MAX)
+                .max(1)
+        });
+        let of_pool = store
+            .pool(pool)
+            .spec
+            .lifecycle
+            .max_ttl_seconds
+            .filter(|_| left.is_some());
+        lifecycle.lease = spec.lifecycle.ttl_seconds.or(of_pool).or(left).map(|ttl| {
+            let lease = Lease::new(ttl, now_ms);
+            Lease {
+                expires_ms: lease.expires_ms.max(end_ms.unwrap_or(0)),
+                ..lease
+            }
+        });
+    }
+    let mut claim = store.build_claim_record(tenant, pool, spec, None);
+    claim.lifecycle = Some(Arc::new(lifecycle));
+    claim.asked.marks.taken_in =
+        spec.exported_marks.taken_in != Some(false) && !store.pool(pool).spec.taken_from.is_empty();
+    claim
 }

@@ -4,16 +4,16 @@ mod import;
 
 use crate::types::{ClaimSpec, Outcome, Rejection};
 
+use super::classes::claim::claim_create_from_class;
 use super::store::txn::Txn;
+use import::claim_import;
 
-impl Txn<'_> {
-    pub(crate) fn claim_create(&mut self, spec: &ClaimSpec) -> Result<Outcome, Rejection> {
-        if let Some(status) = spec.exported.as_deref() {
-            return self.with_rollback_on_rejection(|txn| txn.claim_import(spec, *status));
-        }
-        match spec.class() {
-            Some(choice) => self.claim_create_from_class(spec, choice),
-            None => self.claim_create_or_recover(spec),
-        }
+pub(super) fn claim_create(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome, Rejection> {
+    if let Some(status) = spec.exported.as_deref() {
+        return txn.with_rollback_on_rejection(|txn| claim_import(txn, spec, *status));
+    }
+    match spec.class() {
+        Some(choice) => claim_create_from_class(txn, spec, choice),
+        None => txn.claim_create_or_recover(spec),
     }
 }

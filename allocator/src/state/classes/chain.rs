@@ -29,128 +29,114 @@ pub(super) struct CarvedPoolRequest<'a> {
     pub(super) recovery: bool,
 }
 
-impl Txn<'_> {
-    /// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
-    /// failure. The recursion is as deep as the chain.
-    pub(super) fn find_or_carve_pool_chain(
-        &mut self,
-        class: &Name,
-        place: CarvedPoolRequest<'_>,
-    ) -> Result<PoolId, Rejection> {
-        let class = Arc::clone(
-            &self
-                .store()
-                .tables()
-                .class(self.store().class_find_or_reject(place.tenant, class)?)
-                .spec,
-        );
-        if let Some(id) = self
-            .store()
-            .find_carved_pool(place.tenant, &class, place.scope)
-        {
-            return Ok(id);
-        }
-        let parents = match &class.parent {
-            Some(parent) => vec![self.find_or_carve_pool_chain(parent, place)?],
-            None => self.store().pools_offering_class(
-                place.tenant,
-                &class.name,
-                place.scope,
-                place.cidr,
-            )?,
-        };
-        if !place.recovery {
-            // A closed pool is not skipped: the scope may have got its pool there after the backup.
-            let mut parents = parents.iter();
-            parents.try_for_each(|id| check_pool_open(self.store().pool(*id)))?;
-        }
-        let (mut full, mut refused) = (None, None);
-        for parent in parents {
-            let spec = self.store().new_carved_pool_spec(&class, parent, place)?;
-            let created = if place.recovery {
-                self.pool_recover(&spec)
-            } else {
-                self.with_expiry_sweep(|txn| txn.pool_create(&spec))
-            };
-            match created {
-                Ok(_) => return self.store().pool_find_or_reject(&spec.tenant, &spec.name),
-                Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-                Err(refusal) => refused = refused.or(Some(refusal)),
-            }
-        }
-        Err(full.or(refused).expect("a parent was tried"))
+/// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
+/// failure. The recursion is as deep as the chain.
+pub(super) fn find_or_carve_pool_chain(
+    txn: &mut Txn<'_>,
+    class: &Name,
+    place: CarvedPoolRequest<'_>,
+) -> Result<PoolId, Rejection> {
+    let store = txn.store();
+    let class = Arc::clone(
+        &store
+            .tables()
+            .class(store.class_find_or_reject(place.tenant, class)?)
+            .spec,
+    );
+    if let Some(id) = store.find_carved_pool(place.tenant, &class, place.scope) {
+        return Ok(id);
     }
+    let parents = match &class.parent {
+        Some(parent) => vec![find_or_carve_pool_chain(txn, parent, place)?],
+        None => {
+            txn.store()
+                .pools_offering_class(place.tenant, &class.name, place.scope, place.cidr)?
+        }
+    };
+    if !place.recovery {
+        // A closed pool is not skipped: the scope may have got its pool there after the backup.
+        let mut parents = parents.iter();
+        parents.try_for_each(|id| check_pool_open(txn.store().pool(*id)))?;
+    }
+    let (mut full, mut refused) = (None, None);
+    for parent in parents {
+        let spec = new_carved_pool_spec(txn.store(), &class, parent, place)?;
+        let created = if place.recovery {
+            txn.pool_recover(&spec)
+        } else {
+            txn.with_expiry_sweep(|txn| txn.pool_create(&spec))
+        };
+        match created {
+            Ok(_) => return txn.store().pool_find_or_reject(&spec.tenant, &spec.name),
+            Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
+            Err(refusal) => refused = refused.or(Some(refusal)),
+        }
+    }
+    Err(full.or(refused).expect("a parent was tried"))
 }
 
-impl Store {
-    /// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and
-    /// excludes the network and broadcast addresses if its holders share a link.
-    fn new_carved_pool_spec(
-        &self,
-        class: &ClassSpec,
-        parent: PoolId,
-        place: CarvedPoolRequest<'_>,
-    ) -> Result<PoolSpec, Rejection> {
-        let (parent, bits) = (self.pool(parent), class.family.bits());
-        let length = class.length().expect("a class with poolPer has a length");
-        let block = match place.cidr {
-            None => ChildBlock::Length(length),
-            Some(cidr) => {
-                let around = Prefix::around(cidr.first(), length).filter(|it| it.contains(cidr));
-                ChildBlock::Cidr(around.ok_or_else(|| {
-                    let allowed = format!("a block inside a /{length}");
-                    invalid_field_rejection(
-                        "cidr",
-                        "is larger than the pools of the class",
-                        allowed,
-                    )
-                })?)
-            }
-        };
-        let source = PoolSource::Child {
-            parent: PoolRef {
-                tenant: None,
-                name: parent.spec.name.clone(),
-            },
-            block,
-        };
-        // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
-        let children = self.child_classes(place.tenant, &class.name);
-        let below = children.map(|child| child.length().unwrap_or(bits)).max();
-        let scope = self.carved_pool_scope(place.tenant, class, place.scope);
-        let name = self.new_carved_pool_name(place.tenant, &class.name, &scope);
-        Ok(PoolSpec {
-            default_prefix_length: below,
-            usable_only: below.is_none_or(|below| below == bits)
-                && parent.blocks.iter().any(PoolBlock::has_gateway_or_subnet),
-            lifecycle: parent.spec.lifecycle,
-            max_retention_seconds: parent.spec.max_retention_seconds,
-            carved_for: Some(class.name.clone()),
-            reservations: class.reservations,
-            scope,
-            ..PoolSpec::new(class.tenant.clone(), name, source)
-        })
-    }
+/// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and
+/// excludes the network and broadcast addresses if its holders share a link.
+fn new_carved_pool_spec(
+    store: &Store,
+    class: &ClassSpec,
+    parent: PoolId,
+    place: CarvedPoolRequest<'_>,
+) -> Result<PoolSpec, Rejection> {
+    let (parent, bits) = (store.pool(parent), class.family.bits());
+    let length = class.length().expect("a class with poolPer has a length");
+    let block = match place.cidr {
+        None => ChildBlock::Length(length),
+        Some(cidr) => {
+            let around = Prefix::around(cidr.first(), length).filter(|it| it.contains(cidr));
+            ChildBlock::Cidr(around.ok_or_else(|| {
+                let allowed = format!("a block inside a /{length}");
+                invalid_field_rejection("cidr", "is larger than the pools of the class", allowed)
+            })?)
+        }
+    };
+    let source = PoolSource::Child {
+        parent: PoolRef {
+            tenant: None,
+            name: parent.spec.name.clone(),
+        },
+        block,
+    };
+    // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
+    let children = store.child_classes(place.tenant, &class.name);
+    let below = children.map(|child| child.length().unwrap_or(bits)).max();
+    let scope = store.carved_pool_scope(place.tenant, class, place.scope);
+    let name = new_carved_pool_name(store, place.tenant, &class.name, &scope);
+    Ok(PoolSpec {
+        default_prefix_length: below,
+        usable_only: below.is_none_or(|below| below == bits)
+            && parent.blocks.iter().any(PoolBlock::has_gateway_or_subnet),
+        lifecycle: parent.spec.lifecycle,
+        max_retention_seconds: parent.spec.max_retention_seconds,
+        carved_for: Some(class.name.clone()),
+        reservations: class.reservations,
+        scope,
+        ..PoolSpec::new(class.tenant.clone(), name, source)
+    })
+}
 
-    /// An unused name for a carved pool that is also valid in Kubernetes: the class, the scope's values and a hash.
-    fn new_carved_pool_name(&self, tenant: TenantId, class: &Name, scope: &Labels) -> Name {
-        // A value such as `Location.example.com/fra` contributes its last part.
-        let values = scope.values().filter_map(|value| value.rsplit('/').next());
-        let parts = [class.as_str()].into_iter().chain(values);
-        let words = parts.flat_map(|part| part.split(|it: char| !it.is_ascii_alphanumeric()));
-        let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-        let mut stem: String = words.join("-").to_ascii_lowercase();
-        stem.truncate(NAME_BYTES_MAX.saturating_sub(NAME_HASH_SUFFIX_BYTES));
-        let mut digester = RecordHasher::default();
-        let mut names = (0..=u64::MAX).filter_map(|attempt| {
-            let hash =
-                digester.hash_record(table::CLASSES_TABLE_ID, attempt, &(class, scope)) >> 96_u32;
-            Name::new(&format!("{stem}-{hash:08x}")).ok()
-        });
-        let name = names.find(|name| {
-            self.pool_find(tenant, name).is_none()
-                && self.check_name_not_alias(tenant, name).is_ok()
-        });
-        name.expect("a tenant has fewer pools than there are hashes")
-    }
+/// An unused name for a carved pool that is also valid in Kubernetes: the class, the scope's values and a hash.
+fn new_carved_pool_name(store: &Store, tenant: TenantId, class: &Name, scope: &Labels) -> Name {
+    // A value such as `Location.example.com/fra` contributes its last part.
+    let values = scope.values().filter_map(|value| value.rsplit('/').next());
+    let parts = [class.as_str()].into_iter().chain(values);
+    let words = parts.flat_map(|part| part.split(|it: char| !it.is_ascii_alphanumeric()));
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    let mut stem: String = words.join("-").to_ascii_lowercase();
+    stem.truncate(NAME_BYTES_MAX.saturating_sub(NAME_HASH_SUFFIX_BYTES));
+    let mut digester = RecordHasher::default();
+    let mut names = (0..=u64::MAX).filter_map(|attempt| {
+        let hash =
+            digester.hash_record(table::CLASSES_TABLE_ID, attempt, &(class, scope)) >> 96_u32;
+        Name::new(&format!("{stem}-{hash:08x}")).ok()
+    });
+    let name = names.find(|name| {
+        store.pool_find(tenant, name).is_none() && store.check_name_not_alias(tenant, name).is_ok()
+    });
+    name.expect("a tenant has fewer pools than there are hashes")
 }

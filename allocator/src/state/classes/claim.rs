@@ -19,199 +19,193 @@ use crate::types::{
     ReclaimPolicy, Rejection,
 };
 
-use super::chain::CarvedPoolRequest;
+use super::chain::{CarvedPoolRequest, find_or_carve_pool_chain};
+use super::range::range_claim_create;
 
-impl Txn<'_> {
-    pub(crate) fn claim_create_from_class(
-        &mut self,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-    ) -> Result<Outcome, Rejection> {
-        validate_class_choice(spec, choice)?;
-        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
-        let existing = self.store().claim_find(tenant, &spec.name);
-        let is_replaced = |id| {
-            spec.recovery
-                && self.store().is_unrecovered_backup_claim(id)
-                && self.store().first_differing_claim_field(id, spec).is_some()
-        };
-        if existing.is_some_and(|id| !is_replaced(id)) {
-            return self.claim_create_or_recover(spec);
+pub(crate) fn claim_create_from_class(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    choice: &ClassChoice,
+) -> Result<Outcome, Rejection> {
+    validate_class_choice(spec, choice)?;
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let existing = store.claim_find(tenant, &spec.name);
+    let is_replaced = |id| {
+        spec.recovery
+            && store.is_unrecovered_backup_claim(id)
+            && store.first_differing_claim_field(id, spec).is_some()
+    };
+    if existing.is_some_and(|id| !is_replaced(id)) {
+        return txn.claim_create_or_recover(spec);
+    }
+    txn.with_rollback_on_rejection(|txn| {
+        if let Some(id) = existing {
+            txn.allocation_free_commit(id, EventKind::Released);
         }
-        self.with_rollback_on_rejection(|txn| {
-            if let Some(id) = existing {
-                txn.allocation_free_commit(id, EventKind::Released);
+        let store = txn.store();
+        let class = store.resolve_claim_class(tenant, spec, choice)?;
+        let resolved = claim_with_class_defaults(store, tenant, spec, choice, class)?;
+        let (name, parent) = (class.name.clone(), class.parent.clone());
+        if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
+            // Only a pool that serves the class allows what the class allows.
+            let pool = &store
+                .pool(store.pool_find_or_reject(&spec.tenant, pool)?)
+                .spec;
+            if !pool.classes.contains(&name) && (parent.is_none() || pool.carved_for != parent) {
+                claim_lifecycle_check(spec.reservation, &resolved.lifecycle, &pool.lifecycle)?;
             }
-            let class = txn.store().resolve_claim_class(tenant, spec, choice)?;
-            let resolved = txn
-                .store()
-                .claim_with_class_defaults(tenant, spec, choice, class)?;
-            let (name, parent) = (class.name.clone(), class.parent.clone());
-            if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
-                // Only a pool that serves the class allows what the class allows.
-                let pool = &txn
-                    .store()
-                    .pool(txn.store().pool_find_or_reject(&spec.tenant, pool)?)
-                    .spec;
-                if !pool.classes.contains(&name) && (parent.is_none() || pool.carved_for != parent)
-                {
-                    claim_lifecycle_check(spec.reservation, &resolved.lifecycle, &pool.lifecycle)?;
-                }
-            }
-            let request = CarvedPoolRequest {
-                tenant,
-                scope: &choice.scope,
-                cidr: spec.cidr,
-                recovery: spec.recovery,
-            };
-            if choice.range {
-                let pool = txn.find_or_carve_pool_chain(&name, request)?;
-                return txn.range_claim_create(&resolved, pool);
-            }
-            if let (Some(parent), None) = (parent, &choice.pool) {
-                txn.find_or_carve_pool_chain(&parent, request)?;
-            }
-            txn.claim_create_or_recover(&resolved)
-        })
+        }
+        let request = CarvedPoolRequest {
+            tenant,
+            scope: &choice.scope,
+            cidr: spec.cidr,
+            recovery: spec.recovery,
+        };
+        if choice.range {
+            let pool = find_or_carve_pool_chain(txn, &name, request)?;
+            return range_claim_create(txn, &resolved, pool);
+        }
+        if let (Some(parent), None) = (parent, &choice.pool) {
+            find_or_carve_pool_chain(txn, &parent, request)?;
+        }
+        txn.claim_create_or_recover(&resolved)
+    })
+}
+
+/// Checks the class of an imported claim, if it has one. The class may have changed since the claim was made.
+pub(crate) fn imported_class_check(
+    store: &Store,
+    tenant: TenantId,
+    spec: &ClaimSpec,
+) -> Result<(), Rejection> {
+    let Some(choice) = spec.class() else {
+        return Ok(());
+    };
+    validate_class_choice(spec, choice)?;
+    let missing =
+        || invalid_field_rejection("class", "is missing", String::from("the name of a class"));
+    store
+        .class_find_or_reject(tenant, choice.name.as_ref().ok_or_else(missing)?)
+        .map(drop)
+}
+
+/// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
+/// keeps them when the class is edited.
+fn claim_with_class_defaults(
+    store: &Store,
+    tenant: TenantId,
+    spec: &ClaimSpec,
+    choice: &ClassChoice,
+    class: &ClassSpec,
+) -> Result<ClaimSpec, Rejection> {
+    let families = [spec.family, spec.cidr.map(Prefix::family)].into_iter();
+    if let Some(asked) = families.flatten().find(|asked| *asked != class.family) {
+        return Err(Rejection::from(ClassRefusal::Family {
+            class: class.name.clone(),
+            asked,
+            family: class.family,
+        }));
+    }
+    let mut roles = match (choice.range, class.pool_per.is_empty()) {
+        (false, _) => store.required_claim_scope_roles(tenant, class),
+        (true, false) => store.carved_pool_scope_roles(tenant, class),
+        (true, true) => {
+            let allowed = String::from("Block, or a class with poolPer");
+            return Err(invalid_field_rejection(
+                "target",
+                "is ScopeRange, but the class carves no pools",
+                allowed,
+            ));
+        }
+    };
+    roles.retain(|role| !choice.scope.contains_key(role.as_str()));
+    if !roles.is_empty() {
+        let class = class.name.clone();
+        return Err(Rejection::from(ClassRefusal::RolesMissing { class, roles }));
+    }
+    let mut resolved = ClaimSpec {
+        from: ClaimFrom::Class(Box::new(ClassChoice {
+            name: Some(class.name.clone()),
+            ..choice.clone()
+        })),
+        ..spec.clone()
+    };
+    let retained = find_class_retained_allocation(store, tenant, &resolved)?;
+    if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
+        // The pool may have ceased to serve the scope.
+        chosen.pool = Some(store.pool(kept.pool).spec.name.clone());
+    }
+    if !choice.range {
+        let preferred = spec.preferred.filter(|it| !it.is_single());
+        let block = spec.cidr.or(retained.map(|kept| kept.block)).or(preferred);
+        let length =
+            resolve_class_prefix_length(class, spec.prefix_length.or(block.map(Prefix::length)))?;
+        resolved.prefix_length = length.filter(|_| spec.cidr.is_none());
+        resolved.lifecycle.reclaim_policy = spec.lifecycle.reclaim_policy.or(class.reclaim_policy);
+    }
+    Ok(resolved)
+}
+
+/// The block that a class retains under the claim's name. A request on other terms is rejected, because a second
+/// block would leave the first one retained for a name that means something else.
+fn find_class_retained_allocation<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    spec: &ClaimSpec,
+) -> Result<Option<&'s Allocation>, Rejection> {
+    let kept =
+        store
+            .index()
+            .lifecycle
+            .grace_block_by_claim_name(store.tables(), tenant, &spec.name);
+    let kept = kept.map(|id| store.allocation(id));
+    let kept = kept.filter(|kept| !store.is_old_block_of_moved_claim(kept));
+    // A recovery claim reports what a holder uses, whatever the backup retains.
+    let Some(kept) = kept.filter(|kept| !spec.recovery && is_retained_by_class(store, kept)) else {
+        return Ok(None);
+    };
+    let Some((claim, (existing, asked))) = kept
+        .claim()
+        .and_then(|claim| Some((claim, claim.class_choice().zip(spec.class())?)))
+    else {
+        return Ok(None);
+    };
+    let is_in_reach = || {
+        store
+            .class_candidate_pools(spec, asked)
+            .is_ok_and(|it| it.contains(&kept.pool))
+    };
+    let field = first_differing_field([
+        ("class", existing.name == asked.name),
+        ("target", !asked.range),
+        ("owner", claim.owner() == spec.owner.as_ref()),
+        (
+            "cidr",
+            spec.cidr.is_none_or(|cidr| kept.has_had_block(cidr)),
+        ),
+        (
+            "prefixLength",
+            spec.prefix_length.is_none_or(|it| kept.has_had_length(it)),
+        ),
+        ("scope", existing.scope == asked.scope || is_in_reach()),
+    ]);
+    match field {
+        None => Ok(Some(kept)),
+        Some(field) => Err(Rejection::from(ClassRefusal::Retained {
+            claim: spec.name.clone(),
+            cidr: kept.block,
+            field: Box::from(field),
+        })),
     }
 }
 
-impl Store {
-    /// Checks the class of an imported claim, if it has one. The class may have changed since the claim was made.
-    pub(crate) fn imported_class_check(
-        &self,
-        tenant: TenantId,
-        spec: &ClaimSpec,
-    ) -> Result<(), Rejection> {
-        let Some(choice) = spec.class() else {
-            return Ok(());
-        };
-        validate_class_choice(spec, choice)?;
-        let missing =
-            || invalid_field_rejection("class", "is missing", String::from("the name of a class"));
-        self.class_find_or_reject(tenant, choice.name.as_ref().ok_or_else(missing)?)
-            .map(drop)
-    }
-
-    /// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
-    /// keeps them when the class is edited.
-    fn claim_with_class_defaults(
-        &self,
-        tenant: TenantId,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-        class: &ClassSpec,
-    ) -> Result<ClaimSpec, Rejection> {
-        let families = [spec.family, spec.cidr.map(Prefix::family)].into_iter();
-        if let Some(asked) = families.flatten().find(|asked| *asked != class.family) {
-            return Err(Rejection::from(ClassRefusal::Family {
-                class: class.name.clone(),
-                asked,
-                family: class.family,
-            }));
-        }
-        let mut roles = match (choice.range, class.pool_per.is_empty()) {
-            (false, _) => self.required_claim_scope_roles(tenant, class),
-            (true, false) => self.carved_pool_scope_roles(tenant, class),
-            (true, true) => {
-                let allowed = String::from("Block, or a class with poolPer");
-                return Err(invalid_field_rejection(
-                    "target",
-                    "is ScopeRange, but the class carves no pools",
-                    allowed,
-                ));
-            }
-        };
-        roles.retain(|role| !choice.scope.contains_key(role.as_str()));
-        if !roles.is_empty() {
-            let class = class.name.clone();
-            return Err(Rejection::from(ClassRefusal::RolesMissing { class, roles }));
-        }
-        let mut resolved = ClaimSpec {
-            from: ClaimFrom::Class(Box::new(ClassChoice {
-                name: Some(class.name.clone()),
-                ..choice.clone()
-            })),
-            ..spec.clone()
-        };
-        let retained = self.find_class_retained_allocation(tenant, &resolved)?;
-        if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
-            // The pool may have ceased to serve the scope.
-            chosen.pool = Some(self.pool(kept.pool).spec.name.clone());
-        }
-        if !choice.range {
-            let preferred = spec.preferred.filter(|it| !it.is_single());
-            let block = spec.cidr.or(retained.map(|kept| kept.block)).or(preferred);
-            let length = resolve_class_prefix_length(
-                class,
-                spec.prefix_length.or(block.map(Prefix::length)),
-            )?;
-            resolved.prefix_length = length.filter(|_| spec.cidr.is_none());
-            resolved.lifecycle.reclaim_policy =
-                spec.lifecycle.reclaim_policy.or(class.reclaim_policy);
-        }
-        Ok(resolved)
-    }
-
-    /// The block that a class retains under the claim's name. A request on other terms is rejected, because a second
-    /// block would leave the first one retained for a name that means something else.
-    fn find_class_retained_allocation(
-        &self,
-        tenant: TenantId,
-        spec: &ClaimSpec,
-    ) -> Result<Option<&Allocation>, Rejection> {
-        let kept =
-            self.index()
-                .lifecycle
-                .grace_block_by_claim_name(self.tables(), tenant, &spec.name);
-        let kept = kept.map(|id| self.allocation(id));
-        let kept = kept.filter(|kept| !self.is_old_block_of_moved_claim(kept));
-        // A recovery claim reports what a holder uses, whatever the backup retains.
-        let Some(kept) = kept.filter(|kept| !spec.recovery && self.is_retained_by_class(kept))
-        else {
-            return Ok(None);
-        };
-        let Some((claim, (existing, asked))) = kept
-            .claim()
-            .and_then(|claim| Some((claim, claim.class_choice().zip(spec.class())?)))
-        else {
-            return Ok(None);
-        };
-        let is_in_reach = || {
-            self.class_candidate_pools(spec, asked)
-                .is_ok_and(|it| it.contains(&kept.pool))
-        };
-        let field = first_differing_field([
-            ("class", existing.name == asked.name),
-            ("target", !asked.range),
-            ("owner", claim.owner() == spec.owner.as_ref()),
-            (
-                "cidr",
-                spec.cidr.is_none_or(|cidr| kept.has_had_block(cidr)),
-            ),
-            (
-                "prefixLength",
-                spec.prefix_length.is_none_or(|it| kept.has_had_length(it)),
-            ),
-            ("scope", existing.scope == asked.scope || is_in_reach()),
-        ]);
-        match field {
-            None => Ok(Some(kept)),
-            Some(field) => Err(Rejection::from(ClassRefusal::Retained {
-                claim: spec.name.clone(),
-                cidr: kept.block,
-                field: Box::from(field),
-            })),
-        }
-    }
-
-    fn is_retained_by_class(&self, kept: &Allocation) -> bool {
-        let asked = kept
-            .claim()
-            .and_then(|it| it.requested_lifecycle().reclaim_policy);
-        let of_pool = self.pool(kept.pool).spec.lifecycle.policy();
-        asked.unwrap_or(of_pool) == ReclaimPolicy::Retain
-    }
+fn is_retained_by_class(store: &Store, kept: &Allocation) -> bool {
+    let asked = kept
+        .claim()
+        .and_then(|it| it.requested_lifecycle().reclaim_policy);
+    let of_pool = store.pool(kept.pool).spec.lifecycle.policy();
+    asked.unwrap_or(of_pool) == ReclaimPolicy::Retain
 }
 
 /// Validates the fields that need no state.

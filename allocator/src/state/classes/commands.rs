@@ -17,179 +17,170 @@ use crate::types::{
 };
 
 use super::fields::{class_spec_after_edit, first_differing_class_field, validate_class_fields};
+use super::reads::class_view;
 
-impl Txn<'_> {
-    pub(crate) fn class_create(&mut self, spec: &ClassSpec) -> Result<Outcome, Rejection> {
-        validate_class_fields(spec)?;
-        let tenant = self.store().tenant_find_or_reject(&spec.tenant)?;
-        if let Some(id) = self.store().index().classes.find(tenant, &spec.name) {
-            return match first_differing_class_field(&self.store().tables().class(id).spec, spec) {
-                None => Ok(Outcome::ClassRepeated(Box::new(
-                    self.store().class_view(id),
-                ))),
-                Some(field) => Err(Rejection::from(ClassRefusal::Exists {
-                    class: spec.name.clone(),
-                    field: Box::from(field),
-                })),
-            };
-        }
-        self.store().check_class_relations(tenant, spec)?;
-        let classes = len_to_u64(
-            self.store()
-                .index()
-                .classes
-                .classes_after(tenant, None)
-                .count(),
-        );
-        count_limit_check("classes", classes.saturating_add(1), CLASSES_MAX)?;
-        let (revision, wall_ms) = (
-            self.ensure_command_revision(),
-            self.store().clock().wall_ms(),
-        );
-        let id = self.store().tables().classes.next_id();
-        let class = Class {
-            spec: Arc::new(spec.clone()),
-            tenant,
-            revision,
-            created_revision: revision,
-            created_at_ms: wall_ms,
-            updated_at_ms: wall_ms,
+pub(crate) fn class_create(txn: &mut Txn<'_>, spec: &ClassSpec) -> Result<Outcome, Rejection> {
+    validate_class_fields(spec)?;
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    if let Some(id) = store.index().classes.find(tenant, &spec.name) {
+        return match first_differing_class_field(&store.tables().class(id).spec, spec) {
+            None => Ok(Outcome::ClassRepeated(Box::new(class_view(store, id)))),
+            Some(field) => Err(Rejection::from(ClassRefusal::Exists {
+                class: spec.name.clone(),
+                field: Box::from(field),
+            })),
         };
-        self.class_insert_at(id, class);
-        self.record_class_event(EventKind::ClassCreated, id);
-        Ok(Outcome::ClassCreated(Box::new(self.store().class_view(id))))
     }
+    check_class_relations(store, tenant, spec)?;
+    let classes = len_to_u64(store.index().classes.classes_after(tenant, None).count());
+    count_limit_check("classes", classes.saturating_add(1), CLASSES_MAX)?;
+    let (revision, wall_ms) = (txn.ensure_command_revision(), txn.store().clock().wall_ms());
+    let id = txn.store().tables().classes.next_id();
+    let class = Class {
+        spec: Arc::new(spec.clone()),
+        tenant,
+        revision,
+        created_revision: revision,
+        created_at_ms: wall_ms,
+        updated_at_ms: wall_ms,
+    };
+    txn.class_insert_at(id, class);
+    record_class_event(txn, EventKind::ClassCreated, id);
+    Ok(Outcome::ClassCreated(Box::new(class_view(txn.store(), id))))
+}
 
-    pub(crate) fn class_edit(&mut self, edit: &ClassEdit) -> Result<Outcome, Rejection> {
-        let id = self.store().class_find_or_reject(
-            self.store().tenant_find_or_reject(&edit.tenant)?,
-            &edit.class,
-        )?;
-        let before = self.store().tables().class(id).clone();
-        check_expected_revision(edit.if_revision, before.revision)?;
-        let spec = class_spec_after_edit(&before.spec, &edit.changes)?;
-        if spec != *before.spec {
-            validate_class_fields(&spec)?;
-            self.store().check_class_relations(before.tenant, &spec)?;
-            let class = Class {
-                spec: Arc::new(spec),
-                revision: self.ensure_command_revision(),
-                updated_at_ms: self.store().clock().wall_ms(),
-                ..before
-            };
-            self.class_remove(id);
-            self.class_insert_at(id, class);
-            self.record_class_event(EventKind::ClassChanged, id);
-        }
-        Ok(Outcome::ClassEdited(Box::new(self.store().class_view(id))))
+pub(crate) fn class_edit(txn: &mut Txn<'_>, edit: &ClassEdit) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = store.class_find_or_reject(store.tenant_find_or_reject(&edit.tenant)?, &edit.class)?;
+    let before = store.tables().class(id).clone();
+    check_expected_revision(edit.if_revision, before.revision)?;
+    let spec = class_spec_after_edit(&before.spec, &edit.changes)?;
+    if spec != *before.spec {
+        validate_class_fields(&spec)?;
+        check_class_relations(txn.store(), before.tenant, &spec)?;
+        let class = Class {
+            spec: Arc::new(spec),
+            revision: txn.ensure_command_revision(),
+            updated_at_ms: txn.store().clock().wall_ms(),
+            ..before
+        };
+        txn.class_remove(id);
+        txn.class_insert_at(id, class);
+        record_class_event(txn, EventKind::ClassChanged, id);
     }
+    Ok(Outcome::ClassEdited(Box::new(class_view(txn.store(), id))))
+}
 
-    pub(crate) fn class_delete(
-        &mut self,
-        tenant: &Name,
-        class: &Name,
-        if_revision: Option<u64>,
-    ) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(tenant)?;
-        let id = self.store().class_find_or_reject(tenant, class)?;
-        let view = self.store().class_view(id);
-        check_expected_revision(if_revision, view.revision)?;
-        let classes = len_to_u64(self.store().child_classes(tenant, class).count());
-        if (classes, view.carved_pools, view.claims) != (0, 0, 0) {
-            return Err(Rejection::from(ClassRefusal::InUse {
-                class: class.clone(),
-                classes,
-                pools: view.carved_pools,
-                claims: view.claims,
-            }));
-        }
-        self.record_class_event(EventKind::ClassDeleted, id);
-        self.class_remove(id);
-        Ok(Outcome::ClassDeleted(Box::new(view)))
+pub(crate) fn class_delete(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    class: &Name,
+    if_revision: Option<u64>,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let id = store.class_find_or_reject(tenant, class)?;
+    let view = class_view(store, id);
+    check_expected_revision(if_revision, view.revision)?;
+    let classes = len_to_u64(store.child_classes(tenant, class).count());
+    if (classes, view.carved_pools, view.claims) != (0, 0, 0) {
+        return Err(Rejection::from(ClassRefusal::InUse {
+            class: class.clone(),
+            classes,
+            pools: view.carved_pools,
+            claims: view.claims,
+        }));
     }
+    record_class_event(txn, EventKind::ClassDeleted, id);
+    txn.class_remove(id);
+    Ok(Outcome::ClassDeleted(Box::new(view)))
+}
 
-    /// Deletes the classes of a tenant that has no pools and no claims.
-    pub(crate) fn delete_tenant_classes(&mut self, tenant: TenantId) {
-        let ids: Vec<ClassId> = self
-            .store()
-            .index()
-            .classes
-            .classes_after(tenant, None)
-            .collect();
-        for id in ids {
-            self.record_class_event(EventKind::ClassDeleted, id);
-            self.class_remove(id);
-        }
-    }
-
-    /// Records an event of a class. The class's name goes into the event's pool field.
-    fn record_class_event(&mut self, kind: EventKind, id: ClassId) {
-        let class = self.store().tables().class(id);
-        let tenant = self.store().tenant(class.tenant).text;
-        let name = class.spec.name.clone();
-        let name = self.text_intern(name.as_str());
-        self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, name));
+/// Deletes the classes of a tenant that has no pools and no claims.
+pub(crate) fn delete_tenant_classes(txn: &mut Txn<'_>, tenant: TenantId) {
+    let ids: Vec<ClassId> = txn
+        .store()
+        .index()
+        .classes
+        .classes_after(tenant, None)
+        .collect();
+    for id in ids {
+        record_class_event(txn, EventKind::ClassDeleted, id);
+        txn.class_remove(id);
     }
 }
 
-impl Store {
-    /// Checks a class against its parent, its children and the pools that offer it.
-    fn check_class_relations(&self, tenant: TenantId, spec: &ClassSpec) -> Result<(), Rejection> {
-        let mut problems = FieldProblems::default();
-        if let Some(name) = &spec.parent {
-            let parent = &self
-                .tables()
-                .class(self.class_find_or_reject(tenant, name)?)
-                .spec;
-            if parent.pool_per.is_empty() {
-                let allowed = "a class with poolPer";
-                problems.add(&"parent", "is a class that carves no pools", &allowed);
-            } else if parent.family != spec.family {
-                problems.add(&"family", "differs from the parent's", &parent.family);
-            } else if let Some(length) = parent
-                .length()
-                .filter(|it| prefix_length_needed_in_parent(spec) < *it)
-            {
-                let allowed = format_args!("{length} to {}", spec.family.bits());
-                let problem = "asks for blocks that are larger than the parent's pools";
-                problems.add(&"defaultPrefixLength", problem, &allowed);
-            }
-            if self.ancestor_classes(tenant, spec).count() > CLASS_ANCESTORS_MAX {
-                let allowed = format_args!("at most {CLASS_ANCESTORS_MAX} classes above a class");
-                problems.add(&"parent", "makes the chain too long", &allowed);
-            }
+/// Records an event of a class. The class's name goes into the event's pool field.
+fn record_class_event(txn: &mut Txn<'_>, kind: EventKind, id: ClassId) {
+    let store = txn.store();
+    let class = store.tables().class(id);
+    let tenant = store.tenant(class.tenant).text;
+    let name = class.spec.name.clone();
+    let name = txn.text_intern(name.as_str());
+    txn.event_push(NewEvent::for_tenant_or_pool(kind, tenant, name));
+}
+
+/// Checks a class against its parent, its children and the pools that offer it.
+fn check_class_relations(
+    store: &Store,
+    tenant: TenantId,
+    spec: &ClassSpec,
+) -> Result<(), Rejection> {
+    let mut problems = FieldProblems::default();
+    if let Some(name) = &spec.parent {
+        let parent = &store
+            .tables()
+            .class(store.class_find_or_reject(tenant, name)?)
+            .spec;
+        if parent.pool_per.is_empty() {
+            let allowed = "a class with poolPer";
+            problems.add(&"parent", "is a class that carves no pools", &allowed);
+        } else if parent.family != spec.family {
+            problems.add(&"family", "differs from the parent's", &parent.family);
+        } else if let Some(length) = parent
+            .length()
+            .filter(|it| prefix_length_needed_in_parent(spec) < *it)
+        {
+            let allowed = format_args!("{length} to {}", spec.family.bits());
+            let problem = "asks for blocks that are larger than the parent's pools";
+            problems.add(&"defaultPrefixLength", problem, &allowed);
         }
-        for child in self.child_classes(tenant, &spec.name) {
-            if spec.length() > Some(prefix_length_needed_in_parent(child)) {
-                let problem = format!("makes the pools too small for the class {}", child.name);
-                let allowed = format_args!("at most {}", prefix_length_needed_in_parent(child));
-                problems.add(&"defaultPrefixLength", &problem, &allowed);
-            }
+        if store.ancestor_classes(tenant, spec).count() > CLASS_ANCESTORS_MAX {
+            let allowed = format_args!("at most {CLASS_ANCESTORS_MAX} classes above a class");
+            problems.add(&"parent", "makes the chain too long", &allowed);
         }
-        let roles = self.carved_pool_scope_roles(tenant, spec);
-        if roles.len() > ROLES_MAX {
-            let allowed = format_args!("at most {ROLES_MAX}, with those of the classes above");
-            problems.add(&"poolPer", "has too many roles", &allowed);
-        }
-        if let Some(role) = spec.unique_within.iter().find(|it| !roles.contains(it)) {
-            problems.add(
-                &"uniqueWithin",
-                &format!("has {role}, but the blocks of one pool never overlap"),
-                &"roles in poolPer of this class or a class above it",
-            );
-        }
-        let mut offering = self.index().classes.offering_pools(tenant, &spec.name);
-        let unfit = offering.find_map(|id| {
-            let pool = self.pool(id);
-            Some((&pool.spec.name, class_offer_problem(spec, pool.family)?))
-        });
-        if let Some((pool, reason)) = unfit {
-            let problem = format!("is offered by the pool {pool}, but the class {reason}");
-            let allowed = "another name, or remove it from the pool's classes";
-            problems.add(&"name", &problem, &allowed);
-        }
-        problems.into_result()
     }
+    for child in store.child_classes(tenant, &spec.name) {
+        if spec.length() > Some(prefix_length_needed_in_parent(child)) {
+            let problem = format!("makes the pools too small for the class {}", child.name);
+            let allowed = format_args!("at most {}", prefix_length_needed_in_parent(child));
+            problems.add(&"defaultPrefixLength", &problem, &allowed);
+        }
+    }
+    let roles = store.carved_pool_scope_roles(tenant, spec);
+    if roles.len() > ROLES_MAX {
+        let allowed = format_args!("at most {ROLES_MAX}, with those of the classes above");
+        problems.add(&"poolPer", "has too many roles", &allowed);
+    }
+    if let Some(role) = spec.unique_within.iter().find(|it| !roles.contains(it)) {
+        problems.add(
+            &"uniqueWithin",
+            &format!("has {role}, but the blocks of one pool never overlap"),
+            &"roles in poolPer of this class or a class above it",
+        );
+    }
+    let mut offering = store.index().classes.offering_pools(tenant, &spec.name);
+    let unfit = offering.find_map(|id| {
+        let pool = store.pool(id);
+        Some((&pool.spec.name, class_offer_problem(spec, pool.family)?))
+    });
+    if let Some((pool, reason)) = unfit {
+        let problem = format!("is offered by the pool {pool}, but the class {reason}");
+        let allowed = "another name, or remove it from the pool's classes";
+        problems.add(&"name", &problem, &allowed);
+    }
+    problems.into_result()
 }
 
 /// The prefix length that a parent's pools must hold: the class's default, or else its smallest block.

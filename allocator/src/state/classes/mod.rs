@@ -10,8 +10,8 @@
 //! 3. Classes only choose pools. Blocks are allocated as for any other claim.
 
 mod chain;
-mod claim;
-mod commands;
+pub(super) mod claim;
+pub(super) mod commands;
 mod fields;
 mod range;
-mod reads;
+pub(super) mod reads;

@@ -12,78 +12,78 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimSpec, EventKind, Outcome, Phase, Rejection};
 
-impl Txn<'_> {
-    /// Makes a new claim the holder of a carved pool.
-    pub(super) fn range_claim_create(
-        &mut self,
-        spec: &ClaimSpec,
-        id: PoolId,
-    ) -> Result<Outcome, Rejection> {
-        let pool = self.store().pool(id);
-        if !spec.recovery {
-            check_pool_open(pool)?;
-        }
-        let block = match (pool.blocks.as_slice(), spec.cidr) {
-            ([only], cidr) if cidr.is_none_or(|cidr| cidr == only.cidr) => only.cidr,
-            ([only], _) => {
-                let problem = "is not the block of the scope's pool";
-                return Err(invalid_field_rejection(
-                    "cidr",
-                    problem,
-                    format!("{} or absent", only.cidr),
-                ));
-            }
-            _ => {
-                let problem = format!(
-                    "is ScopeRange, but the pool {} has several blocks",
-                    pool.spec.name
-                );
-                return Err(invalid_field_rejection(
-                    "target",
-                    &problem,
-                    "a pool with one block".into(),
-                ));
-            }
-        };
-        let named = spec.class().and_then(|choice| choice.pool.as_ref());
-        if named.is_some_and(|name| *name != pool.spec.name) {
-            let allowed = format!("{} or absent", pool.spec.name);
+/// Makes a new claim the holder of a carved pool.
+pub(super) fn range_claim_create(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    id: PoolId,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let pool = store.pool(id);
+    if !spec.recovery {
+        check_pool_open(pool)?;
+    }
+    let block = match (pool.blocks.as_slice(), spec.cidr) {
+        ([only], cidr) if cidr.is_none_or(|cidr| cidr == only.cidr) => only.cidr,
+        ([only], _) => {
+            let problem = "is not the block of the scope's pool";
             return Err(invalid_field_rejection(
-                "pool",
-                "is not the pool of the scope",
-                allowed,
+                "cidr",
+                problem,
+                format!("{} or absent", only.cidr),
             ));
         }
-        let tenant = pool.tenant;
-        let replaced = self.store().index().classes.range_claim_of_pool(id);
-        if let Some(replaced) =
-            replaced.filter(|it| spec.recovery && self.store().is_unrecovered_backup_claim(*it))
-        {
-            self.allocation_free_commit(replaced, EventKind::Released);
+        _ => {
+            let problem = format!(
+                "is ScopeRange, but the pool {} has several blocks",
+                pool.spec.name
+            );
+            return Err(invalid_field_rejection(
+                "target",
+                &problem,
+                "a pool with one block".into(),
+            ));
         }
-        self.store().check_no_range_claim(id)?;
-        let claim = Claim {
-            // The pool's lease applies to the blocks in it.
-            lifecycle: None,
-            ..self.store().build_claim_record(tenant, id, spec, None)
-        };
-        let (revision, generation) = (self.ensure_command_revision(), self.issue_generation());
-        let range = self.allocation_insert(Allocation {
-            block,
-            phase: Phase::Allocated,
-            returned: false,
-            pool: id,
-            generation,
-            revision,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            holder: Holder::Claim(claim),
-        });
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::Allocated, range, false),
-        );
-        Ok(Outcome::ClaimCreated(Box::new(
-            self.store().claim_view_by_id(range),
-        )))
+    };
+    let named = spec.class().and_then(|choice| choice.pool.as_ref());
+    if named.is_some_and(|name| *name != pool.spec.name) {
+        let allowed = format!("{} or absent", pool.spec.name);
+        return Err(invalid_field_rejection(
+            "pool",
+            "is not the pool of the scope",
+            allowed,
+        ));
     }
+    let tenant = pool.tenant;
+    let replaced = store.index().classes.range_claim_of_pool(id);
+    if let Some(replaced) =
+        replaced.filter(|it| spec.recovery && txn.store().is_unrecovered_backup_claim(*it))
+    {
+        txn.allocation_free_commit(replaced, EventKind::Released);
+    }
+    let store = txn.store();
+    store.check_no_range_claim(id)?;
+    let claim = Claim {
+        // The pool's lease applies to the blocks in it.
+        lifecycle: None,
+        ..store.build_claim_record(tenant, id, spec, None)
+    };
+    let (revision, generation) = (txn.ensure_command_revision(), txn.issue_generation());
+    let range = txn.allocation_insert(Allocation {
+        block,
+        phase: Phase::Allocated,
+        returned: false,
+        pool: id,
+        generation,
+        revision,
+        allocated_at_ms: txn.store().clock().wall_ms(),
+        holder: Holder::Claim(claim),
+    });
+    txn.event_push(
+        txn.store()
+            .build_claim_event(EventKind::Allocated, range, false),
+    );
+    Ok(Outcome::ClaimCreated(Box::new(
+        txn.store().claim_view_by_id(range),
+    )))
 }

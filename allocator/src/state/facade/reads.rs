@@ -7,6 +7,7 @@ use ipam_types::cells::GridView;
 
 use crate::state::bulk::batch::batch_answer_bytes;
 use crate::state::bulk::slice::slice_record;
+use crate::state::classes::reads::{class_view, classes_list};
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
 use crate::state::reads::list::{
@@ -71,7 +72,8 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`].
     pub fn class(&self, tenant: &Name, class: &Name) -> Result<ClassView, Rejection> {
-        Ok(self.store.class_view(
+        Ok(class_view(
+            &self.store,
             self.store
                 .class_find_or_reject(self.store.tenant_find_or_reject(tenant)?, class)?,
         ))
@@ -88,7 +90,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<ClassView, Name>, Rejection> {
-        self.store.classes_list(tenant, labels, after, limit)
+        classes_list(&self.store, tenant, labels, after, limit)
     }
 
     /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is

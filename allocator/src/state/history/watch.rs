@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{Event, InternedStringId, PoolId};
+use crate::state::classes::reads::class_view;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::store::Store;
 use crate::types::{
@@ -195,7 +196,7 @@ fn find_watched_object(
     if event.kind.concerns() == Some(WatchedKind::Class) {
         let id = pool.and_then(|class| store.index().classes.find(tenant, class));
         return match id.filter(|id| store.tables().class(*id).created_revision <= event.revision) {
-            Some(id) => WatchedObject::Class(Box::new(store.class_view(id))),
+            Some(id) => WatchedObject::Class(Box::new(class_view(store, id))),
             None => WatchedObject::Gone,
         };
     }

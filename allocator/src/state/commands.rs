@@ -15,6 +15,15 @@ use super::bulk::owner_release::release_owned_or_listed;
 use super::bulk::reconcile::owners_reconcile;
 use super::bulk::slice::slice_write;
 use super::claim_sources::claim_create;
+use super::claims::edit::claim_edit;
+use super::claims::expiry::{
+    allocation_reclaim, clock_advance_for_test, process_overdue_deadlines, with_expiry_sweep,
+};
+use super::claims::lifecycle::{claim_confirm, claim_renew};
+use super::claims::recover::pool_recover;
+use super::claims::release::{claim_release, release_commit};
+use super::claims::relocation::{claim_move, claim_rename};
+use super::claims::succession::{claim_grow, claim_handover};
 use super::classes::commands::{class_create, class_delete, class_edit};
 use super::plans::address_plan_change;
 use super::store::Store;
@@ -146,7 +155,7 @@ impl Txn<'_> {
             Command::TenantCreate(spec) => self.tenant_create(spec),
             Command::TenantDelete { tenant } => self.tenant_delete(tenant),
             Command::TenantEdit(edit) => self.tenant_edit(edit),
-            Command::PoolCreate(spec) => self.with_expiry_sweep(|txn| txn.pool_create(spec)),
+            Command::PoolCreate(spec) => with_expiry_sweep(self, |txn| txn.pool_create(spec)),
             Command::PoolDelete {
                 tenant,
                 pool,
@@ -157,17 +166,17 @@ impl Txn<'_> {
                 self.planted_bug_renumber_claim(edit)
             }
             Command::PoolEdit(edit) => self.pool_edit(edit),
-            Command::ClaimEdit(edit) => self.claim_edit(edit),
+            Command::ClaimEdit(edit) => claim_edit(self, edit),
             Command::ClaimCreate(spec) => claim_create(self, spec),
-            Command::ClaimRelease(release) => self.claim_release(release),
-            Command::ClaimConfirm(confirm) => self.claim_confirm(confirm),
-            Command::ClaimRenew(renew) => self.claim_renew(renew),
-            Command::AllocationReclaim(reclaim) => self.allocation_reclaim(reclaim),
+            Command::ClaimRelease(release) => claim_release(self, release),
+            Command::ClaimConfirm(confirm) => claim_confirm(self, confirm),
+            Command::ClaimRenew(renew) => claim_renew(self, renew),
+            Command::AllocationReclaim(reclaim) => allocation_reclaim(self, reclaim),
             Command::OwnerRelease(release) => release_owned_or_listed(self, release),
             Command::OwnersReconcile(reconcile) => owners_reconcile(self, reconcile),
-            Command::Expire { holds_max } => Ok(self.process_overdue_deadlines(*holds_max)),
+            Command::Expire { holds_max } => Ok(process_overdue_deadlines(self, *holds_max)),
             Command::SettingsEdit(edit) => self.settings_edit(edit),
-            Command::ClockAdvance { ms } => Ok(self.clock_advance_for_test(*ms)),
+            Command::ClockAdvance { ms } => Ok(clock_advance_for_test(self, *ms)),
             Command::Batch {
                 tenant,
                 atomic: true,
@@ -184,7 +193,7 @@ impl Txn<'_> {
             Command::AccessBegin { hash } => Ok(self.access_control_enable(*hash)),
             Command::AccessRecover { hash } => Ok(self.admin_access_recover(*hash)),
             Command::CredentialsUsed { uses } => Ok(self.record_credential_uses(uses)),
-            Command::PoolRecover(spec) => self.pool_recover(spec),
+            Command::PoolRecover(spec) => pool_recover(self, spec),
             Command::PoolOpen { tenant, pool } => self.pool_open(tenant, pool),
             Command::RecoveryReport(report) => self.store_host_recovery_report(report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
@@ -195,10 +204,10 @@ impl Txn<'_> {
             }
             Command::PlanChange(change) => address_plan_change(self, change),
             Command::AliasDelete { tenant, alias } => self.alias_delete(tenant, alias),
-            Command::ClaimGrow(grow) => self.claim_grow(grow),
-            Command::ClaimHandover(handover) => self.claim_handover(handover),
-            Command::ClaimRename(rename) => self.claim_rename(rename),
-            Command::ClaimMove(request) => self.claim_move(request),
+            Command::ClaimGrow(grow) => claim_grow(self, grow),
+            Command::ClaimHandover(handover) => claim_handover(self, handover),
+            Command::ClaimRename(rename) => claim_rename(self, rename),
+            Command::ClaimMove(request) => claim_move(self, request),
             Command::SliceWrite(write) => slice_write(self, write),
             Command::ClassCreate(spec) => class_create(self, spec),
             Command::ClassEdit(edit) => class_edit(self, edit),
@@ -230,7 +239,7 @@ impl Txn<'_> {
                     .then(|| (id, self.store().claim_view(allocation, claim).spec))
             });
         if let Some((id, spec)) = held.filter(|_| self.has_new_revision()) {
-            self.release_commit(id, EventKind::Released);
+            release_commit(self, id, EventKind::Released);
             claim_create(self, &spec)?;
         }
         Ok(outcome)
@@ -285,8 +294,8 @@ impl Txn<'_> {
         match change {
             Conditional::TenantEdit(edit) => self.tenant_edit(edit),
             Conditional::TenantDelete(tenant) => self.tenant_delete(tenant),
-            Conditional::ClaimEdit(edit) => self.claim_edit(edit),
-            Conditional::ClaimRelease(release) => self.claim_release(release),
+            Conditional::ClaimEdit(edit) => claim_edit(self, edit),
+            Conditional::ClaimRelease(release) => claim_release(self, release),
         }
     }
 }

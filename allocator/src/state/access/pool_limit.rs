@@ -10,6 +10,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, Credential, Pool, PoolId};
+use crate::state::claims::idempotency::first_differing_claim_field;
 use crate::state::store::Store;
 use crate::state::store::journal::UndoEntry;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, lineage};
@@ -260,7 +261,7 @@ impl Store {
         let may_repeat = |id: &AllocationId| {
             spec.recovery
                 || spec.exported.is_some()
-                || self.first_differing_claim_field(*id, spec).is_none()
+                || first_differing_claim_field(self, *id, spec).is_none()
         };
         match (
             &spec.from,

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
+use crate::state::claims::release::allocation_free_commit;
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
@@ -86,10 +87,10 @@ pub(crate) fn pool_cascade_delete(
     for end in decision.removals {
         match end {
             CascadeRemoval::Claim(id) => {
-                txn.allocation_free_commit(id, EventKind::Released);
+                allocation_free_commit(txn, id, EventKind::Released);
             }
             CascadeRemoval::GraceBlock(id) => {
-                txn.allocation_free_commit(id, EventKind::Reclaimed);
+                allocation_free_commit(txn, id, EventKind::Reclaimed);
                 outcome.reclaimed = outcome.reclaimed.saturating_add(1);
             }
             CascadeRemoval::ChildPool(id) => {

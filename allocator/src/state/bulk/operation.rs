@@ -1,6 +1,7 @@
 //! Applies one operation of a batch, with the checks that a command of its own would get.
 
 use crate::state::claim_sources::claim_create;
+use crate::state::claims::release::claim_release;
 use crate::state::memory::MemoryGrowthClass;
 use crate::state::store::txn::Txn;
 use crate::types::{Operation, Outcome, Rejection};
@@ -14,6 +15,6 @@ pub(super) fn apply_batch_operation(
             .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |txn| {
                 claim_create(txn, spec)
             }),
-        Operation::ReleaseClaim(release) => txn.claim_release(release),
+        Operation::ReleaseClaim(release) => claim_release(txn, release),
     })
 }

@@ -10,6 +10,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
+use crate::state::claims::release::release_commit;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
@@ -191,7 +192,7 @@ pub(super) fn allocations_release(
     for id in allocations {
         let released = pools.entry(txn.store().allocation(*id).pool).or_default();
         *released = released.saturating_add(1);
-        txn.release_commit(*id, EventKind::Released);
+        release_commit(txn, *id, EventKind::Released);
     }
     to_release_tallies(txn.store(), &pools)
 }

@@ -18,7 +18,16 @@ use crate::record::{
 };
 use crate::rules::VersionedRule;
 use crate::state::claims::checks::validate_claim_fields;
-use crate::state::claims::lifecycle::{claim_lifecycle_check, range_claim_field_rejection};
+use crate::state::claims::idempotency::first_differing_claim_field;
+use crate::state::claims::lifecycle::{
+    claim_lifecycle_check, mark_allocation_in_use, range_claim_field_rejection,
+};
+use crate::state::claims::pool_selection::claim_candidate_pools;
+use crate::state::claims::record::build_claim_record;
+use crate::state::claims::recover::{
+    claim_pool_containing, end_replaced_claim, evict_backup_allocations,
+    is_unrecovered_backup_claim,
+};
 use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
@@ -44,8 +53,8 @@ pub(super) fn claim_import(
     let (pool, cidr) = validate_claim_import(txn.store(), txn.pool_limit(), spec, status, tenant)?;
     if let Some(id) = import_find_existing_claim(txn.store(), spec, status, tenant, (pool, cidr)) {
         let store = txn.store();
-        if !(spec.recovery && store.is_unrecovered_backup_claim(id)) {
-            return match store.first_differing_claim_field(id, spec) {
+        if !(spec.recovery && is_unrecovered_backup_claim(store, id)) {
+            return match first_differing_claim_field(store, id, spec) {
                 None => Ok(Outcome::ClaimRepeated(Box::new(store.claim_view_by_id(id)))),
                 Some(field) => Err(Rejection::ClaimMismatch {
                     claim: spec.name.clone(),
@@ -66,10 +75,10 @@ pub(super) fn claim_import(
                 txn.store().claim_view_by_id(id),
             )));
         }
-        txn.end_replaced_claim(id);
+        end_replaced_claim(txn, id);
     }
     if spec.recovery {
-        txn.evict_backup_allocations(pool, cidr)?;
+        evict_backup_allocations(txn, pool, cidr)?;
     }
     let store = txn.store();
     // The holder in a recovery may have been there before the gateway.
@@ -104,7 +113,7 @@ fn range_claim_import(
     };
     let store = txn.store();
     let restored = (store.claim_find(tenant, &spec.name))
-        .filter(|id| spec.recovery && store.is_unrecovered_backup_claim(*id));
+        .filter(|id| spec.recovery && is_unrecovered_backup_claim(store, *id));
     let mut outcome = claim_create_from_class(txn, &plain, choice)?;
     if let Some(id) = restored
         && let Outcome::ClaimRepeated(view) = &mut outcome
@@ -118,7 +127,7 @@ fn range_claim_import(
         && is_taken_over
         && status.phase == Phase::InUse
     {
-        txn.mark_allocation_in_use(id);
+        mark_allocation_in_use(txn, id);
         **view = txn.store().claim_view_by_id(id);
     }
     Ok(outcome)
@@ -197,13 +206,10 @@ fn validate_claim_import(
         ..PoolLifecycle::default()
     };
     claim_lifecycle_check(spec.reservation, &spec.lifecycle, &unlimited)?;
-    let named = store
-        .claim_candidate_pools(pool_limit, spec)?
+    let named = claim_candidate_pools(store, pool_limit, spec)?
         .first()
         .copied();
-    let pool = store
-        .claim_pool_containing(pool_limit, spec, cidr)?
-        .or(named);
+    let pool = claim_pool_containing(store, pool_limit, spec, cidr)?.or(named);
     let pool = pool.expect("a reference that resolves has a pool");
     check_family_matches_pool("family", spec.family, cidr.family())?;
     store.check_block_in_pool("cidr", pool, cidr)?;
@@ -366,7 +372,7 @@ fn build_imported_claim_record(
             }
         });
     }
-    let mut claim = store.build_claim_record(tenant, pool, spec, None);
+    let mut claim = build_claim_record(store, tenant, pool, spec, None);
     claim.lifecycle = Some(Arc::new(lifecycle));
     claim.asked.marks.taken_in =
         spec.exported_marks.taken_in != Some(false) && !store.pool(pool).spec.taken_from.is_empty();

@@ -4,6 +4,7 @@ mod import;
 
 use crate::types::{ClaimSpec, Outcome, Rejection};
 
+use super::claims::recover::claim_create_or_recover;
 use super::classes::claim::claim_create_from_class;
 use super::store::txn::Txn;
 use import::claim_import;
@@ -14,6 +15,6 @@ pub(super) fn claim_create(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcom
     }
     match spec.class() {
         Some(choice) => claim_create_from_class(txn, spec, choice),
-        None => txn.claim_create_or_recover(spec),
+        None => claim_create_or_recover(txn, spec),
     }
 }

@@ -19,50 +19,48 @@ use super::decision::BlockRequest;
 use super::lifecycle::claim_lifecycle_check;
 use super::placement::validate_placement;
 
-impl Store {
-    /// Checks the claim against the pool's constraints.
-    pub(crate) fn check_claim_against_pool(
-        &self,
-        spec: &ClaimSpec,
-        id: PoolId,
-    ) -> Result<BlockRequest, Rejection> {
-        let pool = self.pool(id);
-        if !spec.recovery {
-            check_pool_open(pool)?;
-        }
-        self.check_controller_listed(spec, pool)?;
-        if spec.reservation && spec.tenant != pool.spec.tenant {
-            return Err(invalid_field_rejection(
-                "purpose",
-                "only the pool's own tenant may make reservations in it",
-                String::from("Claim or absent, for a pool of another tenant"),
-            ));
-        }
-        check_family_matches_pool("family", spec.family, pool.family)?;
-        check_family_matches_pool("cidr", spec.cidr.map(Prefix::family), pool.family)?;
-        let mut spans = constraints::ranges_to_spans(&spec.within, pool)?;
-        if let (ClaimFrom::Pool(named), None) = (&spec.from, &spec.node_block) {
-            spans = constraints::narrow_spans_to_alias(spans, pool, &named.name);
-            if let Some(cidr) = spec.cidr {
-                constraints::check_block_in_alias(cidr, pool, &named.name)?;
-            }
-        }
-        let field = if spec.cidr.is_some() {
-            "cidr"
-        } else {
-            "prefixLength"
-        };
-        let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
-        let asked = block.map(Prefix::length).or(spec.prefix_length);
-        let length = if spec.reservation || spec.placement == Placement::Router {
-            reservation_prefix_length(field, asked, pool)?
-        } else {
-            resolve_pool_prefix_length(field, asked, pool)?
-        };
-        let limits = self.lifecycle_limits(spec.class(), pool);
-        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
-        Ok(BlockRequest { length, spans })
+/// Checks the claim against the pool's constraints.
+pub(super) fn check_claim_against_pool(
+    store: &Store,
+    spec: &ClaimSpec,
+    id: PoolId,
+) -> Result<BlockRequest, Rejection> {
+    let pool = store.pool(id);
+    if !spec.recovery {
+        check_pool_open(pool)?;
     }
+    store.check_controller_listed(spec, pool)?;
+    if spec.reservation && spec.tenant != pool.spec.tenant {
+        return Err(invalid_field_rejection(
+            "purpose",
+            "only the pool's own tenant may make reservations in it",
+            String::from("Claim or absent, for a pool of another tenant"),
+        ));
+    }
+    check_family_matches_pool("family", spec.family, pool.family)?;
+    check_family_matches_pool("cidr", spec.cidr.map(Prefix::family), pool.family)?;
+    let mut spans = constraints::ranges_to_spans(&spec.within, pool)?;
+    if let (ClaimFrom::Pool(named), None) = (&spec.from, &spec.node_block) {
+        spans = constraints::narrow_spans_to_alias(spans, pool, &named.name);
+        if let Some(cidr) = spec.cidr {
+            constraints::check_block_in_alias(cidr, pool, &named.name)?;
+        }
+    }
+    let field = if spec.cidr.is_some() {
+        "cidr"
+    } else {
+        "prefixLength"
+    };
+    let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
+    let asked = block.map(Prefix::length).or(spec.prefix_length);
+    let length = if spec.reservation || spec.placement == Placement::Router {
+        reservation_prefix_length(field, asked, pool)?
+    } else {
+        resolve_pool_prefix_length(field, asked, pool)?
+    };
+    let limits = store.lifecycle_limits(spec.class(), pool);
+    claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
+    Ok(BlockRequest { length, spans })
 }
 
 /// Validates the fields that need no state.

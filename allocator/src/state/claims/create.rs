@@ -16,250 +16,256 @@ use crate::types::{
     ClaimFrom, ClaimSpec, EventKind, Manager, Outcome, Phase, Placement, Prefix, Rejection,
 };
 
-use super::checks::validate_claim_fields;
+use super::checks::{check_claim_against_pool, validate_claim_fields};
 use super::decision::{BlockRequest, ClaimDecision};
+use super::idempotency::first_differing_claim_field;
+use super::placement::check_block_obtainable_with_placement;
+use super::pool_selection::{claim_candidate_pools, move_preferred_pool_first};
+use super::record::build_claim_record;
+use super::returns::{
+    find_reusable_grace_block, grace_block_in_inserted_pool, grace_block_in_merged_pool,
+    grace_block_reuse_commit, own_grace_block,
+};
 
-impl Txn<'_> {
-    pub(super) fn claim_decide_and_execute(
-        &mut self,
-        spec: &ClaimSpec,
-    ) -> Result<Outcome, Rejection> {
-        let decision = self.store().claim_decide(self.pool_limit(), spec)?;
-        Ok(self.execute_claim_decision(spec, &decision))
-    }
-
-    pub(super) fn execute_claim_decision(
-        &mut self,
-        spec: &ClaimSpec,
-        decision: &ClaimDecision,
-    ) -> Outcome {
-        let id = match *decision {
-            ClaimDecision::Existing(id) => {
-                return Outcome::ClaimRepeated(Box::new(self.store().claim_view_by_id(id)));
-            }
-            ClaimDecision::ReuseGraceBlock {
-                tenant,
-                grace_block,
-            } => self.grace_block_reuse_commit(spec, tenant, grace_block),
-            ClaimDecision::Allocate {
-                tenant,
-                pool,
-                block,
-            } => self.claim_commit(spec, tenant, pool, block),
-        };
-        Outcome::ClaimCreated(Box::new(self.store().claim_view_by_id(id)))
-    }
+pub(super) fn claim_decide_and_execute(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+) -> Result<Outcome, Rejection> {
+    let decision = claim_decide(txn.store(), txn.pool_limit(), spec)?;
+    Ok(execute_claim_decision(txn, spec, &decision))
 }
 
-impl Store {
-    fn claim_decide(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-    ) -> Result<ClaimDecision, Rejection> {
-        validate_claim_fields(spec)?;
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        let existing = self.claim_find(tenant, &spec.name);
-        if self.is_recovering() && !spec.recovery {
-            self.check_claim_pools_open(pool_limit, spec, tenant, existing, check_pool_open)?;
+pub(super) fn execute_claim_decision(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    decision: &ClaimDecision,
+) -> Outcome {
+    let id = match *decision {
+        ClaimDecision::Existing(id) => {
+            return Outcome::ClaimRepeated(Box::new(txn.store().claim_view_by_id(id)));
         }
-        if !self.tenant(tenant).roll_call.is_empty()
-            && existing.is_none()
-            && !spec.recovery
-            && spec.exported.is_none()
-            && legacy::claim_manager(spec) == Some(Manager::Cni)
-        {
-            self.check_claim_pools_open(pool_limit, spec, tenant, None, check_pool_open_to_pods)?;
-        }
-        if let Some(id) = existing {
-            return match self.first_differing_claim_field(id, spec) {
-                None => Ok(ClaimDecision::Existing(id)),
-                Some(field) => Err(Rejection::ClaimMismatch {
-                    claim: spec.name.clone(),
-                    field: String::from(field),
-                }),
-            };
-        }
-        let own = self.own_grace_block(pool_limit, spec, tenant);
-        if let Some(grace_block) =
-            own.or_else(|| self.grace_block_in_inserted_pool(pool_limit, spec, tenant))
-        {
-            return Ok(ClaimDecision::ReuseGraceBlock {
-                tenant,
-                grace_block,
-            });
-        }
-        if let (ClaimFrom::Pool(reference), None, None) =
-            (&spec.from, &spec.node_block, spec.preferred)
-            && let Ok(id) = self.resolve_pool_reference((tenant, &spec.tenant), reference)
-        {
-            return self.claim_decide_in_pool(spec, tenant, id);
-        }
-        if let Some(grace_block) = self.grace_block_in_merged_pool(pool_limit, spec, tenant) {
-            return Ok(ClaimDecision::ReuseGraceBlock {
-                tenant,
-                grace_block,
-            });
-        }
-        let mut pools = self.claim_candidate_pools(pool_limit, spec)?;
-        self.move_preferred_pool_first(spec, &mut pools)?;
-        self.claim_decide_among_pools(spec, tenant, pools)
-            .unwrap_or_else(|| Err(no_matching_pool_rejection(spec)))
-    }
-
-    /// Rejects a claim that is, or could be, in a closed pool. A selector does not skip a closed pool, because the
-    /// holder may have got a block there after the backup.
-    fn check_claim_pools_open(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        existing: Option<AllocationId>,
-        check: fn(&Pool) -> Result<(), Rejection>,
-    ) -> Result<(), Rejection> {
-        let pools = match (existing, &spec.from) {
-            (Some(id), _) => vec![self.allocation(id).pool],
-            (None, ClaimFrom::Pool(pool)) => {
-                self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?
-            }
-            (None, ClaimFrom::Selector(_) | ClaimFrom::Class(_)) => {
-                self.claim_candidate_pools(pool_limit, spec)?
-            }
-        };
-        let mut pools = pools.into_iter();
-        pools.try_for_each(|id| check(self.pool(id)))
-    }
-
-    /// Decides a claim in one pool.
-    pub(crate) fn claim_decide_in_pool(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        id: PoolId,
-    ) -> Result<ClaimDecision, Rejection> {
-        let asked = self.check_claim_against_pool(spec, id)?;
-        match self.find_reusable_grace_block(tenant, id, spec, &asked) {
-            Some(grace_block) => Ok(ClaimDecision::ReuseGraceBlock {
-                tenant,
-                grace_block,
-            }),
-            None => self.claim_decide_new_block(spec, tenant, id, &asked),
-        }
-    }
-
-    /// Decides a claim that needs a new block.
-    pub(crate) fn claim_decide_new_block(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        id: PoolId,
-        wanted: &BlockRequest,
-    ) -> Result<ClaimDecision, Rejection> {
-        let pool = self.pool(id);
-        // An operator may still add reservations to a draining pool.
-        if !spec.reservation && !pool.is_closed() {
-            check_pool_not_draining(pool)?;
-        }
-        let block = if let Some(cidr) = spec.cidr {
-            self.check_block_obtainable_with_placement(spec, id, cidr)?;
-            self.claim_quota_check(tenant, cidr)?;
-            cidr
-        } else {
-            self.claim_quota_check(tenant, sample_block_for_quota(pool, wanted.length))?;
-            let preferred = spec
-                .preferred
-                .filter(|it| pool.block_containing(*it).is_some());
-            let preferred = preferred.and_then(|it| Prefix::around(it.first(), wanted.length));
-            self.choose_preferred_or_next_block(id, wanted.length, preferred, &wanted.spans)?
-        };
-        Ok(ClaimDecision::Allocate {
+        ClaimDecision::ReuseGraceBlock {
             tenant,
-            pool: id,
-            block,
-        })
-    }
-}
-
-impl Txn<'_> {
-    fn claim_commit(
-        &mut self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        pool: PoolId,
-        block: Prefix,
-    ) -> AllocationId {
-        let revision = self.ensure_command_revision();
-        if spec.placement != Placement::Ordinary {
-            self.unreserve_block(pool, block);
-        }
-        let generation = self.issue_generation();
-        let id = self.allocation_insert(Allocation {
-            block,
-            phase: Phase::Allocated,
-            returned: false,
+            grace_block,
+        } => grace_block_reuse_commit(txn, spec, tenant, grace_block),
+        ClaimDecision::Allocate {
+            tenant,
             pool,
-            generation,
-            revision,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            holder: Holder::Claim(self.store().build_claim_record(tenant, pool, spec, None)),
+            block,
+        } => claim_commit(txn, spec, tenant, pool, block),
+    };
+    Outcome::ClaimCreated(Box::new(txn.store().claim_view_by_id(id)))
+}
+
+fn claim_decide(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+) -> Result<ClaimDecision, Rejection> {
+    validate_claim_fields(spec)?;
+    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let existing = store.claim_find(tenant, &spec.name);
+    if store.is_recovering() && !spec.recovery {
+        check_claim_pools_open(store, pool_limit, spec, tenant, existing, check_pool_open)?;
+    }
+    if !store.tenant(tenant).roll_call.is_empty()
+        && existing.is_none()
+        && !spec.recovery
+        && spec.exported.is_none()
+        && legacy::claim_manager(spec) == Some(Manager::Cni)
+    {
+        check_claim_pools_open(
+            store,
+            pool_limit,
+            spec,
+            tenant,
+            None,
+            check_pool_open_to_pods,
+        )?;
+    }
+    if let Some(id) = existing {
+        return match first_differing_claim_field(store, id, spec) {
+            None => Ok(ClaimDecision::Existing(id)),
+            Some(field) => Err(Rejection::ClaimMismatch {
+                claim: spec.name.clone(),
+                field: String::from(field),
+            }),
+        };
+    }
+    let own = own_grace_block(store, pool_limit, spec, tenant);
+    if let Some(grace_block) =
+        own.or_else(|| grace_block_in_inserted_pool(store, pool_limit, spec, tenant))
+    {
+        return Ok(ClaimDecision::ReuseGraceBlock {
+            tenant,
+            grace_block,
         });
-        if spec.cidr.is_some() || spec.preferred.is_some() {
-            self.mark_allocations_changed(pool);
-        } else {
-            self.advance_pool_cursor(pool, block);
+    }
+    if let (ClaimFrom::Pool(reference), None, None) = (&spec.from, &spec.node_block, spec.preferred)
+        && let Ok(id) = store.resolve_pool_reference((tenant, &spec.tenant), reference)
+    {
+        return claim_decide_in_pool(store, spec, tenant, id);
+    }
+    if let Some(grace_block) = grace_block_in_merged_pool(store, pool_limit, spec, tenant) {
+        return Ok(ClaimDecision::ReuseGraceBlock {
+            tenant,
+            grace_block,
+        });
+    }
+    let mut pools = claim_candidate_pools(store, pool_limit, spec)?;
+    move_preferred_pool_first(store, spec, &mut pools)?;
+    claim_decide_among_pools(store, spec, tenant, pools)
+        .unwrap_or_else(|| Err(no_matching_pool_rejection(spec)))
+}
+
+/// Rejects a claim that is, or could be, in a closed pool. A selector does not skip a closed pool, because the
+/// holder may have got a block there after the backup.
+fn check_claim_pools_open(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    existing: Option<AllocationId>,
+    check: fn(&Pool) -> Result<(), Rejection>,
+) -> Result<(), Rejection> {
+    let pools = match (existing, &spec.from) {
+        (Some(id), _) => vec![store.allocation(id).pool],
+        (None, ClaimFrom::Pool(pool)) => {
+            store.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?
         }
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::Allocated, id, false),
-        );
-        id
+        (None, ClaimFrom::Selector(_) | ClaimFrom::Class(_)) => {
+            claim_candidate_pools(store, pool_limit, spec)?
+        }
+    };
+    let mut pools = pools.into_iter();
+    pools.try_for_each(|id| check(store.pool(id)))
+}
+
+/// Decides a claim in one pool.
+pub(super) fn claim_decide_in_pool(
+    store: &Store,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    id: PoolId,
+) -> Result<ClaimDecision, Rejection> {
+    let asked = check_claim_against_pool(store, spec, id)?;
+    match find_reusable_grace_block(store, tenant, id, spec, &asked) {
+        Some(grace_block) => Ok(ClaimDecision::ReuseGraceBlock {
+            tenant,
+            grace_block,
+        }),
+        None => claim_decide_new_block(store, spec, tenant, id, &asked),
     }
 }
 
-impl Store {
-    /// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
-    /// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
-    /// first error. `None` if there are no pools.
-    pub(crate) fn claim_decide_among_pools(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        candidates: Vec<PoolId>,
-    ) -> Option<Result<ClaimDecision, Rejection>> {
-        let mut refused = None;
-        let mut open = Vec::new();
-        // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
-        let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
-        let tried = if is_exact { 1 } else { usize::MAX };
-        for id in candidates.into_iter().take(tried) {
-            match self.check_claim_against_pool(spec, id) {
-                Ok(wanted) => {
-                    if let Some(grace_block) =
-                        self.find_reusable_grace_block(tenant, id, spec, &wanted)
-                    {
-                        return Some(Ok(ClaimDecision::ReuseGraceBlock {
-                            tenant,
-                            grace_block,
-                        }));
-                    }
-                    open.push((id, wanted));
-                }
-                Err(refusal) => refused = refused.or(Some(refusal)),
-            }
-        }
-        let (mut full, mut quota) = (None, None);
-        for (id, wanted) in open {
-            match self.claim_decide_new_block(spec, tenant, id, &wanted) {
-                Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-                // The block's size, and so its quota usage, differs between pools: another may fit.
-                Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
-                Err(refusal) => refused = refused.or(Some(refusal)),
-                decision => return Some(decision),
-            }
-        }
-        // Prefer the error of a full pool, since expiry may free space in it.
-        full.or(quota).or(refused).map(Err)
+/// Decides a claim that needs a new block.
+fn claim_decide_new_block(
+    store: &Store,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    id: PoolId,
+    wanted: &BlockRequest,
+) -> Result<ClaimDecision, Rejection> {
+    let pool = store.pool(id);
+    // An operator may still add reservations to a draining pool.
+    if !spec.reservation && !pool.is_closed() {
+        check_pool_not_draining(pool)?;
     }
+    let block = if let Some(cidr) = spec.cidr {
+        check_block_obtainable_with_placement(store, spec, id, cidr)?;
+        store.claim_quota_check(tenant, cidr)?;
+        cidr
+    } else {
+        store.claim_quota_check(tenant, sample_block_for_quota(pool, wanted.length))?;
+        let preferred = spec
+            .preferred
+            .filter(|it| pool.block_containing(*it).is_some());
+        let preferred = preferred.and_then(|it| Prefix::around(it.first(), wanted.length));
+        store.choose_preferred_or_next_block(id, wanted.length, preferred, &wanted.spans)?
+    };
+    Ok(ClaimDecision::Allocate {
+        tenant,
+        pool: id,
+        block,
+    })
+}
+
+fn claim_commit(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    pool: PoolId,
+    block: Prefix,
+) -> AllocationId {
+    let revision = txn.ensure_command_revision();
+    if spec.placement != Placement::Ordinary {
+        txn.unreserve_block(pool, block);
+    }
+    let generation = txn.issue_generation();
+    let id = txn.allocation_insert(Allocation {
+        block,
+        phase: Phase::Allocated,
+        returned: false,
+        pool,
+        generation,
+        revision,
+        allocated_at_ms: txn.store().clock().wall_ms(),
+        holder: Holder::Claim(build_claim_record(txn.store(), tenant, pool, spec, None)),
+    });
+    if spec.cidr.is_some() || spec.preferred.is_some() {
+        txn.mark_allocations_changed(pool);
+    } else {
+        txn.advance_pool_cursor(pool, block);
+    }
+    txn.event_push(
+        txn.store()
+            .build_claim_event(EventKind::Allocated, id, false),
+    );
+    id
+}
+
+/// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
+/// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
+/// first error. `None` if there are no pools.
+fn claim_decide_among_pools(
+    store: &Store,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    candidates: Vec<PoolId>,
+) -> Option<Result<ClaimDecision, Rejection>> {
+    let mut refused = None;
+    let mut open = Vec::new();
+    // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
+    let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
+    let tried = if is_exact { 1 } else { usize::MAX };
+    for id in candidates.into_iter().take(tried) {
+        match check_claim_against_pool(store, spec, id) {
+            Ok(wanted) => {
+                if let Some(grace_block) =
+                    find_reusable_grace_block(store, tenant, id, spec, &wanted)
+                {
+                    return Some(Ok(ClaimDecision::ReuseGraceBlock {
+                        tenant,
+                        grace_block,
+                    }));
+                }
+                open.push((id, wanted));
+            }
+            Err(refusal) => refused = refused.or(Some(refusal)),
+        }
+    }
+    let (mut full, mut quota) = (None, None);
+    for (id, wanted) in open {
+        match claim_decide_new_block(store, spec, tenant, id, &wanted) {
+            Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
+            // The block's size, and so its quota usage, differs between pools: another may fit.
+            Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
+            Err(refusal) => refused = refused.or(Some(refusal)),
+            decision => return Some(decision),
+        }
+    }
+    // Prefer the error of a full pool, since expiry may free space in it.
+    full.or(quota).or(refused).map(Err)
 }
 
 fn no_matching_pool_rejection(spec: &ClaimSpec) -> Rejection {

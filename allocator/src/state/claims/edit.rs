@@ -14,219 +14,214 @@ use crate::types::{
     ClaimChange, ClaimEdit, ClaimFrom, ClaimSpec, EventKind, Outcome, Placement, Rejection,
 };
 
-use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check};
-use super::placement::validate_placement;
+use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check, lifecycle_after_edit};
+use super::placement::{check_placement, validate_placement};
 use super::record::optional_fields_from_spec;
+use super::taken_in::is_claim_in_referenced_pool;
 
-impl Txn<'_> {
-    pub(crate) fn claim_edit(&mut self, edit: &ClaimEdit) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(&edit.tenant)?;
-        let id = self
-            .store()
-            .claim_find(tenant, &edit.name)
-            .ok_or_else(|| self.store().claim_not_found_rejection(tenant, &edit.name))?;
-        check_pool_open(self.store().pool(self.store().allocation(id).pool))?;
-        let mut spec = self.store().claim_fields_after_edit(id, &edit.changes)?;
-        self.store()
-            .edit_claim_marks(id, &mut spec, &edit.changes)?;
-        self.store().check_edited_lifecycle(id, &spec)?;
-        let (extras, asked) = (optional_fields_from_spec(&spec), spec.lifecycle);
-        let allocation = self.store().allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the name index refers to a claim");
-        let marks = ClaimMarks {
-            manager: spec.manager,
-            placement: spec.placement,
-            ..claim.asked.marks
-        };
-        if extras != claim.extras
-            || asked != claim.requested_lifecycle()
-            || marks != claim.asked.marks
-        {
-            let (allocation, mut claim) = (allocation.clone(), claim.clone());
-            let (pool, affects_policy) = (
-                allocation.pool,
-                marks.placement != claim.asked.marks.placement,
-            );
-            claim.asked.marks = marks;
-            let lifecycle = Some(self.store().lifecycle_after_edit(&allocation, &asked));
-            let revision = self.ensure_command_revision();
-            self.allocation_replace(
-                id,
-                Allocation {
-                    revision,
-                    holder: Holder::Claim(Claim {
-                        extras,
-                        lifecycle,
-                        ..claim
-                    }),
-                    ..allocation
-                },
-            );
-            if affects_policy {
-                self.mark_allocations_changed(pool);
-            }
-            self.event_push(
-                self.store()
-                    .build_claim_event(EventKind::ClaimChanged, id, false),
-            );
+pub(crate) fn claim_edit(txn: &mut Txn<'_>, edit: &ClaimEdit) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&edit.tenant)?;
+    let id = store
+        .claim_find(tenant, &edit.name)
+        .ok_or_else(|| store.claim_not_found_rejection(tenant, &edit.name))?;
+    check_pool_open(store.pool(store.allocation(id).pool))?;
+    let mut spec = claim_fields_after_edit(store, id, &edit.changes)?;
+    edit_claim_marks(store, id, &mut spec, &edit.changes)?;
+    check_edited_lifecycle(store, id, &spec)?;
+    let (extras, asked) = (optional_fields_from_spec(&spec), spec.lifecycle);
+    let allocation = store.allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the name index refers to a claim");
+    let marks = ClaimMarks {
+        manager: spec.manager,
+        placement: spec.placement,
+        ..claim.asked.marks
+    };
+    if extras != claim.extras || asked != claim.requested_lifecycle() || marks != claim.asked.marks
+    {
+        let (allocation, mut claim) = (allocation.clone(), claim.clone());
+        let (pool, affects_policy) = (
+            allocation.pool,
+            marks.placement != claim.asked.marks.placement,
+        );
+        claim.asked.marks = marks;
+        let lifecycle = Some(lifecycle_after_edit(txn.store(), &allocation, &asked));
+        let revision = txn.ensure_command_revision();
+        txn.allocation_replace(
+            id,
+            Allocation {
+                revision,
+                holder: Holder::Claim(Claim {
+                    extras,
+                    lifecycle,
+                    ..claim
+                }),
+                ..allocation
+            },
+        );
+        if affects_policy {
+            txn.mark_allocations_changed(pool);
         }
-        Ok(Outcome::ClaimEdited(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
+        txn.event_push(
+            txn.store()
+                .build_claim_event(EventKind::ClaimChanged, id, false),
+        );
     }
+    Ok(Outcome::ClaimEdited(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
 }
 
-impl Store {
-    fn claim_fields_after_edit(
-        &self,
-        id: AllocationId,
-        changes: &[ClaimChange],
-    ) -> Result<ClaimSpec, Rejection> {
-        let mut spec = self.claim_view_by_id(id).spec;
-        let allocation = self.allocation(id);
-        let pool = self.pool(allocation.pool);
-        let mut problems = FieldProblems::default();
-        for change in changes {
-            match change {
-                ClaimChange::Name(name) => {
-                    problems.require_unchanged("name", name.as_ref() == Some(&spec.name));
-                }
-                ClaimChange::Pool(pool) => {
-                    let same = match pool {
-                        Some(pool) => {
-                            self.is_claim_in_referenced_pool(allocation, pool, &spec.tenant)
-                        }
-                        None => spec.pool().is_none(),
-                    };
-                    problems.require_unchanged("pool", same);
-                }
-                ClaimChange::PoolSelector(selector) => {
-                    let same = match &spec.from {
-                        ClaimFrom::Pool(_) | ClaimFrom::Class(_) => selector.is_none(),
-                        ClaimFrom::Selector(existing) => selector.as_ref() == Some(existing),
-                    };
-                    problems.require_unchanged("poolSelector", same);
-                }
-                ClaimChange::Reservation(reservation) => {
-                    problems.require_unchanged("purpose", *reservation == spec.reservation);
-                }
-                ClaimChange::PrefixLength(length) => {
-                    let same = is_immutable_field_unchanged(*length, spec.prefix_length, allocation.block.length())
-                        || length.is_some_and(|length| allocation.has_had_length(length))
-                        // A claim that has grown may have been requested with the default length.
-                        || (length.is_none() && allocation.length_before_growth().is_some());
-                    problems.require_unchanged("prefixLength", same);
-                }
-                ClaimChange::Cidr(cidr) => {
-                    let same = is_immutable_field_unchanged(*cidr, spec.cidr, allocation.block)
-                        || cidr.is_some_and(|cidr| allocation.has_had_block(cidr));
-                    problems.require_unchanged("cidr", same);
-                }
-                ClaimChange::Within(ranges) => {
-                    problems.require_unchanged(
-                        "within",
-                        constraints::ranges_equivalent(ranges, &spec.within),
-                    );
-                }
-                ClaimChange::Family(family) => {
-                    let same = is_immutable_field_unchanged(
-                        *family,
-                        spec.family,
-                        allocation.block.family(),
-                    );
-                    problems.require_unchanged("family", same);
-                }
-                ClaimChange::Owner(owner) => {
-                    problems.require_unchanged("owner", *owner == spec.owner);
-                }
-                ClaimChange::TtlSeconds(ttl) => spec.lifecycle.ttl_seconds = *ttl,
-                ClaimChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
-                ClaimChange::ReclaimPolicy(policy) => {
-                    let class = spec.class().filter(|choice| !choice.range);
-                    let of_class = || self.class_of_claim(pool.tenant, class?)?.reclaim_policy;
-                    spec.lifecycle.reclaim_policy = policy.or_else(of_class);
-                }
-                // See `edit_claim_marks`.
-                ClaimChange::Labels(_)
-                | ClaimChange::Annotations(_)
-                | ClaimChange::Manager(_)
-                | ClaimChange::Router(_)
-                | ClaimChange::InDhcpRange(_) => {}
-                ClaimChange::Description(description) => spec.description.clone_from(description),
-                ClaimChange::Class(name) => {
-                    let existing = spec.class().and_then(|choice| choice.name.as_ref());
-                    problems.require_unchanged("class", name.as_ref() == existing);
-                }
-                ClaimChange::Scope(scope) => {
-                    let existing = spec.class().map(|choice| &choice.scope);
-                    let same = existing.map_or(scope.is_empty(), |existing| existing == scope);
-                    problems.require_unchanged("scope", same);
-                }
-                ClaimChange::Range(range) => {
-                    problems.require_unchanged("target", *range == allocation.is_range_claim());
-                }
+fn claim_fields_after_edit(
+    store: &Store,
+    id: AllocationId,
+    changes: &[ClaimChange],
+) -> Result<ClaimSpec, Rejection> {
+    let mut spec = store.claim_view_by_id(id).spec;
+    let allocation = store.allocation(id);
+    let pool = store.pool(allocation.pool);
+    let mut problems = FieldProblems::default();
+    for change in changes {
+        match change {
+            ClaimChange::Name(name) => {
+                problems.require_unchanged("name", name.as_ref() == Some(&spec.name));
+            }
+            ClaimChange::Pool(pool) => {
+                let same = match pool {
+                    Some(pool) => {
+                        is_claim_in_referenced_pool(store, allocation, pool, &spec.tenant)
+                    }
+                    None => spec.pool().is_none(),
+                };
+                problems.require_unchanged("pool", same);
+            }
+            ClaimChange::PoolSelector(selector) => {
+                let same = match &spec.from {
+                    ClaimFrom::Pool(_) | ClaimFrom::Class(_) => selector.is_none(),
+                    ClaimFrom::Selector(existing) => selector.as_ref() == Some(existing),
+                };
+                problems.require_unchanged("poolSelector", same);
+            }
+            ClaimChange::Reservation(reservation) => {
+                problems.require_unchanged("purpose", *reservation == spec.reservation);
+            }
+            ClaimChange::PrefixLength(length) => {
+                let same = is_immutable_field_unchanged(*length, spec.prefix_length, allocation.block.length())
+                    || length.is_some_and(|length| allocation.has_had_length(length))
+                    // A claim that has grown may have been requested with the default length.
+                    || (length.is_none() && allocation.length_before_growth().is_some());
+                problems.require_unchanged("prefixLength", same);
+            }
+            ClaimChange::Cidr(cidr) => {
+                let same = is_immutable_field_unchanged(*cidr, spec.cidr, allocation.block)
+                    || cidr.is_some_and(|cidr| allocation.has_had_block(cidr));
+                problems.require_unchanged("cidr", same);
+            }
+            ClaimChange::Within(ranges) => {
+                problems.require_unchanged(
+                    "within",
+                    constraints::ranges_equivalent(ranges, &spec.within),
+                );
+            }
+            ClaimChange::Family(family) => {
+                let same =
+                    is_immutable_field_unchanged(*family, spec.family, allocation.block.family());
+                problems.require_unchanged("family", same);
+            }
+            ClaimChange::Owner(owner) => {
+                problems.require_unchanged("owner", *owner == spec.owner);
+            }
+            ClaimChange::TtlSeconds(ttl) => spec.lifecycle.ttl_seconds = *ttl,
+            ClaimChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
+            ClaimChange::ReclaimPolicy(policy) => {
+                let class = spec.class().filter(|choice| !choice.range);
+                let of_class = || store.class_of_claim(pool.tenant, class?)?.reclaim_policy;
+                spec.lifecycle.reclaim_policy = policy.or_else(of_class);
+            }
+            // See `edit_claim_marks`.
+            ClaimChange::Labels(_)
+            | ClaimChange::Annotations(_)
+            | ClaimChange::Manager(_)
+            | ClaimChange::Router(_)
+            | ClaimChange::InDhcpRange(_) => {}
+            ClaimChange::Description(description) => spec.description.clone_from(description),
+            ClaimChange::Class(name) => {
+                let existing = spec.class().and_then(|choice| choice.name.as_ref());
+                problems.require_unchanged("class", name.as_ref() == existing);
+            }
+            ClaimChange::Scope(scope) => {
+                let existing = spec.class().map(|choice| &choice.scope);
+                let same = existing.map_or(scope.is_empty(), |existing| existing == scope);
+                problems.require_unchanged("scope", same);
+            }
+            ClaimChange::Range(range) => {
+                problems.require_unchanged("target", *range == allocation.is_range_claim());
             }
         }
-        problems.into_result()?;
-        Ok(spec)
     }
+    problems.into_result()?;
+    Ok(spec)
+}
 
-    /// Applies the changes of the labels, annotations, manager and placement.
-    fn edit_claim_marks(
-        &self,
-        id: AllocationId,
-        spec: &mut ClaimSpec,
-        changes: &[ClaimChange],
-    ) -> Result<(), Rejection> {
-        let mut metadata = Vec::new();
-        for change in changes {
-            match (change, spec.placement) {
-                (ClaimChange::Labels(change), _) => metadata.push(MetadataChange::Labels(change)),
-                (ClaimChange::Annotations(change), _) => {
-                    metadata.push(MetadataChange::Annotations(change));
-                }
-                (ClaimChange::Manager(manager), _) => {
-                    metadata.push(MetadataChange::Manager(*manager));
-                }
-                (ClaimChange::Router(true), _) => spec.placement = Placement::Router,
-                (ClaimChange::InDhcpRange(true), _) => spec.placement = Placement::InDhcpRange,
-                (ClaimChange::Router(false), Placement::Router)
-                | (ClaimChange::InDhcpRange(false), Placement::InDhcpRange) => {
-                    spec.placement = Placement::Ordinary;
-                }
-                _ => {}
+/// Applies the changes of the labels, annotations, manager and placement.
+fn edit_claim_marks(
+    store: &Store,
+    id: AllocationId,
+    spec: &mut ClaimSpec,
+    changes: &[ClaimChange],
+) -> Result<(), Rejection> {
+    let mut metadata = Vec::new();
+    for change in changes {
+        match (change, spec.placement) {
+            (ClaimChange::Labels(change), _) => metadata.push(MetadataChange::Labels(change)),
+            (ClaimChange::Annotations(change), _) => {
+                metadata.push(MetadataChange::Annotations(change));
             }
+            (ClaimChange::Manager(manager), _) => {
+                metadata.push(MetadataChange::Manager(*manager));
+            }
+            (ClaimChange::Router(true), _) => spec.placement = Placement::Router,
+            (ClaimChange::InDhcpRange(true), _) => spec.placement = Placement::InDhcpRange,
+            (ClaimChange::Router(false), Placement::Router)
+            | (ClaimChange::InDhcpRange(false), Placement::InDhcpRange) => {
+                spec.placement = Placement::Ordinary;
+            }
+            _ => {}
         }
-        self.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
-        check_label_counts(&spec.labels, &spec.annotations)?;
-        let allocation = self.allocation(id);
-        if spec.manager != allocation.marks().manager {
-            self.check_controller_listed(spec, self.pool(allocation.pool))?;
-        }
-        if spec.placement != allocation.marks().placement {
-            validate_placement(spec, Some(allocation.block))?;
-            self.check_placement(spec, allocation.pool, allocation.block)?;
-        }
-        Ok(())
     }
+    store.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
+    check_label_counts(&spec.labels, &spec.annotations)?;
+    let allocation = store.allocation(id);
+    if spec.manager != allocation.marks().manager {
+        store.check_controller_listed(spec, store.pool(allocation.pool))?;
+    }
+    if spec.placement != allocation.marks().placement {
+        validate_placement(spec, Some(allocation.block))?;
+        check_placement(store, spec, allocation.pool, allocation.block)?;
+    }
+    Ok(())
+}
 
-    fn check_edited_lifecycle(&self, id: AllocationId, spec: &ClaimSpec) -> Result<(), Rejection> {
-        let allocation = self.allocation(id);
-        let pool = self.pool(allocation.pool);
-        if allocation
-            .claim()
-            .is_none_or(|claim| claim.requested_lifecycle() != spec.lifecycle)
-        {
-            if allocation.is_range_claim() {
-                check_range_claim_lifecycle(&spec.lifecycle)?;
-            }
-            let limits = self.lifecycle_limits(spec.class(), pool);
-            claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
+fn check_edited_lifecycle(
+    store: &Store,
+    id: AllocationId,
+    spec: &ClaimSpec,
+) -> Result<(), Rejection> {
+    let allocation = store.allocation(id);
+    let pool = store.pool(allocation.pool);
+    if allocation
+        .claim()
+        .is_none_or(|claim| claim.requested_lifecycle() != spec.lifecycle)
+    {
+        if allocation.is_range_claim() {
+            check_range_claim_lifecycle(&spec.lifecycle)?;
         }
-        Ok(())
+        let limits = store.lifecycle_limits(spec.class(), pool);
+        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
     }
+    Ok(())
 }
 
 /// Whether an immutable field is unchanged: it may repeat the original request or the resolved value. One manifest thus

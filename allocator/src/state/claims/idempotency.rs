@@ -12,242 +12,238 @@ use crate::state::validation;
 use crate::types::{ClaimFrom, ClaimSpec, Name, Placement, PoolRef, PoolSelector};
 
 use super::placement::placement_field;
+use super::taken_in::{is_claim_in_referenced_pool, pools_claim_was_taken_from};
 
 /// Each field's name, and whether it matches.
 type FieldComparisons = [(&'static str, bool); 10];
 
-impl Store {
-    /// The first field, in the API's order, in which the existing claim differs from the request.
-    pub(crate) fn first_differing_claim_field(
-        &self,
-        id: AllocationId,
-        spec: &ClaimSpec,
-    ) -> Option<&'static str> {
-        let allocation = self.allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the name index refers to a claim");
-        let marks = claim.asked.marks;
-        if spec.placement != Placement::Ordinary && spec.placement != marks.placement {
-            return Some(placement_field(spec.placement));
-        }
-        if spec.manager.is_some() && spec.manager != marks.manager {
-            return Some("manager");
-        }
-        let fields = if self.is_rule_active(VersionedRule::RetryIgnoresOmittedFields) {
-            self.compare_specified_fields(allocation, claim, spec)
-        } else {
-            self.compare_with_original_request(allocation, claim, spec)
-        };
-        if !self.is_created_by_recovery(allocation) {
-            return first_differing_class_field(claim, spec)
-                .or_else(|| validation::first_differing_field(fields));
-        }
-        // The recovery may have known only the claim's name, block and owner.
-        let (asked, block) = (claim.requested_lifecycle(), allocation.block);
-        let pools = iter::successors(Some(allocation.pool), |id| self.pool(*id).parent_id());
-        let may_have_grown = claim
-            .lifecycle
-            .as_ref()
-            .is_none_or(|it| it.grown_from.is_none());
-        let is_unknown = |field: &str| match field {
-            "pool" => {
-                spec.node_block.is_some()
-                    && spec.pool().is_some_and(|named| {
-                        pools.clone().take(2).any(|id| {
-                            self.is_block_in_referenced_pool((id, block), named, &spec.tenant)
-                        })
+/// The first field, in the API's order, in which the existing claim differs from the request.
+pub(crate) fn first_differing_claim_field(
+    store: &Store,
+    id: AllocationId,
+    spec: &ClaimSpec,
+) -> Option<&'static str> {
+    let allocation = store.allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the name index refers to a claim");
+    let marks = claim.asked.marks;
+    if spec.placement != Placement::Ordinary && spec.placement != marks.placement {
+        return Some(placement_field(spec.placement));
+    }
+    if spec.manager.is_some() && spec.manager != marks.manager {
+        return Some("manager");
+    }
+    let fields = if store.is_rule_active(VersionedRule::RetryIgnoresOmittedFields) {
+        compare_specified_fields(store, allocation, claim, spec)
+    } else {
+        compare_with_original_request(store, allocation, claim, spec)
+    };
+    if !is_created_by_recovery(store, allocation) {
+        return first_differing_class_field(claim, spec)
+            .or_else(|| validation::first_differing_field(fields));
+    }
+    // The recovery may have known only the claim's name, block and owner.
+    let (asked, block) = (claim.requested_lifecycle(), allocation.block);
+    let pools = iter::successors(Some(allocation.pool), |id| store.pool(*id).parent_id());
+    let may_have_grown = claim
+        .lifecycle
+        .as_ref()
+        .is_none_or(|it| it.grown_from.is_none());
+    let is_unknown = |field: &str| match field {
+        "pool" => {
+            spec.node_block.is_some()
+                && spec.pool().is_some_and(|named| {
+                    pools.clone().take(2).any(|id| {
+                        store.is_block_in_referenced_pool((id, block), named, &spec.tenant)
                     })
-            }
-            "prefixLength" => may_have_grown && spec.prefix_length > Some(block.length()),
-            "cidr" => may_have_grown && spec.cidr.is_some_and(|cidr| block.contains(cidr)),
-            "graceSeconds" => asked.grace_seconds.is_none(),
-            "reclaimPolicy" => asked.reclaim_policy.is_none(),
-            _ => false,
-        };
-        let of_class = first_differing_class_field(claim, spec)
-            .filter(|_| claim.class_choice().is_some() || spec.is_range());
-        of_class.or_else(|| {
-            validation::first_differing_field(
-                fields.map(|(field, same)| (field, same || is_unknown(field))),
-            )
-        })
-    }
+                })
+        }
+        "prefixLength" => may_have_grown && spec.prefix_length > Some(block.length()),
+        "cidr" => may_have_grown && spec.cidr.is_some_and(|cidr| block.contains(cidr)),
+        "graceSeconds" => asked.grace_seconds.is_none(),
+        "reclaimPolicy" => asked.reclaim_policy.is_none(),
+        _ => false,
+    };
+    let of_class = first_differing_class_field(claim, spec)
+        .filter(|_| claim.class_choice().is_some() || spec.is_range());
+    of_class.or_else(|| {
+        validation::first_differing_field(
+            fields.map(|(field, same)| (field, same || is_unknown(field))),
+        )
+    })
+}
 
-    /// Whether a recovery created the allocation, because the backup lacked it.
-    fn is_created_by_recovery(&self, allocation: &Allocation) -> bool {
-        let Some(restore) = self.meta().restores.last() else {
-            return false;
-        };
-        let opened = match self.pool(allocation.pool).closure {
-            // In a closed pool, one recovery claim must not pass for another.
-            Closure::Never | Closure::Closed { .. } => return false,
-            Closure::Reopened { revision, .. } => revision,
-        };
-        self.is_rule_active(VersionedRule::RetryMatchesRecoveredClaim)
-            && (restore.revision..opened).contains(&allocation.allocated_revision())
-    }
+/// Whether a recovery created the allocation, because the backup lacked it.
+fn is_created_by_recovery(store: &Store, allocation: &Allocation) -> bool {
+    let Some(restore) = store.meta().restores.last() else {
+        return false;
+    };
+    let opened = match store.pool(allocation.pool).closure {
+        // In a closed pool, one recovery claim must not pass for another.
+        Closure::Never | Closure::Closed { .. } => return false,
+        Closure::Reopened { revision, .. } => revision,
+    };
+    store.is_rule_active(VersionedRule::RetryMatchesRecoveredClaim)
+        && (restore.revision..opened).contains(&allocation.allocated_revision())
+}
 
-    /// Compares the fields that the request sets with the existing claim. The owner is compared even if it is absent,
-    /// so that a claim is never returned to a different owner.
-    fn compare_specified_fields(
-        &self,
-        allocation: &Allocation,
-        claim: &Claim,
-        spec: &ClaimSpec,
-    ) -> FieldComparisons {
-        let (same_pool, same_selector) = match &spec.from {
-            ClaimFrom::Pool(asked) => {
-                let same = match &spec.node_block {
-                    None => self.is_claim_in_referenced_pool(allocation, asked, &spec.tenant),
-                    Some(node) => {
-                        self.is_in_node_block(allocation, asked, &node.node, &spec.tenant)
-                    }
-                };
-                (same, true)
-            }
-            ClaimFrom::Selector(asked) => {
-                let same = claim.pool_selector() == Some(&**asked)
-                    || self.is_pool_matched_by_selector(allocation, asked, &spec.tenant);
-                (true, same)
-            }
-            ClaimFrom::Class(asked) => {
-                let existing = &self.pool(allocation.pool).spec;
-                let is_there = |name| existing.matches_name_or_alias(name, allocation.block);
-                (asked.pool.as_ref().is_none_or(is_there), true)
-            }
-        };
-        let (asked, pool) = (
-            claim.requested_lifecycle(),
-            &self.pool(allocation.pool).spec.lifecycle,
-        );
-        let grace = asked.grace_seconds.unwrap_or_else(|| pool.grace());
-        let policy = asked.reclaim_policy.unwrap_or_else(|| pool.policy());
-        let is_reservation = claim.asked.reservation;
-        let contradicts =
-            (spec.reservation && !is_reservation) || (spec.ordinary && is_reservation);
-        [
-            ("pool", same_pool),
-            ("poolSelector", same_selector),
-            ("purpose", !contradicts),
-            (
-                "prefixLength",
-                spec.prefix_length
-                    .is_none_or(|length| allocation.has_had_length(length)),
-            ),
-            (
-                "cidr",
-                spec.cidr.is_none_or(|cidr| allocation.has_had_block(cidr)),
-            ),
-            (
-                "within",
-                spec.within.is_empty()
-                    || constraints::ranges_cover_block(&spec.within, allocation.block),
-            ),
-            (
-                "family",
-                matches_if_set(spec.family, allocation.block.family()),
-            ),
-            ("owner", claim.owner() == spec.owner.as_ref()),
-            (
-                "graceSeconds",
-                matches_if_set(spec.lifecycle.grace_seconds, grace),
-            ),
-            (
-                "reclaimPolicy",
-                matches_if_set(spec.lifecycle.reclaim_policy, policy),
-            ),
-        ]
-    }
+/// Compares the fields that the request sets with the existing claim. The owner is compared even if it is absent,
+/// so that a claim is never returned to a different owner.
+fn compare_specified_fields(
+    store: &Store,
+    allocation: &Allocation,
+    claim: &Claim,
+    spec: &ClaimSpec,
+) -> FieldComparisons {
+    let (same_pool, same_selector) = match &spec.from {
+        ClaimFrom::Pool(asked) => {
+            let same = match &spec.node_block {
+                None => is_claim_in_referenced_pool(store, allocation, asked, &spec.tenant),
+                Some(node) => is_in_node_block(store, allocation, asked, &node.node, &spec.tenant),
+            };
+            (same, true)
+        }
+        ClaimFrom::Selector(asked) => {
+            let same = claim.pool_selector() == Some(&**asked)
+                || is_pool_matched_by_selector(store, allocation, asked, &spec.tenant);
+            (true, same)
+        }
+        ClaimFrom::Class(asked) => {
+            let existing = &store.pool(allocation.pool).spec;
+            let is_there = |name| existing.matches_name_or_alias(name, allocation.block);
+            (asked.pool.as_ref().is_none_or(is_there), true)
+        }
+    };
+    let (asked, pool) = (
+        claim.requested_lifecycle(),
+        &store.pool(allocation.pool).spec.lifecycle,
+    );
+    let grace = asked.grace_seconds.unwrap_or_else(|| pool.grace());
+    let policy = asked.reclaim_policy.unwrap_or_else(|| pool.policy());
+    let is_reservation = claim.asked.reservation;
+    let contradicts = (spec.reservation && !is_reservation) || (spec.ordinary && is_reservation);
+    [
+        ("pool", same_pool),
+        ("poolSelector", same_selector),
+        ("purpose", !contradicts),
+        (
+            "prefixLength",
+            spec.prefix_length
+                .is_none_or(|length| allocation.has_had_length(length)),
+        ),
+        (
+            "cidr",
+            spec.cidr.is_none_or(|cidr| allocation.has_had_block(cidr)),
+        ),
+        (
+            "within",
+            spec.within.is_empty()
+                || constraints::ranges_cover_block(&spec.within, allocation.block),
+        ),
+        (
+            "family",
+            matches_if_set(spec.family, allocation.block.family()),
+        ),
+        ("owner", claim.owner() == spec.owner.as_ref()),
+        (
+            "graceSeconds",
+            matches_if_set(spec.lifecycle.grace_seconds, grace),
+        ),
+        (
+            "reclaimPolicy",
+            matches_if_set(spec.lifecycle.reclaim_policy, policy),
+        ),
+    ]
+}
 
-    /// Compares all fields with those of the original request.
-    fn compare_with_original_request(
-        &self,
-        allocation: &Allocation,
-        claim: &Claim,
-        spec: &ClaimSpec,
-    ) -> FieldComparisons {
-        let selector = claim.pool_selector();
-        let (same_pool, same_selector) = match &spec.from {
-            ClaimFrom::Pool(asked) => (
-                selector.is_none()
-                    && self.is_block_in_referenced_pool(
-                        (allocation.pool, allocation.block),
-                        asked,
-                        &spec.tenant,
-                    ),
-                true,
-            ),
-            ClaimFrom::Selector(asked) => (selector.is_some(), selector == Some(&**asked)),
-            ClaimFrom::Class(_) => (true, true),
-        };
-        let family = claim.asked.family.then_some(allocation.block.family());
-        let asked = claim.requested_lifecycle();
-        [
-            ("pool", same_pool),
-            ("poolSelector", same_selector),
-            ("purpose", claim.asked.reservation == spec.reservation),
-            (
-                "prefixLength",
-                claim.asked.prefix_length == spec.prefix_length,
-            ),
-            (
-                "cidr",
-                claim.asked.cidr.then_some(allocation.block) == spec.cidr,
-            ),
-            (
-                "within",
-                constraints::ranges_equivalent(claim.allowed_ranges(), &spec.within),
-            ),
-            ("family", family == spec.family),
-            ("owner", claim.owner() == spec.owner.as_ref()),
-            (
-                "graceSeconds",
-                asked.grace_seconds == spec.lifecycle.grace_seconds,
-            ),
-            (
-                "reclaimPolicy",
-                asked.reclaim_policy == spec.lifecycle.reclaim_policy,
-            ),
-        ]
-    }
+/// Compares all fields with those of the original request.
+fn compare_with_original_request(
+    store: &Store,
+    allocation: &Allocation,
+    claim: &Claim,
+    spec: &ClaimSpec,
+) -> FieldComparisons {
+    let selector = claim.pool_selector();
+    let (same_pool, same_selector) = match &spec.from {
+        ClaimFrom::Pool(asked) => (
+            selector.is_none()
+                && store.is_block_in_referenced_pool(
+                    (allocation.pool, allocation.block),
+                    asked,
+                    &spec.tenant,
+                ),
+            true,
+        ),
+        ClaimFrom::Selector(asked) => (selector.is_some(), selector == Some(&**asked)),
+        ClaimFrom::Class(_) => (true, true),
+    };
+    let family = claim.asked.family.then_some(allocation.block.family());
+    let asked = claim.requested_lifecycle();
+    [
+        ("pool", same_pool),
+        ("poolSelector", same_selector),
+        ("purpose", claim.asked.reservation == spec.reservation),
+        (
+            "prefixLength",
+            claim.asked.prefix_length == spec.prefix_length,
+        ),
+        (
+            "cidr",
+            claim.asked.cidr.then_some(allocation.block) == spec.cidr,
+        ),
+        (
+            "within",
+            constraints::ranges_equivalent(claim.allowed_ranges(), &spec.within),
+        ),
+        ("family", family == spec.family),
+        ("owner", claim.owner() == spec.owner.as_ref()),
+        (
+            "graceSeconds",
+            asked.grace_seconds == spec.lifecycle.grace_seconds,
+        ),
+        (
+            "reclaimPolicy",
+            asked.reclaim_policy == spec.lifecycle.reclaim_policy,
+        ),
+    ]
+}
 
-    /// Whether the allocation lies in this host's block of the pool that the caller refers to.
-    fn is_in_node_block(
-        &self,
-        allocation: &Allocation,
-        asked: &PoolRef,
-        node: &Name,
-        caller: &Name,
-    ) -> bool {
-        let pool = self.pool(allocation.pool);
-        let first = pool.blocks.first().map(|block| block.cidr);
-        let own = Some(allocation.block)
-            .filter(|_| self.is_rule_active(VersionedRule::AliasResolvedByBlock));
-        let is_in = |parent| {
-            first
-                .into_iter()
-                .chain(own)
-                .any(|block| self.is_block_in_referenced_pool((parent, block), asked, caller))
-        };
-        let owner = pool.spec.owner.as_ref();
-        owner.is_some_and(|owner| owner.as_str() == node.as_str())
-            && pool.parent_id().is_some_and(is_in)
-    }
+/// Whether the allocation lies in this host's block of the pool that the caller refers to.
+fn is_in_node_block(
+    store: &Store,
+    allocation: &Allocation,
+    asked: &PoolRef,
+    node: &Name,
+    caller: &Name,
+) -> bool {
+    let pool = store.pool(allocation.pool);
+    let first = pool.blocks.first().map(|block| block.cidr);
+    let own = Some(allocation.block)
+        .filter(|_| store.is_rule_active(VersionedRule::AliasResolvedByBlock));
+    let is_in = |parent| {
+        first
+            .into_iter()
+            .chain(own)
+            .any(|block| store.is_block_in_referenced_pool((parent, block), asked, caller))
+    };
+    let owner = pool.spec.owner.as_ref();
+    owner.is_some_and(|owner| owner.as_str() == node.as_str())
+        && pool.parent_id().is_some_and(is_in)
+}
 
-    /// Whether the selector matches the allocation's pool, or one that it was taken in from.
-    fn is_pool_matched_by_selector(
-        &self,
-        allocation: &Allocation,
-        selector: &PoolSelector,
-        caller: &Name,
-    ) -> bool {
-        let owner = selector.tenant.as_ref().unwrap_or(caller);
-        let pools = iter::once(allocation.pool).chain(self.pools_claim_was_taken_from(allocation));
-        pools.map(|id| self.pool(id)).any(|pool| {
-            pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
-        })
-    }
+/// Whether the selector matches the allocation's pool, or one that it was taken in from.
+fn is_pool_matched_by_selector(
+    store: &Store,
+    allocation: &Allocation,
+    selector: &PoolSelector,
+    caller: &Name,
+) -> bool {
+    let owner = selector.tenant.as_ref().unwrap_or(caller);
+    let pools = iter::once(allocation.pool).chain(pools_claim_was_taken_from(store, allocation));
+    pools
+        .map(|id| store.pool(id))
+        .any(|pool| pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels))
 }
 
 /// The first field about classes in which the claim differs. A request may name the pool of a class's block instead.

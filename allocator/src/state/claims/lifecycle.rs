@@ -17,167 +17,156 @@ use crate::types::{
     PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
-impl Txn<'_> {
-    pub(crate) fn claim_confirm(&mut self, confirm: &ClaimConfirm) -> Result<Outcome, Rejection> {
-        let id = self.store().find_claim_checking_holder(
-            &confirm.tenant,
-            &confirm.name,
-            confirm.owner.as_ref(),
-            confirm.generation,
-        )?;
-        self.mark_allocation_in_use(id);
-        Ok(Outcome::ClaimConfirmed(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
-    }
+pub(crate) fn claim_confirm(
+    txn: &mut Txn<'_>,
+    confirm: &ClaimConfirm,
+) -> Result<Outcome, Rejection> {
+    let id = find_claim_checking_holder(
+        txn.store(),
+        &confirm.tenant,
+        &confirm.name,
+        confirm.owner.as_ref(),
+        confirm.generation,
+    )?;
+    mark_allocation_in_use(txn, id);
+    Ok(Outcome::ClaimConfirmed(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
+}
 
-    pub(crate) fn mark_allocation_in_use(&mut self, id: AllocationId) {
-        if self.store().allocation(id).phase != Phase::InUse {
-            let (wall_ms, revision) = (
-                self.store().clock().wall_ms(),
-                self.ensure_command_revision(),
-            );
-            self.update_allocation_lifecycle(id, EventKind::Confirmed, |phase, lifecycle| {
-                *phase = Phase::InUse;
-                (lifecycle.in_use_at_ms, lifecycle.in_use_revision) =
-                    (Some(wall_ms), Some(revision));
-            });
-        }
+pub(crate) fn mark_allocation_in_use(txn: &mut Txn<'_>, id: AllocationId) {
+    if txn.store().allocation(id).phase != Phase::InUse {
+        let (wall_ms, revision) = (txn.store().clock().wall_ms(), txn.ensure_command_revision());
+        update_allocation_lifecycle(txn, id, EventKind::Confirmed, |phase, lifecycle| {
+            *phase = Phase::InUse;
+            (lifecycle.in_use_at_ms, lifecycle.in_use_revision) = (Some(wall_ms), Some(revision));
+        });
     }
+}
 
-    pub(crate) fn claim_renew(&mut self, renew: &ClaimRenew) -> Result<Outcome, Rejection> {
-        let id = self.store().find_claim_checking_holder(
-            &renew.tenant,
-            &renew.name,
-            renew.owner.as_ref(),
-            renew.generation,
-        )?;
-        let allocation = self.store().allocation(id);
-        if allocation.is_range_claim() {
-            return Err(range_claim_field_rejection("ttlSeconds"));
+pub(crate) fn claim_renew(txn: &mut Txn<'_>, renew: &ClaimRenew) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = find_claim_checking_holder(
+        store,
+        &renew.tenant,
+        &renew.name,
+        renew.owner.as_ref(),
+        renew.generation,
+    )?;
+    let allocation = store.allocation(id);
+    if allocation.is_range_claim() {
+        return Err(range_claim_field_rejection("ttlSeconds"));
+    }
+    let longest = store.pool(allocation.pool).spec.lifecycle.max_ttl_seconds;
+    ttl_check(renew.ttl_seconds, longest)?;
+    let required = longest.filter(|_| allocation.is_subject_to_policy());
+    let present = allocation.lease().map(|lease| match longest {
+        Some(longest) => lease.ttl_seconds.min(longest),
+        None => lease.ttl_seconds,
+    });
+    let Some(ttl_seconds) = renew.ttl_seconds.or(present).or(required) else {
+        return Err(invalid_field_rejection(
+            "ttlSeconds",
+            "the claim has no lease to renew",
+            format!("1 to {}", u32::MAX),
+        ));
+    };
+    let lease = Lease::new(ttl_seconds, store.clock().now_ms());
+    update_allocation_lifecycle(txn, id, EventKind::Renewed, |_, lifecycle| {
+        lifecycle.lease = Some(lease);
+        if renew.ttl_seconds.is_some() {
+            lifecycle.asked.ttl_seconds = renew.ttl_seconds;
         }
-        let longest = self
-            .store()
-            .pool(allocation.pool)
-            .spec
-            .lifecycle
-            .max_ttl_seconds;
-        ttl_check(renew.ttl_seconds, longest)?;
+    });
+    Ok(Outcome::ClaimRenewed(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
+}
+
+/// Finds the claim, and checks the owner and generation that the caller gave.
+fn find_claim_checking_holder(
+    store: &Store,
+    tenant: &Name,
+    name: &Name,
+    owner: Option<&Owner>,
+    generation: Option<u64>,
+) -> Result<AllocationId, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let id = store
+        .claim_find(tenant, name)
+        .ok_or_else(|| store.claim_not_found_rejection(tenant, name))?;
+    let allocation = store.allocation(id);
+    check_pool_open(store.pool(allocation.pool))?;
+    if allocation.claim().and_then(Claim::owner) != owner {
+        return Err(Rejection::NotTheHolder {
+            claim: name.clone(),
+        });
+    }
+    match generation {
+        Some(given) if given != allocation.generation => Err(Rejection::GenerationStale {
+            given,
+            current: Some(allocation.generation),
+        }),
+        Some(_) | None => Ok(id),
+    }
+}
+
+/// Updates an allocation's lifecycle fields and records an event.
+pub(super) fn update_allocation_lifecycle(
+    txn: &mut Txn<'_>,
+    id: AllocationId,
+    kind: EventKind,
+    change: impl FnOnce(&mut Phase, &mut Lifecycle),
+) {
+    let revision = txn.ensure_command_revision();
+    let mut allocation = txn.store().allocation(id).clone();
+    let mut lifecycle = allocation.lifecycle_copy_for_update();
+    let pool = allocation.pool;
+    let Holder::Claim(claim) = &mut allocation.holder else {
+        return;
+    };
+    change(&mut allocation.phase, &mut lifecycle);
+    claim.lifecycle = Some(Arc::new(lifecycle));
+    allocation.revision = revision;
+    txn.allocation_replace(id, allocation);
+    txn.mark_allocations_changed(pool);
+    txn.event_push(txn.store().build_claim_event(kind, id, false));
+}
+
+/// The lifecycle fields of a new allocation; `None` if it needs none.
+pub(super) fn initial_lifecycle(
+    store: &Store,
+    spec: &ClaimSpec,
+    pool: &PoolLifecycle,
+    past: Option<PreviousAllocationTimes>,
+) -> Option<Arc<Lifecycle>> {
+    let required = pool.max_ttl_seconds.filter(|_| !spec.reservation);
+    let ttl_seconds = spec.lifecycle.ttl_seconds.or(required);
+    let lifecycle = Lifecycle {
+        asked: spec.lifecycle,
+        lease: ttl_seconds.map(|ttl| Lease::new(ttl, store.clock().now_ms())),
+        returned: past,
+        grown_from: spec.grown_from,
+        ..Lifecycle::default()
+    };
+    (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle))
+}
+
+/// The lifecycle fields after an edit. A changed TTL starts a new lease now.
+pub(super) fn lifecycle_after_edit(
+    store: &Store,
+    allocation: &Allocation,
+    asked: &ClaimLifecycle,
+) -> Arc<Lifecycle> {
+    let mut lifecycle = allocation.lifecycle_copy_for_update();
+    if lifecycle.asked.ttl_seconds != asked.ttl_seconds {
+        let longest = store.pool(allocation.pool).spec.lifecycle.max_ttl_seconds;
         let required = longest.filter(|_| allocation.is_subject_to_policy());
-        let present = allocation.lease().map(|lease| match longest {
-            Some(longest) => lease.ttl_seconds.min(longest),
-            None => lease.ttl_seconds,
-        });
-        let Some(ttl_seconds) = renew.ttl_seconds.or(present).or(required) else {
-            return Err(invalid_field_rejection(
-                "ttlSeconds",
-                "the claim has no lease to renew",
-                format!("1 to {}", u32::MAX),
-            ));
-        };
-        let lease = Lease::new(ttl_seconds, self.store().clock().now_ms());
-        self.update_allocation_lifecycle(id, EventKind::Renewed, |_, lifecycle| {
-            lifecycle.lease = Some(lease);
-            if renew.ttl_seconds.is_some() {
-                lifecycle.asked.ttl_seconds = renew.ttl_seconds;
-            }
-        });
-        Ok(Outcome::ClaimRenewed(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
+        let ttl_seconds = asked.ttl_seconds.or(required);
+        lifecycle.lease = ttl_seconds.map(|ttl| Lease::new(ttl, store.clock().now_ms()));
     }
-}
-
-impl Store {
-    /// Finds the claim, and checks the owner and generation that the caller gave.
-    fn find_claim_checking_holder(
-        &self,
-        tenant: &Name,
-        name: &Name,
-        owner: Option<&Owner>,
-        generation: Option<u64>,
-    ) -> Result<AllocationId, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let id = self
-            .claim_find(tenant, name)
-            .ok_or_else(|| self.claim_not_found_rejection(tenant, name))?;
-        let allocation = self.allocation(id);
-        check_pool_open(self.pool(allocation.pool))?;
-        if allocation.claim().and_then(Claim::owner) != owner {
-            return Err(Rejection::NotTheHolder {
-                claim: name.clone(),
-            });
-        }
-        match generation {
-            Some(given) if given != allocation.generation => Err(Rejection::GenerationStale {
-                given,
-                current: Some(allocation.generation),
-            }),
-            Some(_) | None => Ok(id),
-        }
-    }
-}
-
-impl Txn<'_> {
-    /// Updates an allocation's lifecycle fields and records an event.
-    pub(crate) fn update_allocation_lifecycle(
-        &mut self,
-        id: AllocationId,
-        kind: EventKind,
-        change: impl FnOnce(&mut Phase, &mut Lifecycle),
-    ) {
-        let revision = self.ensure_command_revision();
-        let mut allocation = self.store().allocation(id).clone();
-        let mut lifecycle = allocation.lifecycle_copy_for_update();
-        let pool = allocation.pool;
-        let Holder::Claim(claim) = &mut allocation.holder else {
-            return;
-        };
-        change(&mut allocation.phase, &mut lifecycle);
-        claim.lifecycle = Some(Arc::new(lifecycle));
-        allocation.revision = revision;
-        self.allocation_replace(id, allocation);
-        self.mark_allocations_changed(pool);
-        self.event_push(self.store().build_claim_event(kind, id, false));
-    }
-}
-
-impl Store {
-    /// The lifecycle fields of a new allocation; `None` if it needs none.
-    pub(crate) fn initial_lifecycle(
-        &self,
-        spec: &ClaimSpec,
-        pool: &PoolLifecycle,
-        past: Option<PreviousAllocationTimes>,
-    ) -> Option<Arc<Lifecycle>> {
-        let required = pool.max_ttl_seconds.filter(|_| !spec.reservation);
-        let ttl_seconds = spec.lifecycle.ttl_seconds.or(required);
-        let lifecycle = Lifecycle {
-            asked: spec.lifecycle,
-            lease: ttl_seconds.map(|ttl| Lease::new(ttl, self.clock().now_ms())),
-            returned: past,
-            grown_from: spec.grown_from,
-            ..Lifecycle::default()
-        };
-        (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle))
-    }
-
-    /// The lifecycle fields after an edit. A changed TTL starts a new lease now.
-    pub(crate) fn lifecycle_after_edit(
-        &self,
-        allocation: &Allocation,
-        asked: &ClaimLifecycle,
-    ) -> Arc<Lifecycle> {
-        let mut lifecycle = allocation.lifecycle_copy_for_update();
-        if lifecycle.asked.ttl_seconds != asked.ttl_seconds {
-            let longest = self.pool(allocation.pool).spec.lifecycle.max_ttl_seconds;
-            let required = longest.filter(|_| allocation.is_subject_to_policy());
-            let ttl_seconds = asked.ttl_seconds.or(required);
-            lifecycle.lease = ttl_seconds.map(|ttl| Lease::new(ttl, self.clock().now_ms()));
-        }
-        lifecycle.asked = *asked;
-        Arc::new(lifecycle)
-    }
+    lifecycle.asked = *asked;
+    Arc::new(lifecycle)
 }
 
 /// Checks a claim's lease and grace period against the pool's limits.

@@ -12,103 +12,95 @@ use crate::types::{
     Strategy,
 };
 
-use super::pool_selection::node_block_owner;
+use super::create::claim_decide_and_execute;
+use super::expiry::{claim_with_expiry_sweep, with_expiry_sweep};
+use super::pool_selection::{claim_candidate_pools, node_block_owner};
 
-impl Txn<'_> {
-    /// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
-    /// write.
-    pub(super) fn claim_from_node_blocks(
-        &mut self,
-        spec: &ClaimSpec,
-        node: &NodeBlock,
-    ) -> Result<Outcome, Rejection> {
-        validate_node_block_fields(spec, node)?;
-        let full =
-            match self.claim_with_expiry_sweep(spec, |txn| txn.claim_decide_and_execute(spec)) {
-                Err(
-                    full @ (Rejection::PoolExhausted { .. }
-                    | Rejection::PoolDraining { .. }
-                    | Rejection::NoPoolMatches { .. }),
-                ) => full,
-                other => return other,
-            };
-        if self
-            .store()
-            .claim_candidate_pools(self.pool_limit(), spec)?
-            .len()
-            >= usize::from(node.blocks_max)
-        {
-            return Err(full);
+/// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
+/// write.
+pub(super) fn claim_from_node_blocks(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    node: &NodeBlock,
+) -> Result<Outcome, Rejection> {
+    validate_node_block_fields(spec, node)?;
+    let full = match claim_with_expiry_sweep(txn, spec, |txn| claim_decide_and_execute(txn, spec)) {
+        Err(
+            full @ (Rejection::PoolExhausted { .. }
+            | Rejection::PoolDraining { .. }
+            | Rejection::NoPoolMatches { .. }),
+        ) => full,
+        other => return other,
+    };
+    let store = txn.store();
+    if claim_candidate_pools(store, txn.pool_limit(), spec)?.len() >= usize::from(node.blocks_max) {
+        return Err(full);
+    }
+    let block = next_node_block_spec(store, spec, node)?;
+    let savepoint = txn.savepoint();
+    let claimed = with_expiry_sweep(txn, |txn| txn.pool_create(&block))
+        .map_err(reword_node_block_rejection)
+        .and_then(|_| claim_decide_and_execute(txn, spec));
+    match claimed {
+        Ok(outcome) => {
+            txn.savepoint_commit(&savepoint);
+            Ok(outcome)
         }
-        let block = self.store().next_node_block_spec(spec, node)?;
-        let savepoint = self.savepoint();
-        let claimed = self
-            .with_expiry_sweep(|txn| txn.pool_create(&block))
-            .map_err(reword_node_block_rejection)
-            .and_then(|_| self.claim_decide_and_execute(spec));
-        match claimed {
-            Ok(outcome) => {
-                self.savepoint_commit(&savepoint);
-                Ok(outcome)
-            }
-            Err(refused) => {
-                self.savepoint_rollback(&savepoint);
-                Err(match refused {
-                    // The new block was rolled back, so nobody ever had it.
-                    Rejection::PoolExhausted { pool, .. } if pool == block.name => {
-                        invalid_field_rejection(
-                            "nodeBlock.prefixLength",
-                            "a block of it has no room for the claim",
-                            String::from("a smaller number"),
-                        )
-                    }
-                    refused => refused,
-                })
-            }
+        Err(refused) => {
+            txn.savepoint_rollback(&savepoint);
+            Err(match refused {
+                // The new block was rolled back, so nobody ever had it.
+                Rejection::PoolExhausted { pool, .. } if pool == block.name => {
+                    invalid_field_rejection(
+                        "nodeBlock.prefixLength",
+                        "a block of it has no room for the claim",
+                        String::from("a smaller number"),
+                    )
+                }
+                refused => refused,
+            })
         }
     }
 }
 
-impl Store {
-    /// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
-    /// holders share a link, the network and broadcast addresses are excluded.
-    pub(super) fn next_node_block_spec(
-        &self,
-        spec: &ClaimSpec,
-        node: &NodeBlock,
-    ) -> Result<PoolSpec, Rejection> {
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        let ClaimFrom::Pool(parent) = &spec.from else {
-            return Err(node_block_selector_rejection());
-        };
-        let parents = self.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
-        let first = parents
-            .first()
-            .expect("a reference that resolves has a pool");
-        let record = self.pool(*first);
-        // The generation of its allocation, which is unique.
-        let number = self.meta().generation.saturating_add(1);
-        let name = [
-            format!("{}.{}.{number}", parent.name, node.node),
-            format!("{}.{number}", node.node),
-            format!("block-{number}"),
-        ];
-        let name = name.iter().find_map(|name| Name::new(name).ok());
-        let source = PoolSource::Child {
-            parent: parent.clone(),
-            block: ChildBlock::Length(node.prefix_length),
-        };
-        let name = name.expect("the generated name is valid");
-        Ok(PoolSpec {
-            owner: Some(node_block_owner(&node.node)),
-            strategy: Strategy::NextFit,
-            usable_only: record.blocks.iter().any(PoolBlock::has_gateway_or_subnet),
-            lifecycle: record.spec.lifecycle,
-            max_retention_seconds: record.spec.max_retention_seconds,
-            keep_empty_seconds: Some(node.keep_empty_seconds),
-            ..PoolSpec::new(spec.tenant.clone(), name, source)
-        })
-    }
+/// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
+/// holders share a link, the network and broadcast addresses are excluded.
+pub(super) fn next_node_block_spec(
+    store: &Store,
+    spec: &ClaimSpec,
+    node: &NodeBlock,
+) -> Result<PoolSpec, Rejection> {
+    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let ClaimFrom::Pool(parent) = &spec.from else {
+        return Err(node_block_selector_rejection());
+    };
+    let parents = store.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
+    let first = parents
+        .first()
+        .expect("a reference that resolves has a pool");
+    let record = store.pool(*first);
+    // The generation of its allocation, which is unique.
+    let number = store.meta().generation.saturating_add(1);
+    let name = [
+        format!("{}.{}.{number}", parent.name, node.node),
+        format!("{}.{number}", node.node),
+        format!("block-{number}"),
+    ];
+    let name = name.iter().find_map(|name| Name::new(name).ok());
+    let source = PoolSource::Child {
+        parent: parent.clone(),
+        block: ChildBlock::Length(node.prefix_length),
+    };
+    let name = name.expect("the generated name is valid");
+    Ok(PoolSpec {
+        owner: Some(node_block_owner(&node.node)),
+        strategy: Strategy::NextFit,
+        usable_only: record.blocks.iter().any(PoolBlock::has_gateway_or_subnet),
+        lifecycle: record.spec.lifecycle,
+        max_retention_seconds: record.spec.max_retention_seconds,
+        keep_empty_seconds: Some(node.keep_empty_seconds),
+        ..PoolSpec::new(spec.tenant.clone(), name, source)
+    })
 }
 
 /// Rewrites the rejection of a host's block in terms of the claim's fields.

@@ -11,73 +11,71 @@ use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{ClaimSpec, Placement, Prefix, Rejection, len_to_u64};
 
-impl Store {
-    /// Checks that a block of the pool is what a claim's placement says.
-    pub(super) fn check_placement(
-        &self,
-        spec: &ClaimSpec,
-        id: PoolId,
-        block: Prefix,
-    ) -> Result<(), Rejection> {
-        let (pool, address) = (self.pool(id), block.first());
-        let (problem, allowed) = match spec.placement {
-            Placement::Ordinary => return Ok(()),
-            _ if spec.tenant != pool.spec.tenant => (
-                String::from("the pool belongs to another tenant"),
-                "a pool of the tenant",
-            ),
-            Placement::Router if !self.is_current_gateway(id, address) => (
-                format!("{address} is no gateway or next hop"),
-                "the gateway or a next hop of a pool of single addresses",
-            ),
-            Placement::Router if self.has_foreign_gateway(id, block) => (
-                format!("{address} is the gateway of another tenant"),
-                "a gateway of the tenant",
-            ),
-            Placement::InDhcpRange if pool.leased_range_overlapping(block).is_none() => (
-                format!("{address} lies in no DHCP range of the pool"),
-                "an address of a current or former range",
-            ),
-            Placement::Router | Placement::InDhcpRange => return Ok(()),
-        };
-        Err(invalid_field_rejection(
-            placement_field(spec.placement),
-            &problem,
-            String::from(allowed),
-        ))
-    }
+/// Checks that a block of the pool is what a claim's placement says.
+pub(super) fn check_placement(
+    store: &Store,
+    spec: &ClaimSpec,
+    id: PoolId,
+    block: Prefix,
+) -> Result<(), Rejection> {
+    let (pool, address) = (store.pool(id), block.first());
+    let (problem, allowed) = match spec.placement {
+        Placement::Ordinary => return Ok(()),
+        _ if spec.tenant != pool.spec.tenant => (
+            String::from("the pool belongs to another tenant"),
+            "a pool of the tenant",
+        ),
+        Placement::Router if !store.is_current_gateway(id, address) => (
+            format!("{address} is no gateway or next hop"),
+            "the gateway or a next hop of a pool of single addresses",
+        ),
+        Placement::Router if store.has_foreign_gateway(id, block) => (
+            format!("{address} is the gateway of another tenant"),
+            "a gateway of the tenant",
+        ),
+        Placement::InDhcpRange if pool.leased_range_overlapping(block).is_none() => (
+            format!("{address} lies in no DHCP range of the pool"),
+            "an address of a current or former range",
+        ),
+        Placement::Router | Placement::InDhcpRange => return Ok(()),
+    };
+    Err(invalid_field_rejection(
+        placement_field(spec.placement),
+        &problem,
+        String::from(allowed),
+    ))
+}
 
-    /// Checks that a claim can get the exact block that it names.
-    pub(super) fn check_block_obtainable_with_placement(
-        &self,
-        spec: &ClaimSpec,
-        pool: PoolId,
-        cidr: Prefix,
-    ) -> Result<(), Rejection> {
-        if spec.placement == Placement::Ordinary {
-            return self.check_exact_block_obtainable(pool, cidr, |_| false);
-        }
-        let index = self.pool_index(pool);
-        let gives_way = |id: AllocationId| {
-            self.allocation(id).is_pool_reservation()
-                && !index.policy.excludes(cidr, spec.placement)
-                && !self.has_foreign_gateway(pool, cidr)
-        };
-        self.check_exact_block_obtainable(pool, cidr, gives_way)?;
-        self.check_placement(spec, pool, cidr)?;
-        // The claim divides a reservation, and a pool with too many of those or of holders in them could not be edited.
-        let parts = len_to_u64(
-            index
-                .excluded_blocks
-                .len()
-                .saturating_add(cidr.length().into()),
-        );
-        count_limit_check(
-            "reserved blocks",
-            parts.saturating_add(index.policy.placed_holder_count()),
-            len_to_u64(RESERVATIONS_MAX),
-        )
+/// Checks that a claim can get the exact block that it names.
+pub(super) fn check_block_obtainable_with_placement(
+    store: &Store,
+    spec: &ClaimSpec,
+    pool: PoolId,
+    cidr: Prefix,
+) -> Result<(), Rejection> {
+    if spec.placement == Placement::Ordinary {
+        return store.check_exact_block_obtainable(pool, cidr, |_| false);
     }
+    let index = store.pool_index(pool);
+    let gives_way = |id: AllocationId| {
+        store.allocation(id).is_pool_reservation()
+            && !index.policy.excludes(cidr, spec.placement)
+            && !store.has_foreign_gateway(pool, cidr)
+    };
+    store.check_exact_block_obtainable(pool, cidr, gives_way)?;
+    check_placement(store, spec, pool, cidr)?;
+    // The claim divides a reservation, and a pool with too many of those or of holders in them could not be edited.
+    let parts = len_to_u64(
+        index
+            .excluded_blocks
+            .len()
+            .saturating_add(cidr.length().into()),
+    );
+    count_limit_check(
+        "reserved blocks",
+        parts.saturating_add(index.policy.placed_holder_count()),
+        len_to_u64(RESERVATIONS_MAX),
+    )
 }
 
 /// Checks that a claim with a placement is for one exact address.

@@ -18,125 +18,119 @@ const SELECTOR_POOLS_EXAMINED_MAX: usize = 2_000;
 /// Maximum number of a host's child pools that are examined.
 const NODE_BLOCKS_EXAMINED_MAX: usize = 1_000;
 
-impl Store {
-    /// The pools that a claim may be served from, in the order in which they are tried.
-    pub(crate) fn claim_candidate_pools(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        match (&spec.from, &spec.node_block) {
-            (ClaimFrom::Selector(selector), _) => {
-                Ok(self.pools_matching_selector(pool_limit, &spec.tenant, selector))
-            }
-            (ClaimFrom::Class(choice), _) => self.class_candidate_pools(spec, choice),
-            (ClaimFrom::Pool(pool), None) => {
-                let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-                let mut pools =
-                    self.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?;
-                // An exact block decides among the pools of an alias.
-                pools.retain(|id| {
-                    spec.cidr.is_some() || is_within_pool_limit(self, pool_limit, *id)
-                });
-                Ok(pools)
-            }
-            (ClaimFrom::Pool(parent), Some(node)) => {
-                let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-                self.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
-                let mut pools = self.node_block_pools(tenant, parent, &node.node);
-                pools.retain(|id| is_within_pool_limit(self, pool_limit, *id));
-                Ok(pools)
-            }
+/// The pools that a claim may be served from, in the order in which they are tried.
+pub(crate) fn claim_candidate_pools(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+) -> Result<Vec<PoolId>, Rejection> {
+    match (&spec.from, &spec.node_block) {
+        (ClaimFrom::Selector(selector), _) => Ok(pools_matching_selector(
+            store,
+            pool_limit,
+            &spec.tenant,
+            selector,
+        )),
+        (ClaimFrom::Class(choice), _) => store.class_candidate_pools(spec, choice),
+        (ClaimFrom::Pool(pool), None) => {
+            let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+            let mut pools =
+                store.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?;
+            // An exact block decides among the pools of an alias.
+            pools.retain(|id| spec.cidr.is_some() || is_within_pool_limit(store, pool_limit, *id));
+            Ok(pools)
+        }
+        (ClaimFrom::Pool(parent), Some(node)) => {
+            let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+            store.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
+            let mut pools = node_block_pools(store, tenant, parent, &node.node);
+            pools.retain(|id| is_within_pool_limit(store, pool_limit, *id));
+            Ok(pools)
         }
     }
+}
 
-    /// Puts the pool first that has the claim's preferred block or, among the pools of an alias, its exact block.
-    pub(super) fn move_preferred_pool_first(
-        &self,
-        spec: &ClaimSpec,
-        pools: &mut [PoolId],
-    ) -> Result<(), Rejection> {
-        let named = spec.pool().filter(|_| spec.node_block.is_none());
-        let Some(block) = spec.preferred.or(named.and(spec.cidr)) else {
-            return Ok(());
-        };
-        let has_it = |id: &PoolId| {
-            let pool = self.pool(*id);
-            pool.block_containing(block).is_some()
-                && named.is_none_or(|named| pool.spec.matches_name_or_alias(&named.name, block))
-        };
-        pools.sort_by_key(|id| !has_it(id));
-        if spec.preferred.is_some() && pools.first().is_some_and(|first| !has_it(first)) {
-            let allowed = String::from("an address or block of a pool that the claim may use");
-            return Err(invalid_field_rejection(
-                "preferred",
-                "it does not lie in the pool",
-                allowed,
-            ));
-        }
-        Ok(())
+/// Puts the pool first that has the claim's preferred block or, among the pools of an alias, its exact block.
+pub(super) fn move_preferred_pool_first(
+    store: &Store,
+    spec: &ClaimSpec,
+    pools: &mut [PoolId],
+) -> Result<(), Rejection> {
+    let named = spec.pool().filter(|_| spec.node_block.is_none());
+    let Some(block) = spec.preferred.or(named.and(spec.cidr)) else {
+        return Ok(());
+    };
+    let has_it = |id: &PoolId| {
+        let pool = store.pool(*id);
+        pool.block_containing(block).is_some()
+            && named.is_none_or(|named| pool.spec.matches_name_or_alias(&named.name, block))
+    };
+    pools.sort_by_key(|id| !has_it(id));
+    if spec.preferred.is_some() && pools.first().is_some_and(|first| !has_it(first)) {
+        let allowed = String::from("an address or block of a pool that the claim may use");
+        return Err(invalid_field_rejection(
+            "preferred",
+            "it does not lie in the pool",
+            allowed,
+        ));
     }
+    Ok(())
+}
 
-    /// Implements [`State::pools_selected`](crate::State::pools_selected).
-    pub(crate) fn pools_selected(
-        &self,
-        caller: &Name,
-        selector: &PoolSelector,
-    ) -> Vec<(Name, Name)> {
-        let pools = self
-            .pools_matching_selector(None, caller, selector)
-            .into_iter();
-        pools.map(|id| self.tenant_and_pool_name(id)).collect()
-    }
+/// Implements [`State::pools_selected`](crate::State::pools_selected).
+pub(crate) fn pools_selected(
+    store: &Store,
+    caller: &Name,
+    selector: &PoolSelector,
+) -> Vec<(Name, Name)> {
+    let pools = pools_matching_selector(store, None, caller, selector).into_iter();
+    pools.map(|id| store.tenant_and_pool_name(id)).collect()
+}
 
-    /// The pools that match the selector and are visible to the caller, in the order in which they are tried.
-    pub(crate) fn pools_matching_selector(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        caller: &Name,
-        selector: &PoolSelector,
-    ) -> Vec<PoolId> {
-        let owner = selector.tenant.as_ref().unwrap_or(caller);
-        let Ok(tenant) = self.tenant_find_or_reject(owner) else {
-            return Vec::new();
-        };
-        let visible = |pool: &Pool| owner == caller || pool.spec.shared_with.allows(caller);
-        self.index()
-            .selectors
-            .candidate_pools(tenant, selector)
-            .into_iter()
-            .flatten()
-            .take(SELECTOR_POOLS_EXAMINED_MAX)
-            .map(|(.., id)| *id)
-            .filter(|id| {
-                let pool = self.pool(*id);
-                visible(pool)
-                    && selector.matches(pool.family, &pool.spec.labels)
-                    && is_within_pool_limit(self, pool_limit, *id)
-            })
-            .take(CANDIDATE_POOLS_MAX)
-            .collect()
-    }
+/// The pools that match the selector and are visible to the caller, in the order in which they are tried.
+fn pools_matching_selector(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    caller: &Name,
+    selector: &PoolSelector,
+) -> Vec<PoolId> {
+    let owner = selector.tenant.as_ref().unwrap_or(caller);
+    let Ok(tenant) = store.tenant_find_or_reject(owner) else {
+        return Vec::new();
+    };
+    let visible = |pool: &Pool| owner == caller || pool.spec.shared_with.allows(caller);
+    store
+        .index()
+        .selectors
+        .candidate_pools(tenant, selector)
+        .into_iter()
+        .flatten()
+        .take(SELECTOR_POOLS_EXAMINED_MAX)
+        .map(|(.., id)| *id)
+        .filter(|id| {
+            let pool = store.pool(*id);
+            visible(pool)
+                && selector.matches(pool.family, &pool.spec.labels)
+                && is_within_pool_limit(store, pool_limit, *id)
+        })
+        .take(CANDIDATE_POOLS_MAX)
+        .collect()
+}
 
-    /// A host's blocks of a pool, oldest first.
-    pub(crate) fn node_block_pools(
-        &self,
-        tenant: TenantId,
-        parent: &PoolRef,
-        node: &Name,
-    ) -> Vec<PoolId> {
-        let owned =
-            self.index()
-                .owners
-                .pools
-                .ids_of_owner(self.tables(), tenant, &node_block_owner(node));
-        let mut blocks: Vec<PoolId> = owned
-            .take(NODE_BLOCKS_EXAMINED_MAX)
-            .filter(|id| self.is_child_of_referenced_pool(self.pool(*id), parent))
-            .collect();
-        blocks.sort_by_key(|id| self.pool(*id).created_revision);
-        blocks
-    }
+/// A host's blocks of a pool, oldest first.
+fn node_block_pools(store: &Store, tenant: TenantId, parent: &PoolRef, node: &Name) -> Vec<PoolId> {
+    let owned =
+        store
+            .index()
+            .owners
+            .pools
+            .ids_of_owner(store.tables(), tenant, &node_block_owner(node));
+    let mut blocks: Vec<PoolId> = owned
+        .take(NODE_BLOCKS_EXAMINED_MAX)
+        .filter(|id| store.is_child_of_referenced_pool(store.pool(*id), parent))
+        .collect();
+    blocks.sort_by_key(|id| store.pool(*id).created_revision);
+    blocks
 }
 
 /// The owner key of a host's blocks.

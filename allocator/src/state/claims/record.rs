@@ -10,32 +10,32 @@ use crate::record::{
 use crate::state::store::Store;
 use crate::types::{ClaimFrom, ClaimSpec, ClassChoice};
 
-impl Store {
-    /// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
-    pub(crate) fn build_claim_record(
-        &self,
-        tenant: TenantId,
-        pool: PoolId,
-        spec: &ClaimSpec,
-        past: Option<PreviousAllocationTimes>,
-    ) -> Claim {
-        Claim {
-            tenant,
-            asked: RequestedClaimFields {
-                prefix_length: spec.prefix_length,
-                cidr: spec.cidr.is_some(),
-                family: spec.family.is_some(),
-                reservation: spec.reservation,
-                marks: ClaimMarks {
-                    manager: self.manager_to_store(spec),
-                    placement: spec.placement,
-                    taken_in: false,
-                },
+use super::lifecycle::initial_lifecycle;
+
+/// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
+pub(crate) fn build_claim_record(
+    store: &Store,
+    tenant: TenantId,
+    pool: PoolId,
+    spec: &ClaimSpec,
+    past: Option<PreviousAllocationTimes>,
+) -> Claim {
+    Claim {
+        tenant,
+        asked: RequestedClaimFields {
+            prefix_length: spec.prefix_length,
+            cidr: spec.cidr.is_some(),
+            family: spec.family.is_some(),
+            reservation: spec.reservation,
+            marks: ClaimMarks {
+                manager: store.manager_to_store(spec),
+                placement: spec.placement,
+                taken_in: false,
             },
-            name: spec.name.clone(),
-            extras: optional_fields_from_spec(spec),
-            lifecycle: self.initial_lifecycle(spec, &self.pool(pool).spec.lifecycle, past),
-        }
+        },
+        name: spec.name.clone(),
+        extras: optional_fields_from_spec(spec),
+        lifecycle: initial_lifecycle(store, spec, &store.pool(pool).spec.lifecycle, past),
     }
 }
 

@@ -30,273 +30,261 @@ enum ReleaseDecision {
     AlreadyEnded(Box<ClaimView>),
 }
 
-impl Txn<'_> {
-    pub(crate) fn claim_release(&mut self, release: &ClaimRelease) -> Result<Outcome, Rejection> {
-        match self.store().release_decide(release)? {
-            ReleaseDecision::AlreadyEnded(view) => Ok(Outcome::ClaimAlreadyReleased(view)),
-            ReleaseDecision::Release(id) => {
-                let mut view = Box::new(self.store().claim_view_by_id(id));
-                if self.store().allocation(id).is_range_claim() {
-                    self.range_claim_release(id)?;
-                } else {
-                    self.release_commit(id, EventKind::Released);
-                }
-                self.store().refresh_released_claim_view(id, &mut view);
-                Ok(Outcome::ClaimReleased(view))
-            }
-        }
-    }
-}
-
-impl Store {
-    fn release_decide(&self, release: &ClaimRelease) -> Result<ReleaseDecision, Rejection> {
-        let tenant = self.tenant_find_or_reject(&release.tenant)?;
-        let held = self.claim_find(tenant, &release.name);
-        let current = held.map(|id| self.allocation(id).generation);
-        if let Some(id) = held
-            && release
-                .generation
-                .is_none_or(|given| Some(given) == current)
-        {
-            return Ok(ReleaseDecision::Release(id));
-        }
-        if let Some(given) = release.generation {
-            if let Some(view) = self.ended_claim_view(tenant, &release.name, given) {
-                return Ok(ReleaseDecision::AlreadyEnded(Box::new(view)));
-            }
-            if held.is_some() {
-                return Err(Rejection::GenerationStale { given, current });
-            }
-        }
-        Err(self.claim_not_found_rejection(tenant, &release.name))
-    }
-
-    /// Updates the view of a claim that was just released to its current or final state.
-    fn refresh_released_claim_view(&self, id: AllocationId, view: &mut ClaimView) {
-        let allocation = self.tables().allocations.get(id);
-        let kept = allocation.filter(|allocation| allocation.generation == view.generation);
-        if let Some((allocation, claim)) =
-            kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
-        {
-            *view = self.claim_view(allocation, claim);
-            return;
-        }
-        view.phase = Phase::Released;
-        view.expires_at_ms = None;
-        view.expiring_since_ms = None;
-        view.released_at_ms = Some(self.clock().wall_ms());
-        view.reclaim_at_ms = Some(self.clock().wall_ms());
-        view.revision = self.meta().revision;
-        view.network_config = NetworkConfig::default();
-        view.vlan = None;
-    }
-}
-
-impl Txn<'_> {
-    /// Ends a claim's allocation, which starts a grace period or frees the block. `kind` is the reason.
-    pub(crate) fn release_commit(&mut self, id: AllocationId, kind: EventKind) {
-        let allocation = self.store().allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the allocation belongs to a claim");
-        match self
-            .store()
-            .grace_period_seconds(claim, self.store().pool(allocation.pool))
-        {
-            Some(0) => self.allocation_free_commit(id, kind),
-            kept_for => self.grace_period_begin(id, kind, kept_for),
-        }
-    }
-
-    /// Ends a claim's allocation, and keeps its block for so many seconds, or else until it is reclaimed.
-    pub(super) fn grace_period_begin(
-        &mut self,
-        id: AllocationId,
-        kind: EventKind,
-        kept_for: Option<u32>,
-    ) {
-        let revision = self.ensure_command_revision();
-        let allocation = self.store().allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the allocation belongs to a claim");
-        let now_ms = self.store().clock().now_ms();
-        let reclaim_ms = kept_for.map(|grace| now_ms.saturating_add(seconds_to_ms(grace)));
-        let pool = allocation.pool;
-        let kept = GracePeriod {
-            released_at_ms: self.store().clock().wall_ms(),
-            expired: kind == EventKind::Expired,
-            reclaim_ms,
-            // Each release has an event, and event numbers are unique.
-            serial: self.store().tables().events.next_sequence_number(),
-            moved: false,
-        };
-        let lifecycle = Lifecycle {
-            lease: None,
-            kept: Some(kept),
-            ..allocation.lifecycle_copy_for_update()
-        };
-        let claim = Claim {
-            lifecycle: Some(Arc::new(lifecycle)),
-            ..claim.clone()
-        };
-        let allocation = Allocation {
-            phase: Phase::Released,
-            revision,
-            holder: Holder::Claim(claim),
-            ..allocation.clone()
-        };
-        self.allocation_replace(id, allocation);
-        self.mark_allocations_changed(pool);
-        self.event_push(self.store().build_claim_event(kind, id, false));
-    }
-}
-
-impl Store {
-    /// Whether the allocation's next deadline frees its block: the end of a grace period, or of a lease without one.
-    pub(crate) fn is_freed_at_next_deadline(&self, id: AllocationId) -> bool {
-        let allocation = self.allocation(id);
-        let pool = self.pool(allocation.pool);
-        allocation.grace_period().is_some()
-            || allocation
-                .claim()
-                .is_some_and(|claim| self.grace_period_seconds(claim, pool) == Some(0))
-    }
-}
-
-impl Txn<'_> {
-    /// Removes an allocation and frees its block, without a grace period or at the end of one. `kind` is the reason.
-    pub(crate) fn allocation_free_commit(&mut self, id: AllocationId, kind: EventKind) {
-        self.ensure_command_revision();
-        let new_event = self.store().build_claim_event(kind, id, true);
-        let pool = self.store().allocation(id).pool;
-        let ended = self.build_ended_allocation(id, kind);
-        self.push_ended_allocation(ended);
-        if self.store().allocation(id).is_range_claim() {
-            self.allocation_remove(id);
-        } else {
-            self.remove_allocation_reserving_excluded(id);
-        }
-        self.mark_allocations_changed(pool);
-        self.event_push(new_event);
-        self.former_gateways_expire(pool);
-    }
-
-    /// Builds the history record of an allocation that is being removed. `kind` is the reason.
-    pub(crate) fn build_ended_allocation(
-        &mut self,
-        id: AllocationId,
-        kind: EventKind,
-    ) -> EndedAllocation {
-        let space = self.intern_pool_space(self.store().allocation(id).pool);
-        let allocation = self.store().allocation(id);
-        let claim = allocation.claim().expect("it is a claim's holding");
-        let kept = allocation.grace_period();
-        let tenant = self.store().tenant(claim.tenant);
-        let pool = self.store().pool(allocation.pool);
-        let (subnet, gateway) = holder_subnet_and_gateway(pool, allocation.block);
-        EndedAllocation {
-            block: allocation.block,
-            subnet_length: subnet.length(),
-            gateway,
-            returned: allocation.returned,
-            generation: allocation.generation,
-            revision: kept.map_or(self.store().meta().revision, |_| allocation.revision),
-            gone: self.store().meta().revision,
-            reason: if kept.map_or(kind == EventKind::Expired, |kept| kept.expired) {
-                EndReason::Expired
+pub(crate) fn claim_release(
+    txn: &mut Txn<'_>,
+    release: &ClaimRelease,
+) -> Result<Outcome, Rejection> {
+    match release_decide(txn.store(), release)? {
+        ReleaseDecision::AlreadyEnded(view) => Ok(Outcome::ClaimAlreadyReleased(view)),
+        ReleaseDecision::Release(id) => {
+            let mut view = Box::new(txn.store().claim_view_by_id(id));
+            if txn.store().allocation(id).is_range_claim() {
+                range_claim_release(txn, id)?;
             } else {
-                EndReason::Released
-            },
-            freed: match kind {
-                EventKind::Returned => Some(FreedBy::Return),
-                EventKind::Reclaimed => Some(FreedBy::Reclaim),
-                _ => None,
-            },
-            allocated_at_ms: allocation.allocated_at_ms,
-            until_ms: kept.map_or(self.store().clock().wall_ms(), |kept| kept.released_at_ms),
-            tenant_serial: tenant.serial,
-            tenant: tenant.text,
-            pool_tenant: self.store().tenant(pool.tenant).text,
-            pool: pool.text,
-            space,
-            holder: EndedHolder::Claim {
-                asked: claim.asked,
-                name: claim.name.clone(),
-                extras: claim.extras.clone(),
-                lifecycle: claim.lifecycle.clone(),
-            },
-        }
-    }
-}
-
-impl Store {
-    /// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
-    pub(super) fn grace_period_seconds(&self, claim: &Claim, pool: &Pool) -> Option<u32> {
-        let asked = claim.requested_lifecycle();
-        // Reservations and ranges have no grace period.
-        let pool_lifecycle = if claim.asked.reservation || claim.holds_carved_pool() {
-            PoolLifecycle::default()
-        } else {
-            pool.spec.lifecycle
-        };
-        match asked
-            .reclaim_policy
-            .unwrap_or_else(|| pool_lifecycle.policy())
-        {
-            ReclaimPolicy::Retain => self.retain_policy_seconds(claim.class_choice(), pool),
-            ReclaimPolicy::Delete => Some(
-                asked
-                    .grace_seconds
-                    .unwrap_or_else(|| pool_lifecycle.grace()),
-            ),
-        }
-    }
-}
-
-impl Txn<'_> {
-    /// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
-    pub(crate) fn range_claim_release(&mut self, id: AllocationId) -> Result<(), Rejection> {
-        // Each pool comes after its parent.
-        let mut pools = Vec::from([self.store().allocation(id).pool]);
-        let mut next = 0_usize;
-        while let Some(pool) = pools.get(next).copied() {
-            if next > 0 {
-                self.store().check_no_range_claim(pool)?;
+                release_commit(txn, id, EventKind::Released);
             }
-            pools.extend(self.store().carved_children_or_reject(pool)?);
-            count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;
-            next = next.saturating_add(1);
+            refresh_released_claim_view(txn.store(), id, &mut view);
+            Ok(Outcome::ClaimReleased(view))
         }
-        self.allocation_free_commit(id, EventKind::Released);
-        for pool in pools.into_iter().rev() {
-            self.pool_delete_commit(pool);
-        }
-        Ok(())
     }
 }
 
-impl Store {
-    /// The child pools of a pool that has nothing but carved pools in it.
-    pub(crate) fn carved_children_or_reject(&self, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
-        let (pool, held) = (self.pool(id), &self.pool_index(id).usage);
-        // The backup may lack blocks that are in use.
-        check_pool_open(pool)?;
-        check_no_leased_range(pool)?;
-        let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
-        let is_carved = |child: &PoolId| {
-            let child = self.pool(*child);
-            child.tenant == pool.tenant && child.spec.carved_for.is_some()
-        };
-        let claims = held.claims.allocated.saturating_add(held.claims.released);
-        if claims == 0 && children.iter().all(is_carved) {
-            return Ok(children);
-        }
-        Err(Rejection::PoolInUse {
-            pool: pool.spec.name.clone(),
-            claims,
-            children: len_to_u64(children.len()),
-            holders: self.first_pool_holders(id),
-        })
+fn release_decide(store: &Store, release: &ClaimRelease) -> Result<ReleaseDecision, Rejection> {
+    let tenant = store.tenant_find_or_reject(&release.tenant)?;
+    let held = store.claim_find(tenant, &release.name);
+    let current = held.map(|id| store.allocation(id).generation);
+    if let Some(id) = held
+        && release
+            .generation
+            .is_none_or(|given| Some(given) == current)
+    {
+        return Ok(ReleaseDecision::Release(id));
     }
+    if let Some(given) = release.generation {
+        if let Some(view) = store.ended_claim_view(tenant, &release.name, given) {
+            return Ok(ReleaseDecision::AlreadyEnded(Box::new(view)));
+        }
+        if held.is_some() {
+            return Err(Rejection::GenerationStale { given, current });
+        }
+    }
+    Err(store.claim_not_found_rejection(tenant, &release.name))
+}
+
+/// Updates the view of a claim that was just released to its current or final state.
+fn refresh_released_claim_view(store: &Store, id: AllocationId, view: &mut ClaimView) {
+    let allocation = store.tables().allocations.get(id);
+    let kept = allocation.filter(|allocation| allocation.generation == view.generation);
+    if let Some((allocation, claim)) =
+        kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
+    {
+        *view = store.claim_view(allocation, claim);
+        return;
+    }
+    view.phase = Phase::Released;
+    view.expires_at_ms = None;
+    view.expiring_since_ms = None;
+    view.released_at_ms = Some(store.clock().wall_ms());
+    view.reclaim_at_ms = Some(store.clock().wall_ms());
+    view.revision = store.meta().revision;
+    view.network_config = NetworkConfig::default();
+    view.vlan = None;
+}
+
+/// Ends a claim's allocation, which starts a grace period or frees the block. `kind` is the reason.
+pub(crate) fn release_commit(txn: &mut Txn<'_>, id: AllocationId, kind: EventKind) {
+    let allocation = txn.store().allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the allocation belongs to a claim");
+    match grace_period_seconds(txn.store(), claim, txn.store().pool(allocation.pool)) {
+        Some(0) => allocation_free_commit(txn, id, kind),
+        kept_for => grace_period_begin(txn, id, kind, kept_for),
+    }
+}
+
+/// Ends a claim's allocation, and keeps its block for so many seconds, or else until it is reclaimed.
+pub(super) fn grace_period_begin(
+    txn: &mut Txn<'_>,
+    id: AllocationId,
+    kind: EventKind,
+    kept_for: Option<u32>,
+) {
+    let revision = txn.ensure_command_revision();
+    let store = txn.store();
+    let allocation = store.allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the allocation belongs to a claim");
+    let now_ms = store.clock().now_ms();
+    let reclaim_ms = kept_for.map(|grace| now_ms.saturating_add(seconds_to_ms(grace)));
+    let pool = allocation.pool;
+    let kept = GracePeriod {
+        released_at_ms: store.clock().wall_ms(),
+        expired: kind == EventKind::Expired,
+        reclaim_ms,
+        // Each release has an event, and event numbers are unique.
+        serial: store.tables().events.next_sequence_number(),
+        moved: false,
+    };
+    let lifecycle = Lifecycle {
+        lease: None,
+        kept: Some(kept),
+        ..allocation.lifecycle_copy_for_update()
+    };
+    let claim = Claim {
+        lifecycle: Some(Arc::new(lifecycle)),
+        ..claim.clone()
+    };
+    let allocation = Allocation {
+        phase: Phase::Released,
+        revision,
+        holder: Holder::Claim(claim),
+        ..allocation.clone()
+    };
+    txn.allocation_replace(id, allocation);
+    txn.mark_allocations_changed(pool);
+    txn.event_push(txn.store().build_claim_event(kind, id, false));
+}
+
+/// Whether the allocation's next deadline frees its block: the end of a grace period, or of a lease without one.
+pub(super) fn is_freed_at_next_deadline(store: &Store, id: AllocationId) -> bool {
+    let allocation = store.allocation(id);
+    let pool = store.pool(allocation.pool);
+    allocation.grace_period().is_some()
+        || allocation
+            .claim()
+            .is_some_and(|claim| grace_period_seconds(store, claim, pool) == Some(0))
+}
+
+/// Removes an allocation and frees its block, without a grace period or at the end of one. `kind` is the reason.
+pub(crate) fn allocation_free_commit(txn: &mut Txn<'_>, id: AllocationId, kind: EventKind) {
+    txn.ensure_command_revision();
+    let store = txn.store();
+    let new_event = store.build_claim_event(kind, id, true);
+    let pool = store.allocation(id).pool;
+    let ended = build_ended_allocation(txn, id, kind);
+    txn.push_ended_allocation(ended);
+    if txn.store().allocation(id).is_range_claim() {
+        txn.allocation_remove(id);
+    } else {
+        txn.remove_allocation_reserving_excluded(id);
+    }
+    txn.mark_allocations_changed(pool);
+    txn.event_push(new_event);
+    txn.former_gateways_expire(pool);
+}
+
+/// Builds the history record of an allocation that is being removed. `kind` is the reason.
+pub(super) fn build_ended_allocation(
+    txn: &mut Txn<'_>,
+    id: AllocationId,
+    kind: EventKind,
+) -> EndedAllocation {
+    let space = txn.intern_pool_space(txn.store().allocation(id).pool);
+    let store = txn.store();
+    let allocation = store.allocation(id);
+    let claim = allocation.claim().expect("it is a claim's holding");
+    let kept = allocation.grace_period();
+    let tenant = store.tenant(claim.tenant);
+    let pool = store.pool(allocation.pool);
+    let (subnet, gateway) = holder_subnet_and_gateway(pool, allocation.block);
+    EndedAllocation {
+        block: allocation.block,
+        subnet_length: subnet.length(),
+        gateway,
+        returned: allocation.returned,
+        generation: allocation.generation,
+        revision: kept.map_or(store.meta().revision, |_| allocation.revision),
+        gone: store.meta().revision,
+        reason: if kept.map_or(kind == EventKind::Expired, |kept| kept.expired) {
+            EndReason::Expired
+        } else {
+            EndReason::Released
+        },
+        freed: match kind {
+            EventKind::Returned => Some(FreedBy::Return),
+            EventKind::Reclaimed => Some(FreedBy::Reclaim),
+            _ => None,
+        },
+        allocated_at_ms: allocation.allocated_at_ms,
+        until_ms: kept.map_or(store.clock().wall_ms(), |kept| kept.released_at_ms),
+        tenant_serial: tenant.serial,
+        tenant: tenant.text,
+        pool_tenant: store.tenant(pool.tenant).text,
+        pool: pool.text,
+        space,
+        holder: EndedHolder::Claim {
+            asked: claim.asked,
+            name: claim.name.clone(),
+            extras: claim.extras.clone(),
+            lifecycle: claim.lifecycle.clone(),
+        },
+    }
+}
+
+/// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
+pub(super) fn grace_period_seconds(store: &Store, claim: &Claim, pool: &Pool) -> Option<u32> {
+    let asked = claim.requested_lifecycle();
+    // Reservations and ranges have no grace period.
+    let pool_lifecycle = if claim.asked.reservation || claim.holds_carved_pool() {
+        PoolLifecycle::default()
+    } else {
+        pool.spec.lifecycle
+    };
+    match asked
+        .reclaim_policy
+        .unwrap_or_else(|| pool_lifecycle.policy())
+    {
+        ReclaimPolicy::Retain => store.retain_policy_seconds(claim.class_choice(), pool),
+        ReclaimPolicy::Delete => Some(
+            asked
+                .grace_seconds
+                .unwrap_or_else(|| pool_lifecycle.grace()),
+        ),
+    }
+}
+
+/// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
+fn range_claim_release(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Rejection> {
+    let store = txn.store();
+    // Each pool comes after its parent.
+    let mut pools = Vec::from([store.allocation(id).pool]);
+    let mut next = 0_usize;
+    while let Some(pool) = pools.get(next).copied() {
+        if next > 0 {
+            store.check_no_range_claim(pool)?;
+        }
+        pools.extend(carved_children_or_reject(store, pool)?);
+        count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;
+        next = next.saturating_add(1);
+    }
+    allocation_free_commit(txn, id, EventKind::Released);
+    for pool in pools.into_iter().rev() {
+        txn.pool_delete_commit(pool);
+    }
+    Ok(())
+}
+
+/// The child pools of a pool that has nothing but carved pools in it.
+fn carved_children_or_reject(store: &Store, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
+    let (pool, held) = (store.pool(id), &store.pool_index(id).usage);
+    // The backup may lack blocks that are in use.
+    check_pool_open(pool)?;
+    check_no_leased_range(pool)?;
+    let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
+    let is_carved = |child: &PoolId| {
+        let child = store.pool(*child);
+        child.tenant == pool.tenant && child.spec.carved_for.is_some()
+    };
+    let claims = held.claims.allocated.saturating_add(held.claims.released);
+    if claims == 0 && children.iter().all(is_carved) {
+        return Ok(children);
+    }
+    Err(Rejection::PoolInUse {
+        pool: pool.spec.name.clone(),
+        claims,
+        children: len_to_u64(children.len()),
+        holders: store.first_pool_holders(id),
+    })
 }

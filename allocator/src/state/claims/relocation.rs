@@ -29,7 +29,10 @@ use crate::types::{
 };
 
 use super::record::optional_fields_from_spec;
-use super::succession::GenerationEventKinds;
+use super::recover::claim_create_or_recover;
+use super::release::{grace_period_begin, grace_period_seconds};
+use super::succession::{GenerationEventKinds, replace_with_next_generation};
+use super::taken_in::is_claim_at_move_target;
 
 const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     freed_by: FreedBy::Rename,
@@ -37,283 +40,267 @@ const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     start_event: EventKind::Allocated,
 };
 
-impl Txn<'_> {
-    /// The claim keeps its block, phase, lease and the time of its first allocation.
-    pub(crate) fn claim_rename(&mut self, rename: &ClaimRename) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(&rename.tenant)?;
-        let namesake = self.store().claim_find(tenant, &rename.new_name);
-        if let Some(id) = namesake.filter(|id| self.store().is_result_of_rename(*id, rename)) {
-            return Ok(self.store().claim_edited_outcome(id));
-        }
-        let id = self
-            .store()
-            .claim_find(tenant, &rename.name)
-            .ok_or_else(|| self.store().claim_not_found_rejection(tenant, &rename.name))?;
-        let before = self.store().allocation(id);
-        check_generation(before, rename.generation)?;
-        if namesake == Some(id) {
-            return Ok(self.store().claim_edited_outcome(id));
-        }
-        let claim = self
-            .store()
-            .check_claim_may_move_or_rename(id, rename.marker.as_deref())?;
-        if namesake.is_some() {
-            return Err(plan_blocked_rejection(format!(
-                "Another claim has the name {}.",
-                rename.new_name
-            )));
-        }
-        if self.store().is_name_of_cni_plugin(&rename.new_name) {
-            let allowed = format!(
-                "a name that does not start with {}",
-                legacy::CNI_CLAIM_PREFIX
-            );
-            return Err(invalid_field_rejection(
-                "name",
-                "it is a name for the CNI plugin",
-                allowed,
-            ));
-        }
-        let lifecycle = before.lifecycle_copy_for_update();
-        let past = self.store().previous_allocation_times(before);
-        let after = Allocation {
-            holder: Holder::Claim(Claim {
-                name: rename.new_name.clone(),
-                lifecycle: Some(Arc::new(Lifecycle {
-                    given_revision: None,
-                    returned: Some(past),
-                    ..lifecycle
-                })),
-                ..claim.clone()
-            }),
-            ..before.clone()
-        };
-        let id = self.replace_with_next_generation(id, after, RENAME_EVENT_KINDS);
-        if self.store().allocation(id).phase == Phase::InUse {
-            self.event_push(
-                self.store()
-                    .build_claim_event(EventKind::Confirmed, id, false),
-            );
-        }
-        Ok(self.store().claim_edited_outcome(id))
+/// The claim keeps its block, phase, lease and the time of its first allocation.
+pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&rename.tenant)?;
+    let namesake = store.claim_find(tenant, &rename.new_name);
+    if let Some(id) = namesake.filter(|id| is_result_of_rename(store, *id, rename)) {
+        return Ok(claim_edited_outcome(store, id));
     }
-
-    /// The new block is an ordinary allocation: it has a full lease, and its use has yet to be confirmed.
-    pub(crate) fn claim_move(&mut self, request: &ClaimMove) -> Result<Outcome, Rejection> {
-        let tenant = self.store().tenant_find_or_reject(&request.tenant)?;
-        let id = self
-            .store()
-            .claim_find(tenant, &request.name)
-            .ok_or_else(|| {
-                self.store()
-                    .claim_not_found_rejection(tenant, &request.name)
-            })?;
-        let before = self.store().allocation(id);
-        let is_there = request.cidr.is_none_or(|cidr| cidr == before.block)
-            && request.pool.as_ref().is_none_or(|pool| {
-                self.store()
-                    .is_claim_at_move_target(before, pool, &request.tenant)
-            });
-        // A retry names the generation that its first attempt replaced.
-        let replaced = self
-            .store()
-            .ended_claim_view(tenant, &request.name, request.generation);
-        if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
-            check_generation(before, request.generation)?;
-        }
-        if is_there {
-            return Ok(self.store().claim_edited_outcome(id));
-        }
-        if self
-            .store()
-            .check_claim_may_move_or_rename(id, None)?
-            .asked
-            .reservation
-        {
-            return Err(plan_blocked_rejection(format!(
-                "The claim {} is a reservation, which has no grace period for its old block. Create another one, and release this one later.",
-                request.name
-            )));
-        }
-        let spec = self.store().claim_spec_after_move(tenant, id, request)?;
-        let past = self.store().previous_allocation_times(before);
-        self.with_rollback_on_rejection(|txn| {
-            txn.release_block_after_move(id)?;
-            txn.claim_create_or_recover(&spec)?;
-            let id = txn.store().claim_find(tenant, &spec.name);
-            let id = id.expect("the claim was just created");
-            let mut after = txn.store().allocation(id).clone();
-            let lifecycle = Lifecycle {
+    let id = store
+        .claim_find(tenant, &rename.name)
+        .ok_or_else(|| store.claim_not_found_rejection(tenant, &rename.name))?;
+    let before = store.allocation(id);
+    check_generation(before, rename.generation)?;
+    if namesake == Some(id) {
+        return Ok(claim_edited_outcome(store, id));
+    }
+    let claim = check_claim_may_move_or_rename(store, id, rename.marker.as_deref())?;
+    if namesake.is_some() {
+        return Err(plan_blocked_rejection(format!(
+            "Another claim has the name {}.",
+            rename.new_name
+        )));
+    }
+    if is_name_of_cni_plugin(store, &rename.new_name) {
+        let allowed = format!(
+            "a name that does not start with {}",
+            legacy::CNI_CLAIM_PREFIX
+        );
+        return Err(invalid_field_rejection(
+            "name",
+            "it is a name for the CNI plugin",
+            allowed,
+        ));
+    }
+    let lifecycle = before.lifecycle_copy_for_update();
+    let past = previous_allocation_times(store, before);
+    let after = Allocation {
+        holder: Holder::Claim(Claim {
+            name: rename.new_name.clone(),
+            lifecycle: Some(Arc::new(Lifecycle {
+                given_revision: None,
                 returned: Some(past),
-                ..after.lifecycle_copy_for_update()
-            };
-            if let Holder::Claim(claim) = &mut after.holder {
-                claim.lifecycle = Some(Arc::new(lifecycle));
-            }
-            txn.allocation_replace(id, after);
-            Ok(txn.store().claim_edited_outcome(id))
-        })
+                ..lifecycle
+            })),
+            ..claim.clone()
+        }),
+        ..before.clone()
+    };
+    let id = replace_with_next_generation(txn, id, after, RENAME_EVENT_KINDS);
+    if txn.store().allocation(id).phase == Phase::InUse {
+        txn.event_push(
+            txn.store()
+                .build_claim_event(EventKind::Confirmed, id, false),
+        );
+    }
+    Ok(claim_edited_outcome(txn.store(), id))
+}
+
+/// The new block is an ordinary allocation: it has a full lease, and its use has yet to be confirmed.
+pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let tenant = store.tenant_find_or_reject(&request.tenant)?;
+    let id = store
+        .claim_find(tenant, &request.name)
+        .ok_or_else(|| store.claim_not_found_rejection(tenant, &request.name))?;
+    let before = store.allocation(id);
+    let is_there = request.cidr.is_none_or(|cidr| cidr == before.block)
+        && request
+            .pool
+            .as_ref()
+            .is_none_or(|pool| is_claim_at_move_target(store, before, pool, &request.tenant));
+    // A retry names the generation that its first attempt replaced.
+    let replaced = store.ended_claim_view(tenant, &request.name, request.generation);
+    if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
+        check_generation(before, request.generation)?;
+    }
+    if is_there {
+        return Ok(claim_edited_outcome(store, id));
+    }
+    if check_claim_may_move_or_rename(store, id, None)?
+        .asked
+        .reservation
+    {
+        return Err(plan_blocked_rejection(format!(
+            "The claim {} is a reservation, which has no grace period for its old block. Create another one, and release this one later.",
+            request.name
+        )));
+    }
+    let spec = claim_spec_after_move(store, tenant, id, request)?;
+    let past = previous_allocation_times(store, before);
+    txn.with_rollback_on_rejection(|txn| {
+        release_block_after_move(txn, id)?;
+        claim_create_or_recover(txn, &spec)?;
+        let store = txn.store();
+        let id = store.claim_find(tenant, &spec.name);
+        let id = id.expect("the claim was just created");
+        let mut after = store.allocation(id).clone();
+        let lifecycle = Lifecycle {
+            returned: Some(past),
+            ..after.lifecycle_copy_for_update()
+        };
+        if let Holder::Claim(claim) = &mut after.holder {
+            claim.lifecycle = Some(Arc::new(lifecycle));
+        }
+        txn.allocation_replace(id, after);
+        Ok(claim_edited_outcome(txn.store(), id))
+    })
+}
+
+/// A claim keeps its age, by which the older of two duplicate hosts is published.
+fn previous_allocation_times(store: &Store, before: &Allocation) -> PreviousAllocationTimes {
+    let past = before.lifecycle().and_then(|it| it.returned);
+    PreviousAllocationTimes {
+        first_allocated_at_ms: past.map_or(before.allocated_at_ms, |it| it.first_allocated_at_ms),
+        released_at_ms: store.clock().wall_ms(),
     }
 }
 
-impl Store {
-    /// A claim keeps its age, by which the older of two duplicate hosts is published.
-    fn previous_allocation_times(&self, before: &Allocation) -> PreviousAllocationTimes {
-        let past = before.lifecycle().and_then(|it| it.returned);
-        PreviousAllocationTimes {
-            first_allocated_at_ms: past
-                .map_or(before.allocated_at_ms, |it| it.first_allocated_at_ms),
-            released_at_ms: self.clock().wall_ms(),
+fn claim_edited_outcome(store: &Store, id: AllocationId) -> Outcome {
+    Outcome::ClaimEdited(Box::new(store.claim_view_by_id(id)))
+}
+
+/// Whether an earlier attempt of this request has created the allocation.
+fn is_result_of_rename(store: &Store, id: AllocationId, rename: &ClaimRename) -> bool {
+    let ended = &store.index().ended;
+    let ended = ended.find_by_generation(store.tables(), rename.generation);
+    ended.is_some_and(|ended| {
+        ended.freed == Some(FreedBy::Rename)
+            && *ended.holder_name() == rename.name
+            && ended.gone == store.allocation(id).allocated_revision()
+    })
+}
+
+/// Checks that a claim holds a block in an open pool, and that no program manages it but the Terraform resource with this marker.
+fn check_claim_may_move_or_rename<'s>(
+    store: &'s Store,
+    id: AllocationId,
+    marker: Option<&str>,
+) -> Result<&'s Claim, Rejection> {
+    let allocation = store.allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the name index refers to a claim");
+    check_pool_open(store.pool(allocation.pool))?;
+    let manager = if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        claim.asked.marks.manager
+    } else if is_name_of_cni_plugin(store, &claim.name) {
+        Some(Manager::Cni)
+    } else {
+        claim.declared_manager()
+    };
+    let key = legacy::TERRAFORM_MARKER_ANNOTATION;
+    let problem = match (manager, claim.annotation(key)) {
+        _ if claim.holds_carved_pool() => {
+            String::from("holds a range, which its class finds by the scope")
         }
-    }
-
-    fn claim_edited_outcome(&self, id: AllocationId) -> Outcome {
-        Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id)))
-    }
-
-    /// Whether an earlier attempt of this request has created the allocation.
-    fn is_result_of_rename(&self, id: AllocationId, rename: &ClaimRename) -> bool {
-        let ended = &self.index().ended;
-        let ended = ended.find_by_generation(self.tables(), rename.generation);
-        ended.is_some_and(|ended| {
-            ended.freed == Some(FreedBy::Rename)
-                && *ended.holder_name() == rename.name
-                && ended.gone == self.allocation(id).allocated_revision()
-        })
-    }
-
-    /// Checks that a claim holds a block in an open pool, and that no program manages it but the Terraform resource with this marker.
-    fn check_claim_may_move_or_rename(
-        &self,
-        id: AllocationId,
-        marker: Option<&str>,
-    ) -> Result<&Claim, Rejection> {
-        let allocation = self.allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the name index refers to a claim");
-        check_pool_open(self.pool(allocation.pool))?;
-        let manager = if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            claim.asked.marks.manager
-        } else if self.is_name_of_cni_plugin(&claim.name) {
-            Some(Manager::Cni)
-        } else {
-            claim.declared_manager()
-        };
-        let key = legacy::TERRAFORM_MARKER_ANNOTATION;
-        let problem = match (manager, claim.annotation(key)) {
-            _ if claim.holds_carved_pool() => {
-                String::from("holds a range, which its class finds by the scope")
-            }
-            (Some(Manager::Cni), _) => {
-                String::from("is managed by the CNI plugin, which repeats and releases it by name")
-            }
-            (Some(Manager::Kubernetes | Manager::NodeCidrs | Manager::LoadBalancers), _) => {
-                String::from("is managed by Kubernetes, which repeats and releases it by name")
-            }
-            (Some(Manager::Terraform), None) => {
-                String::from("is managed by Terraform. Change it there, or remove its manager")
-            }
-            (Some(Manager::Terraform), Some(other)) if marker != Some(other) => {
-                let workspace = other.split('/').next().unwrap_or(other);
-                format!(
-                    "is managed by the Terraform workspace {workspace}. Change it there or, if that state no longer has it, remove its annotation {key}"
-                )
-            }
-            (Some(Manager::Terraform) | None, _) => return Ok(claim),
-        };
-        Err(plan_blocked_rejection(format!(
-            "The claim {} {problem}.",
-            claim.name
-        )))
-    }
-
-    fn is_name_of_cni_plugin(&self, name: &Name) -> bool {
-        if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            legacy::is_cni_claim_name(name.as_str())
-        } else {
-            name.as_str().starts_with(legacy::CNI_CLAIM_PREFIX)
+        (Some(Manager::Cni), _) => {
+            String::from("is managed by the CNI plugin, which repeats and releases it by name")
         }
-    }
-
-    /// The request for the new block. It lacks what chose the old one: the class, the selector and the ranges.
-    fn claim_spec_after_move(
-        &self,
-        tenant: TenantId,
-        id: AllocationId,
-        request: &ClaimMove,
-    ) -> Result<ClaimSpec, Rejection> {
-        let before = self.claim_view_by_id(id);
-        let pool = match &request.pool {
-            Some(pool) => pool.clone(),
-            None => self.move_target_pool(tenant, id, request.cidr.unwrap_or(before.block)),
-        };
-        let (family, length) = (before.block.family(), before.block.length());
-        let mut is_default_length = true;
-        for id in self.resolve_pools_for_block((tenant, &request.tenant), &pool, request.cidr)? {
-            let pool = self.pool(id);
-            check_family_matches_pool("pool", Some(family), pool.family)?;
-            is_default_length &= pool.default_prefix_length == Some(length);
+        (Some(Manager::Kubernetes | Manager::NodeCidrs | Manager::LoadBalancers), _) => {
+            String::from("is managed by Kubernetes, which repeats and releases it by name")
         }
-        let states_length = before.spec.prefix_length.is_some() || !is_default_length;
-        Ok(ClaimSpec {
-            prefix_length: (states_length && request.cidr.is_none()).then_some(length),
-            cidr: request.cidr,
-            family: before.spec.family,
-            owner: before.spec.owner,
-            lifecycle: before.spec.lifecycle,
-            labels: before.spec.labels,
-            annotations: before.spec.annotations,
-            description: before.spec.description,
-            ..ClaimSpec::new(request.tenant.clone(), request.name.clone(), pool)
-        })
-    }
-
-    /// The tenant's innermost pool around a block in the claim's space, or else the claim's own pool.
-    fn move_target_pool(&self, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
-        let own = self.pool(self.allocation(id).pool);
-        let (around, _) = self.containment_chain(tenant, &own.space, cidr);
-        let innermost = around.last().map(|id| self.pool(*id));
-        let pool = innermost.filter(|it| it.tenant == tenant).unwrap_or(own);
-        PoolRef {
-            tenant: (pool.tenant != tenant).then(|| pool.spec.tenant.clone()),
-            name: pool.spec.name.clone(),
+        (Some(Manager::Terraform), None) => {
+            String::from("is managed by Terraform. Change it there, or remove its manager")
         }
+        (Some(Manager::Terraform), Some(other)) if marker != Some(other) => {
+            let workspace = other.split('/').next().unwrap_or(other);
+            format!(
+                "is managed by the Terraform workspace {workspace}. Change it there or, if that state no longer has it, remove its annotation {key}"
+            )
+        }
+        (Some(Manager::Terraform) | None, _) => return Ok(claim),
+    };
+    Err(plan_blocked_rejection(format!(
+        "The claim {} {problem}.",
+        claim.name
+    )))
+}
+
+fn is_name_of_cni_plugin(store: &Store, name: &Name) -> bool {
+    if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        legacy::is_cni_claim_name(name.as_str())
+    } else {
+        name.as_str().starts_with(legacy::CNI_CLAIM_PREFIX)
     }
 }
 
-impl Txn<'_> {
-    /// Releases the block that a claim moves from. If it would have no grace period, it is retained.
-    fn release_block_after_move(&mut self, id: AllocationId) -> Result<(), Rejection> {
-        let mut spec = self.store().claim_view_by_id(id).spec;
-        let is_typed = self.store().is_rule_active(VersionedRule::MarksAreTyped);
-        if !is_typed || spec.annotations.len() < LABELS_MAX {
-            let (key, value) = legacy::MOVED_ANNOTATION;
-            spec.annotations.insert(key.into(), value.into());
-        }
-        check_label_counts(&spec.labels, &spec.annotations)?;
-        let mut allocation = self.store().allocation(id).clone();
-        let pool = self.store().pool(allocation.pool);
-        let Holder::Claim(claim) = &mut allocation.holder else {
-            unreachable!("the name index refers to a claim")
-        };
-        let kept_for = match self.store().grace_period_seconds(claim, pool) {
-            Some(0) if pool.spec.lifecycle.grace() > 0 => Some(pool.spec.lifecycle.grace()),
-            Some(0) => self
-                .store()
-                .retain_policy_seconds(claim.class_choice(), pool),
-            kept_for => kept_for,
-        };
-        claim.extras = optional_fields_from_spec(&spec);
-        self.allocation_replace(id, allocation);
-        self.grace_period_begin(id, EventKind::Released, kept_for);
-        if is_typed {
-            let mut kept = self.store().allocation(id).clone();
-            kept.mark_as_moved();
-            self.allocation_replace(id, kept);
-        }
-        Ok(())
+/// The request for the new block. It lacks what chose the old one: the class, the selector and the ranges.
+fn claim_spec_after_move(
+    store: &Store,
+    tenant: TenantId,
+    id: AllocationId,
+    request: &ClaimMove,
+) -> Result<ClaimSpec, Rejection> {
+    let before = store.claim_view_by_id(id);
+    let pool = match &request.pool {
+        Some(pool) => pool.clone(),
+        None => move_target_pool(store, tenant, id, request.cidr.unwrap_or(before.block)),
+    };
+    let (family, length) = (before.block.family(), before.block.length());
+    let mut is_default_length = true;
+    for id in store.resolve_pools_for_block((tenant, &request.tenant), &pool, request.cidr)? {
+        let pool = store.pool(id);
+        check_family_matches_pool("pool", Some(family), pool.family)?;
+        is_default_length &= pool.default_prefix_length == Some(length);
     }
+    let states_length = before.spec.prefix_length.is_some() || !is_default_length;
+    Ok(ClaimSpec {
+        prefix_length: (states_length && request.cidr.is_none()).then_some(length),
+        cidr: request.cidr,
+        family: before.spec.family,
+        owner: before.spec.owner,
+        lifecycle: before.spec.lifecycle,
+        labels: before.spec.labels,
+        annotations: before.spec.annotations,
+        description: before.spec.description,
+        ..ClaimSpec::new(request.tenant.clone(), request.name.clone(), pool)
+    })
+}
+
+/// The tenant's innermost pool around a block in the claim's space, or else the claim's own pool.
+fn move_target_pool(store: &Store, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
+    let own = store.pool(store.allocation(id).pool);
+    let (around, _) = store.containment_chain(tenant, &own.space, cidr);
+    let innermost = around.last().map(|id| store.pool(*id));
+    let pool = innermost.filter(|it| it.tenant == tenant).unwrap_or(own);
+    PoolRef {
+        tenant: (pool.tenant != tenant).then(|| pool.spec.tenant.clone()),
+        name: pool.spec.name.clone(),
+    }
+}
+
+/// Releases the block that a claim moves from. If it would have no grace period, it is retained.
+fn release_block_after_move(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Rejection> {
+    let store = txn.store();
+    let mut spec = store.claim_view_by_id(id).spec;
+    let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
+    if !is_typed || spec.annotations.len() < LABELS_MAX {
+        let (key, value) = legacy::MOVED_ANNOTATION;
+        spec.annotations.insert(key.into(), value.into());
+    }
+    check_label_counts(&spec.labels, &spec.annotations)?;
+    let mut allocation = store.allocation(id).clone();
+    let pool = store.pool(allocation.pool);
+    let Holder::Claim(claim) = &mut allocation.holder else {
+        unreachable!("the name index refers to a claim")
+    };
+    let kept_for = match grace_period_seconds(store, claim, pool) {
+        Some(0) if pool.spec.lifecycle.grace() > 0 => Some(pool.spec.lifecycle.grace()),
+        Some(0) => store.retain_policy_seconds(claim.class_choice(), pool),
+        kept_for => kept_for,
+    };
+    claim.extras = optional_fields_from_spec(&spec);
+    txn.allocation_replace(id, allocation);
+    grace_period_begin(txn, id, EventKind::Released, kept_for);
+    if is_typed {
+        let mut kept = txn.store().allocation(id).clone();
+        kept.mark_as_moved();
+        txn.allocation_replace(id, kept);
+    }
+    Ok(())
 }
 
 fn check_generation(allocation: &Allocation, given: u64) -> Result<(), Rejection> {

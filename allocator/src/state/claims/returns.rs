@@ -20,318 +20,301 @@ use crate::types::{
     address_number,
 };
 
+use super::checks::check_claim_against_pool;
 use super::decision::BlockRequest;
-use super::pool_selection::CANDIDATE_POOLS_MAX;
+use super::placement::check_placement;
+use super::pool_selection::{CANDIDATE_POOLS_MAX, claim_candidate_pools};
+use super::record::build_claim_record;
+use super::release::build_ended_allocation;
+use super::taken_in::is_taken_in_block_requested;
 
-impl Store {
-    /// The block that a claim of this name and owner has released, in whichever pool the request may use.
-    pub(super) fn own_grace_block(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Option<AllocationId> {
-        self.grace_blocks_of_claim(spec, tenant).find(|id| {
-            let kept = self.allocation(*id);
-            let is_requested = self
-                .claim_candidate_pools(pool_limit, spec)
-                .is_ok_and(|pools| pools.contains(&kept.pool))
-                || self.is_taken_in_block_requested(pool_limit, kept, spec, tenant)
-                || self.is_merged_block_requested(pool_limit, kept, spec, tenant);
-            is_requested && self.is_returned_by_its_pool(pool_limit, *id, spec, tenant)
-        })
-    }
-
-    /// Whether the claim would get this block in its grace period, if it were served from the block's pool.
-    pub(super) fn is_returned_by_its_pool(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        id: AllocationId,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> bool {
-        let kept = self.allocation(id);
-        self.check_claim_for_return(pool_limit, spec, kept, tenant)
-            .is_ok_and(|wanted| {
-                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted) == Some(id)
-            })
-    }
-
-    /// The blocks in a grace period with the claim's name and owner. A claim without an owner has no others to prefer them to.
-    fn grace_blocks_of_claim<'s>(
-        &'s self,
-        spec: &'s ClaimSpec,
-        tenant: TenantId,
-    ) -> impl Iterator<Item = AllocationId> {
-        let index = &self.index().lifecycle;
-        let has_any = spec.owner.is_some()
-            && !index.grace_blocks.is_empty()
-            && self.is_rule_active(VersionedRule::OwnBlockReturnsFirst);
-        let named =
-            has_any.then(|| index.grace_blocks_by_claim_name(self.tables(), tenant, &spec.name));
-        named
-            .into_iter()
-            .flatten()
-            .filter(|id| self.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref())
-    }
-
-    /// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
-    /// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not
-    /// returned, nor is one that a claim has moved from.
-    pub(crate) fn find_reusable_grace_block(
-        &self,
-        tenant: TenantId,
-        pool: PoolId,
-        spec: &ClaimSpec,
-        wanted: &BlockRequest,
-    ) -> Option<AllocationId> {
-        // Reservations have no grace period.
-        if spec.reservation {
-            return None;
-        }
-        let index = self.pool_index(pool);
-        let is_returnable = |block: Prefix| {
-            let trie = index.trie_containing(block);
-            let kept = trie.and_then(|trie| trie.covering_allocation(&self.index().nodes, block));
-            !index.policy.excludes(block, spec.placement)
-                && !kept.is_some_and(|id| self.is_old_block_of_moved_claim(self.allocation(id)))
-        };
-        let is_acceptable = |block: Prefix| {
-            let (first, last) = (address_number(block.first()), address_number(block.last()));
-            wanted
-                .spans
-                .iter()
-                .any(|span| span.first <= first && last <= span.last)
-                && is_returnable(block)
-        };
-        let grace_holder = GracePeriodHolder {
-            tenant,
-            pool,
-            is_owner: spec.owner.is_some(),
-            text: spec
-                .owner
-                .as_ref()
-                .map_or_else(|| spec.name.as_str(), Owner::as_str),
-        };
-        let is_by_name = spec.owner.is_some() && self.pool(pool).spec.lifecycle.return_by_name;
-        let Some(cidr) = spec.cidr else {
-            let (kept, tables) = (&self.index().lifecycle, self.tables());
-            // A block may have grown beyond the addresses of the alias that its holder names.
-            let may_have_grown = |block: Prefix| {
-                let (first, last) = (address_number(block.first()), address_number(block.last()));
-                let mut spans = wanted.spans.iter();
-                is_acceptable(block)
-                    || (spec.within.is_empty()
-                        && spans.any(|span| span.first <= last && first <= span.last)
-                        && is_returnable(block))
-            };
-            let own = self.grace_blocks_of_claim(spec, tenant).find(|id| {
-                let own = tables.allocation(*id);
-                let has_grown = own.length_before_growth().is_some();
-                own.pool == pool
-                    && own.has_had_length(wanted.length)
-                    && (is_acceptable(own.block) || (has_grown && may_have_grown(own.block)))
-            });
-            if own.is_some() || is_by_name {
-                return own;
-            }
-            return kept
-                .grace_block_for_holder(tables, &grace_holder, wanted.length, is_acceptable)
-                .or_else(|| {
-                    kept.grown_grace_block_for_holder(
-                        tables,
-                        &grace_holder,
-                        wanted.length,
-                        may_have_grown,
-                    )
-                });
-        };
-        let trie = index.trie_containing(cidr)?;
-        let id = trie.overlapping_allocation(&self.index().nodes, cidr)?;
-        let allocation = self.allocation(id);
-        (allocation.has_had_block(cidr)
-            && is_acceptable(cidr)
-            && !index.policy.excludes(allocation.block, spec.placement)
-            && (spec.placement == Placement::Ordinary
-                || (allocation.block == cidr && self.check_placement(spec, pool, cidr).is_ok()))
-            && (!is_by_name
-                || allocation
-                    .claim()
-                    .is_some_and(|claim| claim.name == spec.name))
-            && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
-        .then_some(id)
-    }
+/// The block that a claim of this name and owner has released, in whichever pool the request may use.
+pub(super) fn own_grace_block(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> Option<AllocationId> {
+    grace_blocks_of_claim(store, spec, tenant).find(|id| {
+        let kept = store.allocation(*id);
+        let is_requested = claim_candidate_pools(store, pool_limit, spec)
+            .is_ok_and(|pools| pools.contains(&kept.pool))
+            || is_taken_in_block_requested(store, pool_limit, kept, spec, tenant)
+            || is_merged_block_requested(store, pool_limit, kept, spec, tenant);
+        is_requested && is_returned_by_its_pool(store, pool_limit, *id, spec, tenant)
+    })
 }
 
-impl Txn<'_> {
-    /// Returns a block in its grace period to its previous holder, as a new allocation.
-    pub(crate) fn grace_block_reuse_commit(
-        &mut self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-        id: AllocationId,
-    ) -> AllocationId {
-        let revision = self.ensure_command_revision();
-        let generation = self.issue_generation();
-        let kept = self.store().allocation(id);
-        let pool = kept.pool;
-        let claim = kept
-            .claim()
-            .expect("only a claim's block has a grace period");
-        let before = claim
-            .lifecycle
+/// Whether the claim would get this block in its grace period, if it were served from the block's pool.
+fn is_returned_by_its_pool(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    id: AllocationId,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> bool {
+    let kept = store.allocation(id);
+    check_claim_for_return(store, pool_limit, spec, kept, tenant).is_ok_and(|wanted| {
+        find_reusable_grace_block(store, tenant, kept.pool, spec, &wanted) == Some(id)
+    })
+}
+
+/// The blocks in a grace period with the claim's name and owner. A claim without an owner has no others to prefer them to.
+fn grace_blocks_of_claim<'s>(
+    store: &'s Store,
+    spec: &'s ClaimSpec,
+    tenant: TenantId,
+) -> impl Iterator<Item = AllocationId> {
+    let index = &store.index().lifecycle;
+    let has_any = spec.owner.is_some()
+        && !index.grace_blocks.is_empty()
+        && store.is_rule_active(VersionedRule::OwnBlockReturnsFirst);
+    let named =
+        has_any.then(|| index.grace_blocks_by_claim_name(store.tables(), tenant, &spec.name));
+    named
+        .into_iter()
+        .flatten()
+        .filter(|id| store.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref())
+}
+
+/// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
+/// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not
+/// returned, nor is one that a claim has moved from.
+pub(super) fn find_reusable_grace_block(
+    store: &Store,
+    tenant: TenantId,
+    pool: PoolId,
+    spec: &ClaimSpec,
+    wanted: &BlockRequest,
+) -> Option<AllocationId> {
+    // Reservations have no grace period.
+    if spec.reservation {
+        return None;
+    }
+    let index = store.pool_index(pool);
+    let is_returnable = |block: Prefix| {
+        let trie = index.trie_containing(block);
+        let kept = trie.and_then(|trie| trie.covering_allocation(&store.index().nodes, block));
+        !index.policy.excludes(block, spec.placement)
+            && !kept.is_some_and(|id| store.is_old_block_of_moved_claim(store.allocation(id)))
+    };
+    let is_acceptable = |block: Prefix| {
+        let (first, last) = (address_number(block.first()), address_number(block.last()));
+        wanted
+            .spans
+            .iter()
+            .any(|span| span.first <= first && last <= span.last)
+            && is_returnable(block)
+    };
+    let grace_holder = GracePeriodHolder {
+        tenant,
+        pool,
+        is_owner: spec.owner.is_some(),
+        text: spec
+            .owner
             .as_ref()
-            .and_then(|lifecycle| lifecycle.returned);
-        let past = PreviousAllocationTimes {
-            first_allocated_at_ms: before
-                .map_or(kept.allocated_at_ms, |past| past.first_allocated_at_ms),
-            released_at_ms: kept
-                .grace_period()
-                .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
+            .map_or_else(|| spec.name.as_str(), Owner::as_str),
+    };
+    let is_by_name = spec.owner.is_some() && store.pool(pool).spec.lifecycle.return_by_name;
+    let Some(cidr) = spec.cidr else {
+        let (kept, tables) = (&store.index().lifecycle, store.tables());
+        // A block may have grown beyond the addresses of the alias that its holder names.
+        let may_have_grown = |block: Prefix| {
+            let (first, last) = (address_number(block.first()), address_number(block.last()));
+            let mut spans = wanted.spans.iter();
+            is_acceptable(block)
+                || (spec.within.is_empty()
+                    && spans.any(|span| span.first <= last && first <= span.last)
+                    && is_returnable(block))
         };
-        let mut claim = self
-            .store()
-            .build_claim_record(tenant, pool, spec, Some(past));
-        let names_own_pool = spec.pool().is_some_and(|it| {
-            self.store()
-                .is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant)
+        let own = grace_blocks_of_claim(store, spec, tenant).find(|id| {
+            let own = tables.allocation(*id);
+            let has_grown = own.length_before_growth().is_some();
+            own.pool == pool
+                && own.has_had_length(wanted.length)
+                && (is_acceptable(own.block) || (has_grown && may_have_grown(own.block)))
         });
-        claim.asked.marks.taken_in =
-            !names_own_pool && !self.store().pool(pool).spec.taken_from.is_empty();
-        if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle)
-        {
-            Arc::make_mut(lifecycle).grown_from = Some(length);
-            claim.asked.prefix_length = (!claim.asked.cidr).then_some(kept.block.length());
+        if own.is_some() || is_by_name {
+            return own;
         }
-        let allocation = Allocation {
-            phase: Phase::Allocated,
-            returned: true,
-            generation,
-            revision,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            holder: Holder::Claim(claim),
-            ..kept.clone()
-        };
-        let ended = self.build_ended_allocation(id, EventKind::Returned);
-        self.push_ended_allocation(ended);
-        self.allocation_replace(id, allocation);
-        self.mark_allocations_changed(pool);
-        self.event_push(
-            self.store()
-                .build_claim_event(EventKind::Returned, id, true),
-        );
-        id
+        return kept
+            .grace_block_for_holder(tables, &grace_holder, wanted.length, is_acceptable)
+            .or_else(|| {
+                kept.grown_grace_block_for_holder(
+                    tables,
+                    &grace_holder,
+                    wanted.length,
+                    may_have_grown,
+                )
+            });
+    };
+    let trie = index.trie_containing(cidr)?;
+    let id = trie.overlapping_allocation(&store.index().nodes, cidr)?;
+    let allocation = store.allocation(id);
+    (allocation.has_had_block(cidr)
+        && is_acceptable(cidr)
+        && !index.policy.excludes(allocation.block, spec.placement)
+        && (spec.placement == Placement::Ordinary
+            || (allocation.block == cidr && check_placement(store, spec, pool, cidr).is_ok()))
+        && (!is_by_name
+            || allocation
+                .claim()
+                .is_some_and(|claim| claim.name == spec.name))
+        && LifecycleIndex::is_grace_block_for_holder(allocation, &grace_holder))
+    .then_some(id)
+}
+
+/// Returns a block in its grace period to its previous holder, as a new allocation.
+pub(super) fn grace_block_reuse_commit(
+    txn: &mut Txn<'_>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+    id: AllocationId,
+) -> AllocationId {
+    let revision = txn.ensure_command_revision();
+    let generation = txn.issue_generation();
+    let store = txn.store();
+    let kept = store.allocation(id);
+    let pool = kept.pool;
+    let claim = kept
+        .claim()
+        .expect("only a claim's block has a grace period");
+    let before = claim
+        .lifecycle
+        .as_ref()
+        .and_then(|lifecycle| lifecycle.returned);
+    let past = PreviousAllocationTimes {
+        first_allocated_at_ms: before
+            .map_or(kept.allocated_at_ms, |past| past.first_allocated_at_ms),
+        released_at_ms: kept
+            .grace_period()
+            .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
+    };
+    let mut claim = build_claim_record(store, tenant, pool, spec, Some(past));
+    let names_own_pool = spec
+        .pool()
+        .is_some_and(|it| store.is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant));
+    claim.asked.marks.taken_in = !names_own_pool && !store.pool(pool).spec.taken_from.is_empty();
+    if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle) {
+        Arc::make_mut(lifecycle).grown_from = Some(length);
+        claim.asked.prefix_length = (!claim.asked.cidr).then_some(kept.block.length());
+    }
+    let allocation = Allocation {
+        phase: Phase::Allocated,
+        returned: true,
+        generation,
+        revision,
+        allocated_at_ms: store.clock().wall_ms(),
+        holder: Holder::Claim(claim),
+        ..kept.clone()
+    };
+    let ended = build_ended_allocation(txn, id, EventKind::Returned);
+    txn.push_ended_allocation(ended);
+    txn.allocation_replace(id, allocation);
+    txn.mark_allocations_changed(pool);
+    txn.event_push(txn.store().build_claim_event(EventKind::Returned, id, true));
+    id
+}
+
+/// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
+pub(super) fn grace_block_in_inserted_pool(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> Option<AllocationId> {
+    if store.index().lifecycle.grace_blocks.is_empty() {
+        return None;
+    }
+    let kept = grace_blocks_of_holder(store, spec, tenant)
+        .into_iter()
+        .map(|id| store.allocation(id));
+    kept.filter(|kept| is_taken_in_block_requested(store, pool_limit, kept, spec, tenant))
+        .find_map(|kept| {
+            let wanted = check_claim_for_return(store, pool_limit, spec, kept, tenant).ok()?;
+            find_reusable_grace_block(store, tenant, kept.pool, spec, &wanted)
+        })
+}
+
+/// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
+/// whose labels do not match.
+pub(super) fn grace_block_in_merged_pool(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> Option<AllocationId> {
+    if !matches!(spec.from, ClaimFrom::Selector(_)) || store.index().aliases.is_empty() {
+        return None;
+    }
+    let mut kept = grace_blocks_of_holder(store, spec, tenant).into_iter();
+    kept.find(|id| {
+        is_merged_block_requested(store, pool_limit, store.allocation(*id), spec, tenant)
+            && is_returned_by_its_pool(store, pool_limit, *id, spec, tenant)
+    })
+}
+
+/// Whether a block was claimed by the same selector, from a pool that is now an alias.
+fn is_merged_block_requested(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    kept: &Allocation,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> bool {
+    let ClaimFrom::Selector(selector) = &spec.from else {
+        return false;
+    };
+    let pool = store.pool(kept.pool);
+    let allows = |alias: &Alias| {
+        alias.covers(kept.block)
+            && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
+    };
+    kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
+        && is_within_pool_limit(store, pool_limit, kept.pool)
+        && pool.spec.aliases.iter().any(allows)
+}
+
+/// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.
+fn grace_blocks_of_holder(store: &Store, spec: &ClaimSpec, tenant: TenantId) -> Vec<AllocationId> {
+    let (index, tables) = (store.index(), store.tables());
+    match &spec.owner {
+        Some(owner) => {
+            let kept = index
+                .owners
+                .grace_blocks
+                .ids_of_owner(tables, tenant, owner);
+            kept.take(CANDIDATE_POOLS_MAX).collect()
+        }
+        None => Vec::from_iter(
+            index
+                .lifecycle
+                .grace_block_by_claim_name(tables, tenant, &spec.name),
+        ),
     }
 }
 
-impl Store {
-    /// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
-    pub(crate) fn grace_block_in_inserted_pool(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Option<AllocationId> {
-        if self.index().lifecycle.grace_blocks.is_empty() {
-            return None;
-        }
-        let kept = self
-            .grace_blocks_of_holder(spec, tenant)
-            .into_iter()
-            .map(|id| self.allocation(id));
-        kept.filter(|kept| self.is_taken_in_block_requested(pool_limit, kept, spec, tenant))
-            .find_map(|kept| {
-                let wanted = self
-                    .check_claim_for_return(pool_limit, spec, kept, tenant)
-                    .ok()?;
-                self.find_reusable_grace_block(tenant, kept.pool, spec, &wanted)
-            })
+/// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
+/// also be an alias of that pool, whose addresses then do not limit the claim.
+fn check_claim_for_return(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    spec: &ClaimSpec,
+    kept: &Allocation,
+    tenant: TenantId,
+) -> Result<BlockRequest, Rejection> {
+    let pool = &store.pool(kept.pool).spec;
+    if let Some(named) = spec.pool()
+        && store.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
+        && !pool.matches_name_or_alias(&named.name, kept.block)
+        && is_taken_in_block_requested(store, pool_limit, kept, spec, tenant)
+    {
+        let mut direct = spec.clone();
+        direct.from = ClaimFrom::Pool(PoolRef {
+            tenant: Some(pool.tenant.clone()),
+            name: pool.name.clone(),
+        });
+        return check_claim_against_pool(store, &direct, kept.pool);
     }
-
-    /// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
-    /// whose labels do not match.
-    pub(crate) fn grace_block_in_merged_pool(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Option<AllocationId> {
-        if !matches!(spec.from, ClaimFrom::Selector(_)) || self.index().aliases.is_empty() {
-            return None;
-        }
-        let mut kept = self.grace_blocks_of_holder(spec, tenant).into_iter();
-        kept.find(|id| {
-            self.is_merged_block_requested(pool_limit, self.allocation(*id), spec, tenant)
-                && self.is_returned_by_its_pool(pool_limit, *id, spec, tenant)
-        })
-    }
-
-    /// Whether a block was claimed by the same selector, from a pool that is now an alias.
-    pub(crate) fn is_merged_block_requested(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        kept: &Allocation,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> bool {
-        let ClaimFrom::Selector(selector) = &spec.from else {
-            return false;
-        };
-        let pool = self.pool(kept.pool);
-        let allows = |alias: &Alias| {
-            alias.covers(kept.block)
-                && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
-        };
-        kept.claim().and_then(Claim::pool_selector) == Some(&**selector)
-            && is_within_pool_limit(self, pool_limit, kept.pool)
-            && pool.spec.aliases.iter().any(allows)
-    }
-
-    /// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.
-    pub(crate) fn grace_blocks_of_holder(
-        &self,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> Vec<AllocationId> {
-        let (index, tables) = (self.index(), self.tables());
-        match &spec.owner {
-            Some(owner) => {
-                let kept = index
-                    .owners
-                    .grace_blocks
-                    .ids_of_owner(tables, tenant, owner);
-                kept.take(CANDIDATE_POOLS_MAX).collect()
-            }
-            None => Vec::from_iter(
-                index
-                    .lifecycle
-                    .grace_block_by_claim_name(tables, tenant, &spec.name),
-            ),
-        }
-    }
-
-    /// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
-    /// also be an alias of that pool, whose addresses then do not limit the claim.
-    pub(crate) fn check_claim_for_return(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        spec: &ClaimSpec,
-        kept: &Allocation,
-        tenant: TenantId,
-    ) -> Result<BlockRequest, Rejection> {
-        let pool = &self.pool(kept.pool).spec;
-        if let Some(named) = spec.pool()
-            && self.is_rule_active(VersionedRule::TakenInBlocksReturnOutsideAliases)
-            && !pool.matches_name_or_alias(&named.name, kept.block)
-            && self.is_taken_in_block_requested(pool_limit, kept, spec, tenant)
-        {
-            let mut direct = spec.clone();
-            direct.from = ClaimFrom::Pool(PoolRef {
-                tenant: Some(pool.tenant.clone()),
-                name: pool.name.clone(),
-            });
-            return self.check_claim_against_pool(&direct, kept.pool);
-        }
-        self.check_claim_against_pool(spec, kept.pool)
-    }
+    check_claim_against_pool(store, spec, kept.pool)
 }

@@ -26,6 +26,7 @@ use crate::types::{
 
 use super::lifecycle::range_claim_field_rejection;
 use super::record::optional_fields_from_spec;
+use super::release::build_ended_allocation;
 
 /// How the history and the events report that one generation has replaced another.
 #[derive(Clone, Copy)]
@@ -46,251 +47,244 @@ const HANDOVER_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     start_event: EventKind::ClaimHandedOver,
 };
 
-impl Txn<'_> {
-    pub(crate) fn claim_grow(&mut self, grow: &ClaimGrow) -> Result<Outcome, Rejection> {
-        let mut id =
-            self.store()
-                .find_block_claim_in_open_pool(&grow.tenant, &grow.name, "prefixLength")?;
-        let before = self.store().allocation(id);
-        let is_done = before.block.length() == grow.prefix_length;
-        if self.store().is_change_needed_at_generation(
-            id,
-            grow.generation,
-            is_done.then_some(FreedBy::Growth),
-        )? {
-            let block = self.store().decide_grown_block(id, grow.prefix_length)?;
-            let mut claim = before
-                .claim()
-                .expect("the name index refers to a claim")
-                .clone();
-            claim.asked.prefix_length = (!claim.asked.cidr).then_some(block.length());
-            claim.lifecycle = Some(Arc::new(Lifecycle {
-                grown_from: before
-                    .length_before_growth()
-                    .or(Some(before.block.length())),
-                given_revision: None,
-                returned: None,
-                ..before.lifecycle_copy_for_update()
-            }));
-            let after = Allocation {
-                block,
-                holder: Holder::Claim(claim),
-                ..before.clone()
-            };
-            id = self.replace_with_next_generation(id, after, GROWTH_EVENT_KINDS);
-        }
-        Ok(Outcome::ClaimEdited(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
-    }
-
-    /// The new owner starts a full lease, and has yet to confirm its use.
-    pub(crate) fn claim_handover(
-        &mut self,
-        handover: &ClaimHandover,
-    ) -> Result<Outcome, Rejection> {
-        let mut id = self.store().find_block_claim_in_open_pool(
-            &handover.tenant,
-            &handover.name,
-            "owner",
-        )?;
-        let before = self.store().allocation(id);
-        let claim = before.claim().expect("the name index refers to a claim");
-        let is_done = claim.owner() == Some(&handover.owner);
-        if self.store().is_change_needed_at_generation(
-            id,
-            handover.generation,
-            is_done.then_some(FreedBy::Handover),
-        )? {
-            let mut spec = self.store().claim_view_by_id(id).spec;
-            spec.owner = Some(handover.owner.clone());
-            self.store()
-                .check_controller_listed(&spec, self.store().pool(before.pool))?;
-            let now_ms = self.store().clock().now_ms();
-            let lifecycle = Lifecycle {
-                asked: claim.requested_lifecycle(),
-                lease: before.lease().map(|it| Lease::new(it.ttl_seconds, now_ms)),
-                grown_from: before.length_before_growth(),
-                ..Lifecycle::default()
-            };
-            let after = Allocation {
-                phase: Phase::Allocated,
-                holder: Holder::Claim(Claim {
-                    extras: optional_fields_from_spec(&spec),
-                    lifecycle: (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle)),
-                    ..claim.clone()
-                }),
-                ..before.clone()
-            };
-            id = self.replace_with_next_generation(id, after, HANDOVER_EVENT_KINDS);
-        }
-        Ok(Outcome::ClaimEdited(Box::new(
-            self.store().claim_view_by_id(id),
-        )))
-    }
-}
-
-impl Store {
-    /// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
-    fn find_block_claim_in_open_pool(
-        &self,
-        tenant: &Name,
-        name: &Name,
-        field: &str,
-    ) -> Result<AllocationId, Rejection> {
-        let tenant = self.tenant_find_or_reject(tenant)?;
-        let id = self
-            .claim_find(tenant, name)
-            .ok_or_else(|| self.claim_not_found_rejection(tenant, name))?;
-        let allocation = self.allocation(id);
-        if allocation.claim().is_some_and(Claim::holds_carved_pool) {
-            return Err(range_claim_field_rejection(field));
-        }
-        check_pool_open(self.pool(allocation.pool))?;
-        Ok(id)
-    }
-
-    /// Whether there is something to do. `done` is set if the claim already is as requested; the request may then be a
-    /// retry, and name the generation that its first attempt replaced.
-    fn is_change_needed_at_generation(
-        &self,
-        id: AllocationId,
-        given: u64,
-        done: Option<FreedBy>,
-    ) -> Result<bool, Rejection> {
-        let allocation = self.allocation(id);
-        if given == allocation.generation {
-            return Ok(done.is_none());
-        }
-        let ended = self.index().ended.find_by_generation(self.tables(), given);
-        let is_retry = ended.is_some_and(|ended| {
-            done.is_some() && ended.freed == done && ended.gone == allocation.allocated_revision()
-        });
-        if is_retry {
-            return Ok(false);
-        }
-        Err(Rejection::GenerationStale {
-            given,
-            current: Some(allocation.generation),
-        })
-    }
-
-    /// The block of this length around a claim, if the claim may have it.
-    fn decide_grown_block(&self, id: AllocationId, length: u8) -> Result<Prefix, Rejection> {
-        let allocation = self.allocation(id);
-        let claim = allocation
+pub(crate) fn claim_grow(txn: &mut Txn<'_>, grow: &ClaimGrow) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let mut id = find_block_claim_in_open_pool(store, &grow.tenant, &grow.name, "prefixLength")?;
+    let before = store.allocation(id);
+    let is_done = before.block.length() == grow.prefix_length;
+    if is_change_needed_at_generation(
+        txn.store(),
+        id,
+        grow.generation,
+        is_done.then_some(FreedBy::Growth),
+    )? {
+        let block = decide_grown_block(txn.store(), id, grow.prefix_length)?;
+        let mut claim = before
             .claim()
-            .expect("the name index refers to a claim");
-        let pool = self.pool(allocation.pool);
-        let now = allocation.block;
-        let wider = Prefix::around(now.first(), length).filter(|_| length < now.length());
-        let Some(block) = wider else {
-            let allowed = format!("less than {}", now.length());
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "would shrink the claim",
-                allowed,
-            ));
+            .expect("the name index refers to a claim")
+            .clone();
+        claim.asked.prefix_length = (!claim.asked.cidr).then_some(block.length());
+        claim.lifecycle = Some(Arc::new(Lifecycle {
+            grown_from: before
+                .length_before_growth()
+                .or(Some(before.block.length())),
+            given_revision: None,
+            returned: None,
+            ..before.lifecycle_copy_for_update()
+        }));
+        let after = Allocation {
+            block,
+            holder: Holder::Claim(claim),
+            ..before.clone()
         };
-        if claim.asked.marks.placement != Placement::Ordinary {
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "a router or a host in a DHCP range has one address",
-                format!("{}", now.length()),
-            ));
-        }
-        if claim.asked.reservation {
-            reservation_prefix_length("prefixLength", Some(length), pool)?;
-        } else {
-            resolve_pool_prefix_length("prefixLength", Some(length), pool)?;
-            self.check_class_allows_length(claim, length)?;
-            check_pool_not_draining(pool)?;
-        }
-        let tenant = self.tenant_name(claim.tenant);
-        let allows = |alias: &Alias| alias.shared_with.allows(tenant) && alias.covers(block);
-        if claim.tenant != pool.tenant
-            && !pool.spec.shared_with.allows(tenant)
-            && !pool.spec.aliases.iter().any(allows)
-        {
-            let (tenant, pool) = self.tenant_and_pool_name(allocation.pool);
-            return Err(Rejection::PoolNotFound { tenant, pool });
-        }
-        if !claim.allowed_ranges().is_empty() && !ranges_cover_block(claim.allowed_ranges(), block)
-        {
-            let allowed = String::from("a block inside the ranges of the claim's within");
-            return Err(invalid_field_rejection(
-                "prefixLength",
-                "the wider block does not lie in within",
-                allowed,
-            ));
-        }
-        let trie = self.check_block_in_pool("prefixLength", allocation.pool, block)?;
-        // The halves that the block gains, from the nearest.
-        let steps = iter::successors(Some(now), |part| part.parent());
-        let gained = steps
-            .take_while(|part| *part != block)
-            .filter_map(sibling_block);
-        let mut taken =
-            gained.filter_map(|half| trie.overlapping_allocation(&self.index().nodes, half));
-        if let Some(other) = taken.next() {
-            let held = Box::new(self.allocation_view(other));
-            return Err(Rejection::AddressTaken { cidr: block, held });
-        }
-        self.growth_quota_check(claim.tenant, now, block)?;
-        Ok(block)
+        id = replace_with_next_generation(txn, id, after, GROWTH_EVENT_KINDS);
     }
+    Ok(Outcome::ClaimEdited(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
 }
 
-impl Txn<'_> {
-    /// Replaces an allocation with its next generation.
-    pub(super) fn replace_with_next_generation(
-        &mut self,
-        id: AllocationId,
-        mut after: Allocation,
-        succession: GenerationEventKinds,
-    ) -> AllocationId {
-        let revision = self.ensure_command_revision();
-        if let Holder::Claim(claim) = &mut after.holder
-            && self
-                .store()
-                .is_rule_active(VersionedRule::OriginsKeepUidsStable)
-        {
-            let before = self.store().allocation(id);
-            let first = ClaimOrigin {
-                generation: before.generation,
-                allocated_at_ms: before.allocated_at_ms,
-            };
-            let origin = before
-                .lifecycle_copy_for_update()
-                .origin
-                .unwrap_or_else(|| Box::new(first));
-            Arc::make_mut(claim.lifecycle.get_or_insert_default()).origin = Some(origin);
-        }
-        let ended = EndedAllocation {
-            freed: Some(succession.freed_by),
-            ..self.build_ended_allocation(id, succession.end_event)
+/// The new owner starts a full lease, and has yet to confirm its use.
+pub(crate) fn claim_handover(
+    txn: &mut Txn<'_>,
+    handover: &ClaimHandover,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let mut id = find_block_claim_in_open_pool(store, &handover.tenant, &handover.name, "owner")?;
+    let before = store.allocation(id);
+    let claim = before.claim().expect("the name index refers to a claim");
+    let is_done = claim.owner() == Some(&handover.owner);
+    if is_change_needed_at_generation(
+        txn.store(),
+        id,
+        handover.generation,
+        is_done.then_some(FreedBy::Handover),
+    )? {
+        let store = txn.store();
+        let mut spec = store.claim_view_by_id(id).spec;
+        spec.owner = Some(handover.owner.clone());
+        store.check_controller_listed(&spec, store.pool(before.pool))?;
+        let now_ms = store.clock().now_ms();
+        let lifecycle = Lifecycle {
+            asked: claim.requested_lifecycle(),
+            lease: before.lease().map(|it| Lease::new(it.ttl_seconds, now_ms)),
+            grown_from: before.length_before_growth(),
+            ..Lifecycle::default()
         };
-        self.push_ended_allocation(ended);
-        self.event_push(
-            self.store()
-                .build_claim_event(succession.end_event, id, true),
-        );
-        self.allocation_remove(id);
-        let (pool, generation) = (after.pool, self.issue_generation());
-        let id = self.allocation_insert(Allocation {
-            revision,
-            generation,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            returned: false,
-            ..after
-        });
-        self.mark_allocations_changed(pool);
-        self.event_push(
-            self.store()
-                .build_claim_event(succession.start_event, id, false),
-        );
-        id
+        let after = Allocation {
+            phase: Phase::Allocated,
+            holder: Holder::Claim(Claim {
+                extras: optional_fields_from_spec(&spec),
+                lifecycle: (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle)),
+                ..claim.clone()
+            }),
+            ..before.clone()
+        };
+        id = replace_with_next_generation(txn, id, after, HANDOVER_EVENT_KINDS);
     }
+    Ok(Outcome::ClaimEdited(Box::new(
+        txn.store().claim_view_by_id(id),
+    )))
+}
+
+/// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
+fn find_block_claim_in_open_pool(
+    store: &Store,
+    tenant: &Name,
+    name: &Name,
+    field: &str,
+) -> Result<AllocationId, Rejection> {
+    let tenant = store.tenant_find_or_reject(tenant)?;
+    let id = store
+        .claim_find(tenant, name)
+        .ok_or_else(|| store.claim_not_found_rejection(tenant, name))?;
+    let allocation = store.allocation(id);
+    if allocation.claim().is_some_and(Claim::holds_carved_pool) {
+        return Err(range_claim_field_rejection(field));
+    }
+    check_pool_open(store.pool(allocation.pool))?;
+    Ok(id)
+}
+
+/// Whether there is something to do. `done` is set if the claim already is as requested; the request may then be a
+/// retry, and name the generation that its first attempt replaced.
+fn is_change_needed_at_generation(
+    store: &Store,
+    id: AllocationId,
+    given: u64,
+    done: Option<FreedBy>,
+) -> Result<bool, Rejection> {
+    let allocation = store.allocation(id);
+    if given == allocation.generation {
+        return Ok(done.is_none());
+    }
+    let ended = store
+        .index()
+        .ended
+        .find_by_generation(store.tables(), given);
+    let is_retry = ended.is_some_and(|ended| {
+        done.is_some() && ended.freed == done && ended.gone == allocation.allocated_revision()
+    });
+    if is_retry {
+        return Ok(false);
+    }
+    Err(Rejection::GenerationStale {
+        given,
+        current: Some(allocation.generation),
+    })
+}
+
+/// The block of this length around a claim, if the claim may have it.
+fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Prefix, Rejection> {
+    let allocation = store.allocation(id);
+    let claim = allocation
+        .claim()
+        .expect("the name index refers to a claim");
+    let pool = store.pool(allocation.pool);
+    let now = allocation.block;
+    let wider = Prefix::around(now.first(), length).filter(|_| length < now.length());
+    let Some(block) = wider else {
+        let allowed = format!("less than {}", now.length());
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "would shrink the claim",
+            allowed,
+        ));
+    };
+    if claim.asked.marks.placement != Placement::Ordinary {
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "a router or a host in a DHCP range has one address",
+            format!("{}", now.length()),
+        ));
+    }
+    if claim.asked.reservation {
+        reservation_prefix_length("prefixLength", Some(length), pool)?;
+    } else {
+        resolve_pool_prefix_length("prefixLength", Some(length), pool)?;
+        store.check_class_allows_length(claim, length)?;
+        check_pool_not_draining(pool)?;
+    }
+    let tenant = store.tenant_name(claim.tenant);
+    let allows = |alias: &Alias| alias.shared_with.allows(tenant) && alias.covers(block);
+    if claim.tenant != pool.tenant
+        && !pool.spec.shared_with.allows(tenant)
+        && !pool.spec.aliases.iter().any(allows)
+    {
+        let (tenant, pool) = store.tenant_and_pool_name(allocation.pool);
+        return Err(Rejection::PoolNotFound { tenant, pool });
+    }
+    if !claim.allowed_ranges().is_empty() && !ranges_cover_block(claim.allowed_ranges(), block) {
+        let allowed = String::from("a block inside the ranges of the claim's within");
+        return Err(invalid_field_rejection(
+            "prefixLength",
+            "the wider block does not lie in within",
+            allowed,
+        ));
+    }
+    let trie = store.check_block_in_pool("prefixLength", allocation.pool, block)?;
+    // The halves that the block gains, from the nearest.
+    let steps = iter::successors(Some(now), |part| part.parent());
+    let gained = steps
+        .take_while(|part| *part != block)
+        .filter_map(sibling_block);
+    let mut taken =
+        gained.filter_map(|half| trie.overlapping_allocation(&store.index().nodes, half));
+    if let Some(other) = taken.next() {
+        let held = Box::new(store.allocation_view(other));
+        return Err(Rejection::AddressTaken { cidr: block, held });
+    }
+    store.growth_quota_check(claim.tenant, now, block)?;
+    Ok(block)
+}
+
+/// Replaces an allocation with its next generation.
+pub(super) fn replace_with_next_generation(
+    txn: &mut Txn<'_>,
+    id: AllocationId,
+    mut after: Allocation,
+    succession: GenerationEventKinds,
+) -> AllocationId {
+    let revision = txn.ensure_command_revision();
+    let store = txn.store();
+    if let Holder::Claim(claim) = &mut after.holder
+        && store.is_rule_active(VersionedRule::OriginsKeepUidsStable)
+    {
+        let before = store.allocation(id);
+        let first = ClaimOrigin {
+            generation: before.generation,
+            allocated_at_ms: before.allocated_at_ms,
+        };
+        let origin = before
+            .lifecycle_copy_for_update()
+            .origin
+            .unwrap_or_else(|| Box::new(first));
+        Arc::make_mut(claim.lifecycle.get_or_insert_default()).origin = Some(origin);
+    }
+    let ended = EndedAllocation {
+        freed: Some(succession.freed_by),
+        ..build_ended_allocation(txn, id, succession.end_event)
+    };
+    txn.push_ended_allocation(ended);
+    txn.event_push(
+        txn.store()
+            .build_claim_event(succession.end_event, id, true),
+    );
+    txn.allocation_remove(id);
+    let (pool, generation) = (after.pool, txn.issue_generation());
+    let id = txn.allocation_insert(Allocation {
+        revision,
+        generation,
+        allocated_at_ms: txn.store().clock().wall_ms(),
+        returned: false,
+        ..after
+    });
+    txn.mark_allocations_changed(pool);
+    txn.event_push(
+        txn.store()
+            .build_claim_event(succession.start_event, id, false),
+    );
+    id
 }
 
 /// The other half of the block's parent.

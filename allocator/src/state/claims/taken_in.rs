@@ -15,105 +15,100 @@ use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::types::{ClaimSpec, Name, PoolRef};
 
-impl Store {
-    /// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
-    pub(super) fn is_claim_in_referenced_pool(
-        &self,
-        allocation: &Allocation,
-        asked: &PoolRef,
-        caller: &Name,
-    ) -> bool {
-        let mut pools =
-            iter::once(allocation.pool).chain(self.ancestors_of_inserted_pool(allocation.pool));
-        pools.any(|id| self.is_block_in_referenced_pool((id, allocation.block), asked, caller))
-            || self.was_taken_from_referenced_pool(allocation, asked, caller)
-    }
+use super::pool_selection::claim_candidate_pools;
 
-    /// Whether a move to this pool has nothing to do: the claim is in it, or was taken in from it and still lies below it.
-    pub(super) fn is_claim_at_move_target(
-        &self,
-        allocation: &Allocation,
-        target: &PoolRef,
-        caller: &Name,
-    ) -> bool {
-        let is_named =
-            |id| self.is_block_in_referenced_pool((id, allocation.block), target, caller);
-        is_named(allocation.pool)
-            || (self.was_taken_from_referenced_pool(allocation, target, caller)
-                && self
-                    .ancestors_of_inserted_pool(allocation.pool)
-                    .any(is_named))
-    }
+/// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
+pub(super) fn is_claim_in_referenced_pool(
+    store: &Store,
+    allocation: &Allocation,
+    asked: &PoolRef,
+    caller: &Name,
+) -> bool {
+    let mut pools =
+        iter::once(allocation.pool).chain(ancestors_of_inserted_pool(store, allocation.pool));
+    pools.any(|id| store.is_block_in_referenced_pool((id, allocation.block), asked, caller))
+        || was_taken_from_referenced_pool(store, allocation, asked, caller)
+}
 
-    /// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.
-    pub(super) fn is_taken_in_block_requested(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        kept: &Allocation,
-        spec: &ClaimSpec,
-        tenant: TenantId,
-    ) -> bool {
-        let pool = self.pool(kept.pool);
-        let mut former: Vec<PoolId> = self.ancestors_of_inserted_pool(kept.pool).collect();
-        if kept.claim().is_some_and(|claim| claim.name == spec.name) {
-            former.extend(self.pools_claim_was_taken_from(kept));
-        }
-        !former.is_empty()
-            && spec.node_block.is_none()
-            && self
-                .claim_candidate_pools(pool_limit, spec)
-                .is_ok_and(|candidates| former.iter().any(|id| candidates.contains(id)))
-            && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
-            && spec
-                .pool()
-                .is_none_or(|it| self.is_claim_in_referenced_pool(kept, it, &spec.tenant))
-    }
+/// Whether a move to this pool has nothing to do: the claim is in it, or was taken in from it and still lies below it.
+pub(super) fn is_claim_at_move_target(
+    store: &Store,
+    allocation: &Allocation,
+    target: &PoolRef,
+    caller: &Name,
+) -> bool {
+    let is_named = |id| store.is_block_in_referenced_pool((id, allocation.block), target, caller);
+    is_named(allocation.pool)
+        || (was_taken_from_referenced_pool(store, allocation, target, caller)
+            && ancestors_of_inserted_pool(store, allocation.pool).any(is_named))
+}
 
-    /// The pools that now have the names by which a taken-in claim knows its pool; none for another claim.
-    pub(super) fn pools_claim_was_taken_from(
-        &self,
-        allocation: &Allocation,
-    ) -> impl Iterator<Item = PoolId> {
-        let pool = &self.pool(allocation.pool).spec;
-        let names = pool
-            .taken_from
-            .iter()
-            .filter(|_| allocation.marks().taken_in);
-        names.flat_map(|name| {
-            self.pools_by_name_or_alias(&pool.tenant, name)
-                .unwrap_or_default()
-        })
+/// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.
+pub(super) fn is_taken_in_block_requested(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    kept: &Allocation,
+    spec: &ClaimSpec,
+    tenant: TenantId,
+) -> bool {
+    let pool = store.pool(kept.pool);
+    let mut former: Vec<PoolId> = ancestors_of_inserted_pool(store, kept.pool).collect();
+    if kept.claim().is_some_and(|claim| claim.name == spec.name) {
+        former.extend(pools_claim_was_taken_from(store, kept));
     }
+    !former.is_empty()
+        && spec.node_block.is_none()
+        && claim_candidate_pools(store, pool_limit, spec)
+            .is_ok_and(|candidates| former.iter().any(|id| candidates.contains(id)))
+        && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
+        && spec
+            .pool()
+            .is_none_or(|it| is_claim_in_referenced_pool(store, kept, it, &spec.tenant))
+}
 
-    fn was_taken_from_referenced_pool(
-        &self,
-        allocation: &Allocation,
-        asked: &PoolRef,
-        caller: &Name,
-    ) -> bool {
-        let pool = &self.pool(allocation.pool).spec;
-        let has_name_now = |id| self.pool(id).spec.name == asked.name;
-        allocation.marks().taken_in
-            && *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
-            && (pool.taken_from.contains(&asked.name)
-                || self
-                    .pools_claim_was_taken_from(allocation)
-                    .any(has_name_now))
-    }
+/// The pools that now have the names by which a taken-in claim knows its pool; none for another claim.
+pub(super) fn pools_claim_was_taken_from(
+    store: &Store,
+    allocation: &Allocation,
+) -> impl Iterator<Item = PoolId> {
+    let pool = &store.pool(allocation.pool).spec;
+    let names = pool
+        .taken_from
+        .iter()
+        .filter(|_| allocation.marks().taken_in);
+    names.flat_map(|name| {
+        store
+            .pools_by_name_or_alias(&pool.tenant, name)
+            .unwrap_or_default()
+    })
+}
 
-    /// The ancestors of a pool that has taken in claims; none for another pool.
-    fn ancestors_of_inserted_pool(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
-        let pool = self.pool(id);
-        let has_taken_in = if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            !pool.spec.taken_from.is_empty()
-        } else {
-            self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-                && pool
-                    .spec
-                    .annotations
-                    .contains_key(legacy::TAKEN_FROM_ANNOTATION)
-        };
-        let parent = pool.parent_id().filter(|_| has_taken_in);
-        iter::successors(parent, |id| self.pool(*id).parent_id())
-    }
+fn was_taken_from_referenced_pool(
+    store: &Store,
+    allocation: &Allocation,
+    asked: &PoolRef,
+    caller: &Name,
+) -> bool {
+    let pool = &store.pool(allocation.pool).spec;
+    let has_name_now = |id| store.pool(id).spec.name == asked.name;
+    allocation.marks().taken_in
+        && *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
+        && (pool.taken_from.contains(&asked.name)
+            || pools_claim_was_taken_from(store, allocation).any(has_name_now))
+}
+
+/// The ancestors of a pool that has taken in claims; none for another pool.
+fn ancestors_of_inserted_pool(store: &Store, id: PoolId) -> impl Iterator<Item = PoolId> {
+    let pool = store.pool(id);
+    let has_taken_in = if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        !pool.spec.taken_from.is_empty()
+    } else {
+        store.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+            && pool
+                .spec
+                .annotations
+                .contains_key(legacy::TAKEN_FROM_ANNOTATION)
+    };
+    let parent = pool.parent_id().filter(|_| has_taken_in);
+    iter::successors(parent, |id| store.pool(*id).parent_id())
 }

@@ -7,6 +7,8 @@ use alloc::{format, vec};
 
 use crate::digest::RecordHasher;
 use crate::record::{PoolBlock, PoolId, TenantId, table};
+use crate::state::claims::expiry::with_expiry_sweep;
+use crate::state::claims::recover::pool_recover;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
@@ -62,9 +64,9 @@ pub(super) fn find_or_carve_pool_chain(
     for parent in parents {
         let spec = new_carved_pool_spec(txn.store(), &class, parent, place)?;
         let created = if place.recovery {
-            txn.pool_recover(&spec)
+            pool_recover(txn, &spec)
         } else {
-            txn.with_expiry_sweep(|txn| txn.pool_create(&spec))
+            with_expiry_sweep(txn, |txn| txn.pool_create(&spec))
         };
         match created {
             Ok(_) => return txn.store().pool_find_or_reject(&spec.tenant, &spec.name),

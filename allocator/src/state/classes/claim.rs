@@ -5,10 +5,14 @@ use alloc::string::String;
 
 use crate::record::{Allocation, TenantId};
 use crate::state::claims::checks::validate_claim_fields;
+use crate::state::claims::idempotency::first_differing_claim_field;
 use crate::state::claims::lifecycle::{
     check_range_claim_lifecycle, claim_lifecycle_check, range_claim_field_rejection,
 };
-use crate::state::claims::recover::missing_cidr_rejection;
+use crate::state::claims::recover::{
+    claim_create_or_recover, is_unrecovered_backup_claim, missing_cidr_rejection,
+};
+use crate::state::claims::release::allocation_free_commit;
 use crate::state::class_rules::claims::resolve_class_prefix_length;
 use crate::state::class_rules::names::check_scope_roles;
 use crate::state::store::Store;
@@ -33,15 +37,15 @@ pub(crate) fn claim_create_from_class(
     let existing = store.claim_find(tenant, &spec.name);
     let is_replaced = |id| {
         spec.recovery
-            && store.is_unrecovered_backup_claim(id)
-            && store.first_differing_claim_field(id, spec).is_some()
+            && is_unrecovered_backup_claim(store, id)
+            && first_differing_claim_field(store, id, spec).is_some()
     };
     if existing.is_some_and(|id| !is_replaced(id)) {
-        return txn.claim_create_or_recover(spec);
+        return claim_create_or_recover(txn, spec);
     }
     txn.with_rollback_on_rejection(|txn| {
         if let Some(id) = existing {
-            txn.allocation_free_commit(id, EventKind::Released);
+            allocation_free_commit(txn, id, EventKind::Released);
         }
         let store = txn.store();
         let class = store.resolve_claim_class(tenant, spec, choice)?;
@@ -69,7 +73,7 @@ pub(crate) fn claim_create_from_class(
         if let (Some(parent), None) = (parent, &choice.pool) {
             find_or_carve_pool_chain(txn, &parent, request)?;
         }
-        txn.claim_create_or_recover(&resolved)
+        claim_create_or_recover(txn, &resolved)
     })
 }
 

@@ -7,6 +7,9 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use crate::record::{Allocation, Claim, Holder, PoolId};
+use crate::state::claims::record::build_claim_record;
+use crate::state::claims::recover::is_unrecovered_backup_claim;
+use crate::state::claims::release::allocation_free_commit;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
@@ -57,16 +60,16 @@ pub(super) fn range_claim_create(
     let tenant = pool.tenant;
     let replaced = store.index().classes.range_claim_of_pool(id);
     if let Some(replaced) =
-        replaced.filter(|it| spec.recovery && txn.store().is_unrecovered_backup_claim(*it))
+        replaced.filter(|it| spec.recovery && is_unrecovered_backup_claim(txn.store(), *it))
     {
-        txn.allocation_free_commit(replaced, EventKind::Released);
+        allocation_free_commit(txn, replaced, EventKind::Released);
     }
     let store = txn.store();
     store.check_no_range_claim(id)?;
     let claim = Claim {
         // The pool's lease applies to the blocks in it.
         lifecycle: None,
-        ..store.build_claim_record(tenant, id, spec, None)
+        ..build_claim_record(store, tenant, id, spec, None)
     };
     let (revision, generation) = (txn.ensure_command_revision(), txn.issue_generation());
     let range = txn.allocation_insert(Allocation {

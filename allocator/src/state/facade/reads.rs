@@ -7,6 +7,8 @@ use ipam_types::cells::GridView;
 
 use crate::state::bulk::batch::batch_answer_bytes;
 use crate::state::bulk::slice::slice_record;
+use crate::state::claims::expiry::{coming_free, next_due_ms};
+use crate::state::claims::pool_selection::pools_selected;
 use crate::state::classes::reads::{class_view, classes_list};
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
@@ -46,7 +48,7 @@ impl State {
 
     /// The next deadline by the log clock; `None` if there is none.
     pub fn next_due_ms(&self) -> Option<u64> {
-        self.store.next_due_ms()
+        next_due_ms(&self.store)
     }
 
     /// Estimates when a full pool will have a free block of this length again.
@@ -59,12 +61,12 @@ impl State {
         pool: &Name,
         length: u8,
     ) -> Result<ComingFree, Rejection> {
-        self.store.coming_free(tenant, pool, length)
+        coming_free(&self.store, tenant, pool, length)
     }
 
     /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
     pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
-        self.store.pools_selected(caller, selector)
+        pools_selected(&self.store, caller, selector)
     }
 
     /// One class.

@@ -21,6 +21,7 @@ use crate::types::{
     PoolSource, PoolSpec, PresentedCredential, Rejection, Role, Scope, TokenHash, is_of_node,
 };
 
+use super::pools::create::pools_that_must_reserve_gateways;
 use super::store::Store;
 use super::store::journal::NewEvent;
 use super::store::pool_limit::PoolLimit;
@@ -493,7 +494,7 @@ impl Store {
 
     /// Whether the host may use every pool in which its new pool would reserve a gateway.
     fn node_may_reserve_gateways(&self, grant: &NodeGrant, node: &Name, spec: &PoolSpec) -> bool {
-        self.pools_that_must_reserve_gateways(spec)
+        pools_that_must_reserve_gateways(self, spec)
             .into_iter()
             .all(|pool| {
                 let (tenant, name) = (Some(pool.spec.tenant.clone()), pool.spec.name.clone());

@@ -10,6 +10,10 @@ use crate::record::{AllocationId, ClaimMarks, Holder, PoolId};
 use crate::rules::VersionedRule;
 
 use super::pools::former::type_exclusions_by_reason;
+use super::pools::gateway_reservations::activate_gateway_rules;
+use super::pools::next_hops::effective_next_hops;
+use super::pools::skipped::refresh_exhaustion_below;
+use super::pools::taken_from::annotated_taken_from;
 use super::store::txn::Txn;
 
 impl Txn<'_> {
@@ -44,7 +48,7 @@ impl Txn<'_> {
         }
         if is_new(VersionedRule::GatewaysAreReserved) || is_new(VersionedRule::NextHopsAreGateways)
         {
-            self.activate_gateway_rules();
+            activate_gateway_rules(self);
         }
         if is_new(VersionedRule::NameServersAreSkipped) {
             let with_dns = self
@@ -53,7 +57,7 @@ impl Txn<'_> {
                 .pools
                 .iter()
                 .filter(|(_, it)| it.spec.network_config.dns.is_some());
-            self.refresh_exhaustion_below(with_dns.map(|(id, _)| id).collect());
+            refresh_exhaustion_below(self, with_dns.map(|(id, _)| id).collect());
         }
         if is_new(VersionedRule::ReplacedValuesAreKept) {
             self.start_keeping_replaced_records();
@@ -63,10 +67,10 @@ impl Txn<'_> {
     fn convert_pool_marks(&mut self, id: PoolId) {
         let before = self.store().pool(id);
         let mut pool = before.clone();
-        pool.next_hops = self.store().effective_next_hops(before);
+        pool.next_hops = effective_next_hops(self.store(), before);
         let spec = Arc::make_mut(&mut pool.spec);
         spec.manager = legacy::pool_manager(spec);
-        spec.taken_from = self.store().annotated_taken_from(before);
+        spec.taken_from = annotated_taken_from(self.store(), before);
         type_exclusions_by_reason(&mut spec.exclude);
         if pool != *before {
             self.pool_replace(id, pool);

@@ -26,6 +26,11 @@ use super::claims::relocation::{claim_move, claim_rename};
 use super::claims::succession::{claim_grow, claim_handover};
 use super::classes::commands::{class_create, class_delete, class_edit};
 use super::plans::address_plan_change;
+use super::pools::aliases::alias_delete;
+use super::pools::closing::{pool_open, recovery_end};
+use super::pools::create::pool_create;
+use super::pools::delete::pool_delete;
+use super::pools::edit::pool_edit;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::{RequestActor, Txn};
@@ -155,17 +160,17 @@ impl Txn<'_> {
             Command::TenantCreate(spec) => self.tenant_create(spec),
             Command::TenantDelete { tenant } => self.tenant_delete(tenant),
             Command::TenantEdit(edit) => self.tenant_edit(edit),
-            Command::PoolCreate(spec) => with_expiry_sweep(self, |txn| txn.pool_create(spec)),
+            Command::PoolCreate(spec) => with_expiry_sweep(self, |txn| pool_create(txn, spec)),
             Command::PoolDelete {
                 tenant,
                 pool,
                 if_revision,
-            } => self.pool_delete(tenant, pool, *if_revision),
+            } => pool_delete(self, tenant, pool, *if_revision),
             Command::PoolCascade(cascade) => pool_cascade_delete(self, cascade),
             Command::PoolEdit(edit) if planted(Bug::RenumberedOnEdit) => {
                 self.planted_bug_renumber_claim(edit)
             }
-            Command::PoolEdit(edit) => self.pool_edit(edit),
+            Command::PoolEdit(edit) => pool_edit(self, edit),
             Command::ClaimEdit(edit) => claim_edit(self, edit),
             Command::ClaimCreate(spec) => claim_create(self, spec),
             Command::ClaimRelease(release) => claim_release(self, release),
@@ -194,16 +199,16 @@ impl Txn<'_> {
             Command::AccessRecover { hash } => Ok(self.admin_access_recover(*hash)),
             Command::CredentialsUsed { uses } => Ok(self.record_credential_uses(uses)),
             Command::PoolRecover(spec) => pool_recover(self, spec),
-            Command::PoolOpen { tenant, pool } => self.pool_open(tenant, pool),
+            Command::PoolOpen { tenant, pool } => pool_open(self, tenant, pool),
             Command::RecoveryReport(report) => self.store_host_recovery_report(report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
-            Command::RecoveryEnd => self.recovery_end(),
+            Command::RecoveryEnd => recovery_end(self),
             Command::MemoryBudget { node, bytes } => {
                 self.set_memory_budget(*node, *bytes);
                 Ok(Outcome::Done)
             }
             Command::PlanChange(change) => address_plan_change(self, change),
-            Command::AliasDelete { tenant, alias } => self.alias_delete(tenant, alias),
+            Command::AliasDelete { tenant, alias } => alias_delete(self, tenant, alias),
             Command::ClaimGrow(grow) => claim_grow(self, grow),
             Command::ClaimHandover(handover) => claim_handover(self, handover),
             Command::ClaimRename(rename) => claim_rename(self, rename),
@@ -224,7 +229,7 @@ impl Txn<'_> {
         &mut self,
         edit: &PoolEdit,
     ) -> Result<Outcome, Rejection> {
-        let outcome = self.pool_edit(edit)?;
+        let outcome = pool_edit(self, edit)?;
         let pool = self.store().pool_find_or_reject(&edit.tenant, &edit.pool)?;
         let held = self
             .store()

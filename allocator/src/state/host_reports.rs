@@ -13,6 +13,9 @@ use crate::types::{
     PresentedCredential, REPORTS_MAX, RecoveryReport, Rejection, len_to_u64,
 };
 
+use super::pools::closing::pools_open;
+use super::pools::controllers::is_controller_of_closed_pool;
+use super::pools::reported_subnets::reserve_ends_of_reported_subnets;
 use super::store::Store;
 use super::store::txn::Txn;
 use super::validation::{count_limit_check, invalid_field_rejection};
@@ -119,7 +122,7 @@ impl Txn<'_> {
         if is_answer
             || !is_empty
             || !reports_any_time
-            || self.store().is_controller_of_closed_pool(id, &report.node)
+            || is_controller_of_closed_pool(self.store(), id, &report.node)
         {
             reports.insert(report.node.clone(), host.clone());
         }
@@ -129,7 +132,7 @@ impl Txn<'_> {
                 .is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds)
         {
             self.with_rollback_on_rejection(|txn| {
-                txn.reserve_ends_of_reported_subnets(id, details)
+                reserve_ends_of_reported_subnets(txn, id, details)
             })?;
         }
         self.ensure_command_revision();
@@ -142,7 +145,7 @@ impl Txn<'_> {
                 .iter()
                 .filter(|(_, pool)| pool.tenant == id);
             let pools = pools.map(|(pool, _)| pool).collect();
-            self.pools_open(pools);
+            pools_open(self, pools);
         }
         Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
     }

@@ -16,6 +16,7 @@ use crate::types::{
     Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, RestoredTail,
 };
 
+use super::pools::closing::pool_closed_state_set;
 use super::recovery::ACCESS_SINCE_NO_TOKEN_YET;
 use super::store::Store;
 use super::store::txn::{RequestActor, Txn};
@@ -230,7 +231,7 @@ impl Txn<'_> {
             .collect();
         for id in &pools {
             self.start_separate_change();
-            self.pool_closed_state_set(*id, Closure::Closed { since_ms });
+            pool_closed_state_set(self, *id, Closure::Closed { since_ms });
         }
         crate::types::len_to_u64(pools.len())
     }

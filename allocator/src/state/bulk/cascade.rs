@@ -13,7 +13,8 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::claims::release::allocation_free_commit;
-use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
+use crate::state::pools::delete::{REJECTION_HOLDERS_MAX, pool_delete_commit};
+use crate::state::pools::legacy_guards::check_delete_keeps_gateways;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -94,12 +95,12 @@ pub(crate) fn pool_cascade_delete(
                 outcome.reclaimed = outcome.reclaimed.saturating_add(1);
             }
             CascadeRemoval::ChildPool(id) => {
-                txn.pool_delete_commit(id);
+                pool_delete_commit(txn, id);
             }
         }
     }
     if outcome.deleted {
-        txn.pool_delete_commit(id);
+        pool_delete_commit(txn, id);
     }
     Ok(Outcome::PoolCascaded(Box::new(outcome)))
 }
@@ -133,7 +134,7 @@ fn cascade_decide(
         decision.newer_count = 1;
         return Ok((id, decision));
     }
-    store.check_delete_keeps_gateways(id, id)?;
+    check_delete_keeps_gateways(store, id, id)?;
     decision.deleted = cascade_schedule_pool(store, &mut decision, id) == CascadeRemainder::Nothing;
     // If the search stopped at the limit on pools, the rest of the decision is incomplete.
     count_limit_check("pools", decision.pools.into(), CASCADE_POOLS_MAX.into())?;
@@ -147,7 +148,7 @@ fn cascade_decide(
     }
     for end in &decision.removals {
         if let CascadeRemoval::ChildPool(child) = end {
-            store.check_delete_keeps_gateways(*child, id)?;
+            check_delete_keeps_gateways(store, *child, id)?;
         }
     }
     if request.limit.is_none() && decision.remaining > 0 {

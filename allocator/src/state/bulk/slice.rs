@@ -10,6 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
+use crate::state::pools::create::pool_create;
+use crate::state::pools::edit::pool_edit;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -38,7 +40,7 @@ pub(crate) fn slice_record<'s>(
 pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outcome, Rejection> {
     txn.with_rollback_on_rejection(|txn| match write {
         SliceWrite::Create(spec, clusters) => {
-            let Outcome::PoolCreated(_) = txn.pool_create(spec)? else {
+            let Outcome::PoolCreated(_) = pool_create(txn, spec)? else {
                 return Err(Rejection::AlreadyExists {
                     kind: ObjectKind::Pool,
                     name: spec.name.clone(),
@@ -62,7 +64,7 @@ pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outco
                 edit.changes
                     .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
             }
-            txn.pool_edit(&edit)?;
+            pool_edit(txn, &edit)?;
             slice_clusters_change(txn, id, clusters)
         }
         SliceWrite::Delete(version) => {

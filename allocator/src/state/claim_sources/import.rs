@@ -30,7 +30,9 @@ use crate::state::claims::recover::{
 };
 use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
 use crate::state::pools::closing::check_pool_open;
-use crate::state::pools::constraints::check_family_matches_pool;
+use crate::state::pools::constraints::{check_block_in_pool, check_family_matches_pool};
+use crate::state::pools::gateway_holders::has_foreign_gateway;
+use crate::state::pools::reserved::{check_exact_block_obtainable, unreserve_block};
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -83,8 +85,8 @@ pub(super) fn claim_import(
     let store = txn.store();
     // The holder in a recovery may have been there before the gateway.
     let is_foreign =
-        !(spec.recovery && store.is_recovering()) && store.has_foreign_gateway(pool, cidr);
-    store.check_exact_block_obtainable(pool, cidr, |id| {
+        !(spec.recovery && store.is_recovering()) && has_foreign_gateway(store, pool, cidr);
+    check_exact_block_obtainable(store, pool, cidr, |id| {
         store.allocation(id).is_pool_reservation() && !is_foreign
     })?;
     store.claim_quota_check(tenant, cidr)?;
@@ -212,7 +214,7 @@ fn validate_claim_import(
     let pool = claim_pool_containing(store, pool_limit, spec, cidr)?.or(named);
     let pool = pool.expect("a reference that resolves has a pool");
     check_family_matches_pool("family", spec.family, cidr.family())?;
-    store.check_block_in_pool("cidr", pool, cidr)?;
+    check_block_in_pool(store, "cidr", pool, cidr)?;
     if !spec.recovery {
         check_pool_open(store.pool(pool))?;
     }
@@ -280,7 +282,7 @@ fn import_commit(
     (pool, block): (PoolId, Prefix),
 ) -> AllocationId {
     let revision = txn.ensure_command_revision();
-    txn.unreserve_block(pool, block);
+    unreserve_block(txn, pool, block);
     let mut claim = build_imported_claim_record(txn, spec, status, tenant, pool);
     claim
         .lifecycle

@@ -11,6 +11,7 @@ use crate::state::pools::constraints;
 use crate::state::pools::constraints::{
     check_family_matches_pool, reservation_prefix_length, resolve_pool_prefix_length,
 };
+use crate::state::pools::controllers::check_controller_listed;
 use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimFrom, ClaimSpec, ExportedMarks, Placement, Prefix, Rejection};
@@ -29,7 +30,7 @@ pub(super) fn check_claim_against_pool(
     if !spec.recovery {
         check_pool_open(pool)?;
     }
-    store.check_controller_listed(spec, pool)?;
+    check_controller_listed(store, spec, pool)?;
     if spec.reservation && spec.tenant != pool.spec.tenant {
         return Err(invalid_field_rejection(
             "purpose",

@@ -9,6 +9,8 @@ use crate::legacy;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
 use crate::state::pools::constraints::check_pool_not_draining;
+use crate::state::pools::reserved::unreserve_block;
+use crate::state::pools::strategy::choose_preferred_or_next_block;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -181,7 +183,7 @@ fn claim_decide_new_block(
             .preferred
             .filter(|it| pool.block_containing(*it).is_some());
         let preferred = preferred.and_then(|it| Prefix::around(it.first(), wanted.length));
-        store.choose_preferred_or_next_block(id, wanted.length, preferred, &wanted.spans)?
+        choose_preferred_or_next_block(store, id, wanted.length, preferred, &wanted.spans)?
     };
     Ok(ClaimDecision::Allocate {
         tenant,
@@ -199,7 +201,7 @@ fn claim_commit(
 ) -> AllocationId {
     let revision = txn.ensure_command_revision();
     if spec.placement != Placement::Ordinary {
-        txn.unreserve_block(pool, block);
+        unreserve_block(txn, pool, block);
     }
     let generation = txn.issue_generation();
     let id = txn.allocation_insert(Allocation {

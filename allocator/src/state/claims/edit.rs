@@ -7,6 +7,7 @@ use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
 use crate::state::managers::{Metadata, MetadataChange};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
+use crate::state::pools::controllers::check_controller_listed;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, check_label_counts};
@@ -195,7 +196,7 @@ fn edit_claim_marks(
     check_label_counts(&spec.labels, &spec.annotations)?;
     let allocation = store.allocation(id);
     if spec.manager != allocation.marks().manager {
-        store.check_controller_listed(spec, store.pool(allocation.pool))?;
+        check_controller_listed(store, spec, store.pool(allocation.pool))?;
     }
     if spec.placement != allocation.marks().placement {
         validate_placement(spec, Some(allocation.block))?;

@@ -13,6 +13,8 @@ use crate::record::{
     Allocation, AllocationId, Closure, Holder, Lease, PoolId, TenantId, seconds_to_ms,
 };
 use crate::rules::VersionedRule;
+use crate::state::pools::delete::pool_delete_commit;
+use crate::state::pools::former_expiry::{expire_former_dhcp_ranges, reclaim_former_addresses};
 use crate::state::store::Store;
 use crate::state::store::txn::{RequestActor, Txn};
 use crate::types::{
@@ -64,11 +66,11 @@ pub(crate) fn process_overdue_deadlines(txn: &mut Txn<'_>, holds_max: u32) -> Ou
             process_overdue_allocation(txn, id);
         } else if let Some(id) = first_overdue_empty_pool(txn.store()) {
             txn.with_actor(EXPIRY_ACTOR, |txn| {
-                txn.pool_delete_commit(id);
+                pool_delete_commit(txn, id);
             });
         } else if let Some((due_ms, id)) = first_overdue_dhcp_range(txn.store()) {
             txn.with_actor(EXPIRY_ACTOR, |txn| {
-                txn.expire_former_dhcp_ranges(id, due_ms);
+                expire_former_dhcp_ranges(txn, id, due_ms);
             });
         } else {
             break;
@@ -332,7 +334,7 @@ pub(crate) fn allocation_reclaim(
     if allocation.grace_period().is_some() {
         allocation_free_commit(txn, id, EventKind::Reclaimed);
     } else if is_former_address(txn.store(), allocation) {
-        txn.reclaim_former_addresses(allocation.pool, allocation.block.into())?;
+        reclaim_former_addresses(txn, allocation.pool, allocation.block.into())?;
     } else {
         return Err(Rejection::NotReleased {
             held: Box::new(view),

@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::PoolBlock;
+use crate::state::pools::create::pool_create;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, invalid_field_rejection};
@@ -38,7 +39,7 @@ pub(super) fn claim_from_node_blocks(
     }
     let block = next_node_block_spec(store, spec, node)?;
     let savepoint = txn.savepoint();
-    let claimed = with_expiry_sweep(txn, |txn| txn.pool_create(&block))
+    let claimed = with_expiry_sweep(txn, |txn| pool_create(txn, &block))
         .map_err(reword_node_block_rejection)
         .and_then(|_| claim_decide_and_execute(txn, spec));
     match claimed {

@@ -7,6 +7,8 @@ use alloc::string::String;
 
 use crate::record::{AllocationId, PoolId};
 use crate::state::layout::RESERVATIONS_MAX;
+use crate::state::pools::gateway_holders::{has_foreign_gateway, is_current_gateway};
+use crate::state::pools::reserved::check_exact_block_obtainable;
 use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{ClaimSpec, Placement, Prefix, Rejection, len_to_u64};
@@ -25,11 +27,11 @@ pub(super) fn check_placement(
             String::from("the pool belongs to another tenant"),
             "a pool of the tenant",
         ),
-        Placement::Router if !store.is_current_gateway(id, address) => (
+        Placement::Router if !is_current_gateway(store, id, address) => (
             format!("{address} is no gateway or next hop"),
             "the gateway or a next hop of a pool of single addresses",
         ),
-        Placement::Router if store.has_foreign_gateway(id, block) => (
+        Placement::Router if has_foreign_gateway(store, id, block) => (
             format!("{address} is the gateway of another tenant"),
             "a gateway of the tenant",
         ),
@@ -54,15 +56,15 @@ pub(super) fn check_block_obtainable_with_placement(
     cidr: Prefix,
 ) -> Result<(), Rejection> {
     if spec.placement == Placement::Ordinary {
-        return store.check_exact_block_obtainable(pool, cidr, |_| false);
+        return check_exact_block_obtainable(store, pool, cidr, |_| false);
     }
     let index = store.pool_index(pool);
     let gives_way = |id: AllocationId| {
         store.allocation(id).is_pool_reservation()
             && !index.policy.excludes(cidr, spec.placement)
-            && !store.has_foreign_gateway(pool, cidr)
+            && !has_foreign_gateway(store, pool, cidr)
     };
-    store.check_exact_block_obtainable(pool, cidr, gives_way)?;
+    check_exact_block_obtainable(store, pool, cidr, gives_way)?;
     check_placement(store, spec, pool, cidr)?;
     // The claim divides a reservation, and a pool with too many of those or of holders in them could not be edited.
     let parts = len_to_u64(

@@ -19,6 +19,9 @@ use core::ops::ControlFlow;
 use crate::record::{AllocationId, Holder, Lease, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::pools::closing::PoolCreationOrigin;
+use crate::state::pools::constraints::check_block_in_pool;
+use crate::state::pools::create::pool_create_with_origin;
+use crate::state::pools::delete::pool_delete_commit;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -68,7 +71,7 @@ pub(crate) fn pool_recover(txn: &mut Txn<'_>, spec: &PoolSpec) -> Result<Outcome
                 }
             }
         }
-        txn.pool_create_with_origin(spec, PoolCreationOrigin::Recovery)
+        pool_create_with_origin(txn, spec, PoolCreationOrigin::Recovery)
     })
 }
 
@@ -237,7 +240,7 @@ pub(crate) fn evict_backup_allocations(
                 for claim in child_pool_allocations(txn.store(), child)? {
                     end_replaced_claim(txn, claim);
                 }
-                txn.pool_delete_commit(child);
+                pool_delete_commit(txn, child);
             }
             // The request that follows decides whether it may take the place of a reservation.
             Holder::Reservation { .. }
@@ -295,7 +298,7 @@ fn allocations_overlapping(
     cidr: Prefix,
 ) -> Result<Vec<AllocationId>, Rejection> {
     let nodes = &store.index().nodes;
-    let trie = store.check_block_in_pool("cidr", pool, cidr)?;
+    let trie = check_block_in_pool(store, "cidr", pool, cidr)?;
     let first = trie.overlapping_allocation(nodes, cidr);
     let mut allocations = Vec::new();
     if let Some(first) = first.map(|id| store.allocation(id).block.first()) {

@@ -13,7 +13,10 @@ use crate::record::{
 };
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::pools::closing::check_pool_open;
+use crate::state::pools::delete::{first_pool_holders, pool_delete_commit};
 use crate::state::pools::dhcp::check_no_leased_range;
+use crate::state::pools::former_expiry::former_gateways_expire;
+use crate::state::pools::reserved::remove_allocation_reserving_excluded;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
@@ -168,11 +171,11 @@ pub(crate) fn allocation_free_commit(txn: &mut Txn<'_>, id: AllocationId, kind: 
     if txn.store().allocation(id).is_range_claim() {
         txn.allocation_remove(id);
     } else {
-        txn.remove_allocation_reserving_excluded(id);
+        remove_allocation_reserving_excluded(txn, id);
     }
     txn.mark_allocations_changed(pool);
     txn.event_push(new_event);
-    txn.former_gateways_expire(pool);
+    former_gateways_expire(txn, pool);
 }
 
 /// Builds the history record of an allocation that is being removed. `kind` is the reason.
@@ -261,7 +264,7 @@ fn range_claim_release(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Reject
     }
     allocation_free_commit(txn, id, EventKind::Released);
     for pool in pools.into_iter().rev() {
-        txn.pool_delete_commit(pool);
+        pool_delete_commit(txn, pool);
     }
     Ok(())
 }
@@ -285,6 +288,6 @@ fn carved_children_or_reject(store: &Store, id: PoolId) -> Result<Vec<PoolId>, R
         pool: pool.spec.name.clone(),
         claims,
         children: len_to_u64(children.len()),
-        holders: store.first_pool_holders(id),
+        holders: first_pool_holders(store, id),
     })
 }

@@ -13,9 +13,10 @@ use crate::record::{Allocation, AllocationId, Claim, EndedAllocation, Holder, Le
 use crate::rules::VersionedRule;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{
-    check_pool_not_draining, ranges_cover_block, reservation_prefix_length,
+    check_block_in_pool, check_pool_not_draining, ranges_cover_block, reservation_prefix_length,
     resolve_pool_prefix_length,
 };
+use crate::state::pools::controllers::check_controller_listed;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
@@ -103,7 +104,7 @@ pub(crate) fn claim_handover(
         let store = txn.store();
         let mut spec = store.claim_view_by_id(id).spec;
         spec.owner = Some(handover.owner.clone());
-        store.check_controller_listed(&spec, store.pool(before.pool))?;
+        check_controller_listed(store, &spec, store.pool(before.pool))?;
         let now_ms = store.clock().now_ms();
         let lifecycle = Lifecycle {
             asked: claim.requested_lifecycle(),
@@ -222,7 +223,7 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
             allowed,
         ));
     }
-    let trie = store.check_block_in_pool("prefixLength", allocation.pool, block)?;
+    let trie = check_block_in_pool(store, "prefixLength", allocation.pool, block)?;
     // The halves that the block gains, from the nearest.
     let steps = iter::successors(Some(now), |part| part.parent());
     let gained = steps

@@ -9,7 +9,9 @@ use crate::digest::RecordHasher;
 use crate::record::{PoolBlock, PoolId, TenantId, table};
 use crate::state::claims::expiry::with_expiry_sweep;
 use crate::state::claims::recover::pool_recover;
+use crate::state::pools::aliases::check_name_not_alias;
 use crate::state::pools::closing::check_pool_open;
+use crate::state::pools::create::pool_create;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
@@ -66,7 +68,7 @@ pub(super) fn find_or_carve_pool_chain(
         let created = if place.recovery {
             pool_recover(txn, &spec)
         } else {
-            with_expiry_sweep(txn, |txn| txn.pool_create(&spec))
+            with_expiry_sweep(txn, |txn| pool_create(txn, &spec))
         };
         match created {
             Ok(_) => return txn.store().pool_find_or_reject(&spec.tenant, &spec.name),
@@ -138,7 +140,7 @@ fn new_carved_pool_name(store: &Store, tenant: TenantId, class: &Name, scope: &L
         Name::new(&format!("{stem}-{hash:08x}")).ok()
     });
     let name = names.find(|name| {
-        store.pool_find(tenant, name).is_none() && store.check_name_not_alias(tenant, name).is_ok()
+        store.pool_find(tenant, name).is_none() && check_name_not_alias(store, tenant, name).is_ok()
     });
     name.expect("a tenant has fewer pools than there are hashes")
 }

@@ -6,6 +6,7 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use crate::record::{EndedAllocation, Holder, PoolId, TenantId};
+use crate::state::pools::gateway_holders::is_current_gateway;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{
@@ -107,7 +108,7 @@ pub(crate) fn claim_to_restore(
     }
     let is_leasable = pool.leased_range_overlapping(view.block).is_some();
     let placement = match view.spec.placement {
-        Placement::Router if store.is_current_gateway(id, view.block.first()) => Placement::Router,
+        Placement::Router if is_current_gateway(store, id, view.block.first()) => Placement::Router,
         was if is_leasable && (is_not_leased || (is_kept && was == Placement::InDhcpRange)) => {
             Placement::InDhcpRange
         }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::record::{Event, InternedStringId, PoolId};
 use crate::state::classes::reads::class_view;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::pools::aliases::pool_or_alias_view;
 use crate::state::store::Store;
 use crate::types::{
     Compacted, EventFilter, EventId, EventKind, Name, PAGE_VIEW_BYTES, ViewBytes, WatchPage,
@@ -207,7 +208,7 @@ fn find_watched_object(
             .pools_with_alias(tenant, name)
             .collect();
         if !pools.is_empty() {
-            return WatchedObject::Pool(Box::new(store.pool_or_alias_view(name, &pools)));
+            return WatchedObject::Pool(Box::new(pool_or_alias_view(store, name, &pools)));
         }
     }
     let id = pool.and_then(|pool| store.pool_find(tenant, pool));

@@ -5,6 +5,12 @@ use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::pools::carved::{
+    build_child_pool_allocation, record_child_block_added, record_child_block_removed,
+    upcoming_generations,
+};
+use crate::state::pools::gateway_reservations::sync_gateway_reservations;
+use crate::state::pools::reserved::sync_pool_reservations;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::pool_limit::is_within_pool_limit;
@@ -96,7 +102,7 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
         txn.event_push(NewEvent::for_tenant_or_pool(kind, tenant, pool.text));
     }
     for allocation in added {
-        txn.record_child_block_added(allocation);
+        record_child_block_added(txn, allocation);
     }
     if let Some((whole, parts)) = split {
         txn.grant_split_parts(whole, parts);
@@ -104,10 +110,10 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     // Outside a pool limit nothing has changed, or the command is refused anyway.
     touched.retain(|id| is_within_pool_limit(txn.store(), txn.pool_limit(), *id));
     for id in touched {
-        txn.sync_pool_reservations(id)?;
+        sync_pool_reservations(txn, id)?;
         txn.mark_allocations_changed(id);
     }
-    txn.sync_gateway_reservations();
+    sync_gateway_reservations(txn);
     Ok(())
 }
 
@@ -170,7 +176,7 @@ fn release_dropped_child_blocks(
     let carved = txn.store().pool(id).allocations_in_parent();
     let ending: Vec<(Prefix, AllocationId)> = carved.filter(|(cidr, _)| !stays(*cidr)).collect();
     for (_, allocation) in ending {
-        txn.record_child_block_removed(allocation, Some(FreedBy::PlanChange));
+        record_child_block_removed(txn, allocation, Some(FreedBy::PlanChange));
         swap.allocations.push((allocation, None));
     }
 }
@@ -185,7 +191,7 @@ fn stage_pool_records(
     let (revision, wall_ms) = (txn.ensure_command_revision(), txn.store().clock().wall_ms());
     let blocks = pools.values().map(|pool| pool.blocks.len());
     let ids = txn.next_allocation_ids(blocks.fold(0, usize::saturating_add));
-    let mut vacant = ids.into_iter().zip(txn.store().upcoming_generations());
+    let mut vacant = ids.into_iter().zip(upcoming_generations(txn.store()));
     let mut added = Vec::new();
     for (id, mut pool) in pools {
         let store = txn.store();
@@ -211,7 +217,7 @@ fn stage_pool_records(
                     carved.push(*allocation);
                 } else if let Some((new, generation)) = vacant.next() {
                     let allocation =
-                        txn.build_child_pool_allocation((parent, id), cidr, generation);
+                        build_child_pool_allocation(txn, (parent, id), cidr, generation);
                     swap.allocations.push((new, Some(allocation)));
                     carved.push(new);
                     added.push(new);

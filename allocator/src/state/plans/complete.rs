@@ -17,9 +17,14 @@ use crate::state::layout::{
     is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
-use crate::state::pools::closing::PoolCreationOrigin;
+use crate::state::pools::closing::{PoolCreationOrigin, new_pool_closed_state};
 use crate::state::pools::fields;
 use crate::state::pools::fields::{POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
+use crate::state::pools::former::{exclusion_kind_to_store, former_address_exclusion};
+use crate::state::pools::gateways::carry_over_former_gateways;
+use crate::state::pools::next_hops::{carry_over_former_next_hops, next_hops_of_routes};
+use crate::state::pools::reserved::validate_blocks_to_reserve;
+use crate::state::pools::skipped::exclude_former_subnet_ends;
 use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::types::{
@@ -123,11 +128,11 @@ pub(super) fn pool_record_from_draft(
     };
     let routes = routes_after_plan(store, redraft, id)
         .filter(|_| fields.bounds.default == Some(family.bits()));
-    fields.next_hops = store.next_hops_of_routes(routes.as_deref());
+    fields.next_hops = next_hops_of_routes(store, routes.as_deref());
     if draft.is_reshaped {
         complete_reshaped_spec(store, draft, &mut spec, &fields)?;
     } else {
-        store.carry_over_former_next_hops(id, &mut spec, &fields)?;
+        carry_over_former_next_hops(store, id, &mut spec, &fields)?;
     }
     let (dhcp_ranges, former_dhcp_ranges) = dhcp_ranges_after_plan(store, redraft, id, draft);
     spec.dhcp_ranges = dhcp_ranges;
@@ -172,17 +177,17 @@ fn complete_reshaped_spec(
 ) -> Result<(), Rejection> {
     let former = former_address_exclusions(store, draft, spec, fields);
     spec.exclude.extend(former);
-    store.exclude_former_subnet_ends(&draft.sources, spec, &fields.blocks);
+    exclude_former_subnet_ends(store, &draft.sources, spec, &fields.blocks);
     for source in draft
         .sources
         .iter()
         .filter(|_| !planted(Bug::FormerGatewayForgotten))
     {
         let used = current_and_former_gateways(store.pool(*source));
-        store.carry_over_former_gateways(*source, used, spec, fields);
+        carry_over_former_gateways(store, *source, used, spec, fields);
     }
     fields::validate_pool_fields(spec)?;
-    store.validate_blocks_to_reserve(spec, fields, &GatewayRolesByAddress::new())?;
+    validate_blocks_to_reserve(store, spec, fields, &GatewayRolesByAddress::new())?;
     fields
         .blocks
         .iter()
@@ -192,7 +197,7 @@ fn complete_reshaped_spec(
 /// The closure of the source that opened last, since its claims were promised a full lease from then on.
 fn latest_source_closed_state(store: &Store, draft: &PoolDraft) -> Closure {
     if draft.sources.is_empty() && draft.parent.is_none() {
-        return store.new_pool_closed_state(&draft.spec, None, PoolCreationOrigin::Request);
+        return new_pool_closed_state(store, &draft.spec, None, PoolCreationOrigin::Request);
     }
     let closures = draft.sources.iter().map(|id| store.pool(*id).closure);
     let latest = closures.max_by_key(|closure| match closure {
@@ -321,7 +326,7 @@ fn former_address_exclusions(
             let mut blocks = fields.blocks.iter();
             blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
         })
-        .map(|(address, why)| store.former_address_exclusion(address.first(), why.kind))
+        .map(|(address, why)| former_address_exclusion(store, address.first(), why.kind))
         .collect()
 }
 
@@ -336,7 +341,7 @@ fn former_cidr_end_exclusions(store: &Store, draft: &PoolDraft) -> Vec<Exclusion
                 .any(|it| it.first <= end.first && end.last <= it.last)
         })
         .map(|end| Exclusion {
-            kind: store.exclusion_kind_to_store(ExclusionKind::Listed),
+            kind: exclusion_kind_to_store(store, ExclusionKind::Listed),
             ..end
         })
         .collect()

@@ -9,8 +9,10 @@ use ipam_types::prefix_set::coalesce_blocks;
 
 use crate::record::{AllocationId, Pool, PoolBlock, PoolId, TenantId};
 use crate::state::layout::{is_positional_gateway, is_valid_gateway, resolve_gateway};
+use crate::state::pools::aliases::check_name_not_alias;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::pools::fields::CIDRS_PER_POOL_MAX;
+use crate::state::pools::gateways::has_hosts;
 use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
@@ -108,7 +110,7 @@ pub(super) fn check_pool_name_unused(
     name: &Name,
 ) -> Result<(), Rejection> {
     if store.pool_find(tenant, name).is_none() {
-        return store.check_name_not_alias(tenant, name);
+        return check_name_not_alias(store, tenant, name);
     }
     Err(Rejection::AlreadyExists {
         kind: ObjectKind::Pool,
@@ -131,7 +133,7 @@ pub(super) fn part_of_pool_block(
         && store.pool_index(id).usage.children.is_empty();
     if cidr == whole.cidr {
         *whole
-    } else if whole.flat || awaits_hosts || store.has_hosts(id) {
+    } else if whole.flat || awaits_hosts || has_hosts(store, id) {
         PoolBlock {
             cidr,
             flat: true,

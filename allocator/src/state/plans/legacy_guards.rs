@@ -6,6 +6,11 @@ use alloc::vec::Vec;
 use core::slice;
 
 use crate::record::{PoolBlock, PoolId};
+use crate::state::pools::gateways::has_hosts;
+use crate::state::pools::legacy_guards::{
+    could_allocate_address, gateway_unreserved_rejection, gateways_reserved_for_others,
+    legacy_gateway_checks_apply,
+};
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Name, Prefix, Rejection};
@@ -20,7 +25,7 @@ pub(super) fn check_new_gateways_unallocatable(
     id: PoolId,
     draft: &PoolDraft,
 ) -> Result<(), Rejection> {
-    if !store.legacy_gateway_checks_apply() {
+    if !legacy_gateway_checks_apply(store) {
         return Ok(());
     }
     let after = pool_after_plan(store, plan, id);
@@ -29,7 +34,7 @@ pub(super) fn check_new_gateways_unallocatable(
         let is_new = draft.sources.iter().any(|id| {
             let source = store.pool(*id);
             let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
-            (store.has_hosts(*id) || source.spec.usable_only)
+            (has_hosts(store, *id) || source.spec.usable_only)
                 && (!had_it || source.space != after.space)
         });
         if !is_new {
@@ -40,7 +45,7 @@ pub(super) fn check_new_gateways_unallocatable(
         // A new ancestor cannot allocate what this pool takes from it.
         let is_below = around.iter().any(|it| draft.sources.contains(it));
         let other = other.filter(|_| is_below || after.block_containing(single).is_none());
-        if let Some(other) = other.filter(|other| store.could_allocate_address(**other, gateway)) {
+        if let Some(other) = other.filter(|other| could_allocate_address(store, **other, gateway)) {
             let (pool, other) = (&after.spec.name, store.tenant_and_pool_name(*other).1);
             return Err(plan_blocked_rejection(format!(
                 "{gateway} would be the gateway of the pool {pool}, but it lies in the pool {other}, which does not reserve it. Exclude it there first."
@@ -56,7 +61,7 @@ pub(super) fn check_plan_keeps_gateways(
     plan: &ValidatedPlan,
     id: PoolId,
 ) -> Result<(), Rejection> {
-    for (gateway, user) in store.gateways_reserved_for_others(id) {
+    for (gateway, user) in gateways_reserved_for_others(store, id) {
         let successor_ids = plan.draft.removed_pools.get(&user);
         let users = successor_ids
             .map_or(slice::from_ref(&user), Vec::as_slice)
@@ -74,7 +79,7 @@ pub(super) fn check_plan_keeps_gateways(
         for after in users.map(|user| pool_after_plan(store, plan, *user)) {
             let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
             if uses_it && after.space == store.pool(id).space && !is_kept_in(&after.space) {
-                return Err(store.gateway_unreserved_rejection(id, (gateway, user)));
+                return Err(gateway_unreserved_rejection(store, id, (gateway, user)));
             }
         }
     }
@@ -92,7 +97,7 @@ pub(super) fn check_split_keeps_gateway(
     let is_inherited = pool
         .parent_id()
         .is_some_and(|parent| store.pool(parent).blocks.iter().all(|it| it.flat));
-    if store.legacy_gateway_checks_apply()
+    if legacy_gateway_checks_apply(store)
         && pool.spec.keep_empty_seconds.is_some()
         && !is_inherited
         && parts.iter().any(shares_gateway)
@@ -115,5 +120,5 @@ pub(super) fn resize_refused_for_gateway(
         block.cidr.contains_address(gateway)
             && !cidrs.iter().any(|cidr| cidr.contains_address(gateway))
     };
-    store.legacy_gateway_checks_apply() && block.gateway.is_some_and(is_lost)
+    legacy_gateway_checks_apply(store) && block.gateway.is_some_and(is_lost)
 }

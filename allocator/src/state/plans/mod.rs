@@ -34,6 +34,7 @@ use alloc::vec::Vec;
 
 use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
 
+use super::pools::skipped::refresh_exhaustion_below;
 use super::store::Store;
 use super::store::txn::Txn;
 use access::check_and_describe_plan_access;
@@ -102,7 +103,7 @@ pub(super) fn address_plan_change(
         let with_new_dns = before
             .into_iter()
             .filter(|(id, was)| *was != dns(txn.store(), *id));
-        txn.refresh_exhaustion_below(with_new_dns.map(|(id, _)| id).collect());
+        refresh_exhaustion_below(txn, with_new_dns.map(|(id, _)| id).collect());
         Ok(Outcome::PlanChanged(Box::new(changed)))
     })
 }

@@ -9,6 +9,12 @@ use alloc::vec::Vec;
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::current_gateways;
+use crate::state::pools::gateway_holders::{
+    allocation_view_for, holder_in_way_of_gateway, holder_under_new_gateway,
+};
+use crate::state::pools::gateway_reservations::{
+    check_gateway_reservation_access, must_respect_gateway,
+};
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
@@ -34,7 +40,7 @@ pub(super) fn plan_host_networks_check(
             }
         }
         check_new_gateways_unallocatable(store, plan, *id, draft)?;
-        store.check_gateway_reservation_access(&draft.sources, after)?;
+        check_gateway_reservation_access(store, &draft.sources, after)?;
     }
     if store.is_rule_active(VersionedRule::GatewaysAvoidHolders) {
         check_gateways_avoid_holders(store, plan)?;
@@ -67,7 +73,7 @@ fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(
                 store,
                 plan,
                 gateway,
-                store.holder_under_new_gateway(after, gateway),
+                holder_under_new_gateway(store, after, gateway),
             )?;
             new_gateways.insert(gateway, after);
         }
@@ -91,13 +97,13 @@ fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(
                 .map(|(gateway, user)| (*gateway, *user));
             for (gateway, _) in there
                 .chain(new)
-                .filter(|(gateway, user)| store.must_respect_gateway(user, *gateway, after))
+                .filter(|(gateway, user)| must_respect_gateway(store, user, *gateway, after))
             {
                 check_not_in_way(
                     store,
                     plan,
                     gateway,
-                    store.holder_in_way_of_gateway(*id, gateway),
+                    holder_in_way_of_gateway(store, *id, gateway),
                 )?;
             }
         }
@@ -114,7 +120,7 @@ fn check_not_in_way(
     let Some(held) = held else {
         return Ok(());
     };
-    let view = store.allocation_view_for(plan.draft.tenant, held);
+    let view = allocation_view_for(store, plan.draft.tenant, held);
     let pool = store.pool(store.allocation(held).pool);
     let range = pool
         .leased_range_overlapping(Prefix::single(gateway))

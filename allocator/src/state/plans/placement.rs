@@ -15,6 +15,7 @@ use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
 use crate::state::pools::delete::REJECTION_HOLDERS_MAX;
+use crate::state::pools::gateway_reservations::is_gateway_reservation;
 use crate::state::quota::check_usage_within_quota;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
@@ -270,7 +271,7 @@ fn incoming_blocks_overlap_check(
                     if leaving.contains(&held) {
                         return ControlFlow::Continue(());
                     }
-                    if store.is_gateway_reservation(held) {
+                    if is_gateway_reservation(store, held) {
                         taken_over.push(held);
                     } else {
                         staying.push(held);

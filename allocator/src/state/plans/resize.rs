@@ -11,6 +11,9 @@ use ipam_types::prefix_set::subtract_blocks;
 use crate::free::AddressSpan;
 use crate::record::{PoolBlock, PoolId};
 use crate::state::layout::is_positional_gateway;
+use crate::state::pools::delete::first_holders_in_cidrs;
+use crate::state::pools::gateways::has_hosts;
+use crate::state::pools::strategy::next_free_block_from_preferred;
 use crate::state::store::Store;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{
@@ -79,7 +82,7 @@ pub(super) fn cidr_resized_to_length(
             allowed,
         ));
     };
-    let holders = store.first_holders_in_cidrs(store.pool_index(id).tries.iter());
+    let holders = first_holders_in_cidrs(store, store.pool_index(id).tries.iter());
     let anchor = holders.first().map_or(only.cidr, |holder| holder.cidr);
     Prefix::around(anchor.first(), length).ok_or_else(|| {
         let allowed = format!("0 to {}", pool.family.bits());
@@ -127,7 +130,7 @@ fn check_shrink_keeps_gateway(
     };
     let is_given_up = resize_refused_for_gateway(store, before, cidrs);
     let stays = block.gateway == Some(gateway);
-    let may_move = is_positional_gateway(before.rule) && !store.has_hosts(id);
+    let may_move = is_positional_gateway(before.rule) && !has_hosts(store, id);
     if (stays && !is_given_up) || (!stays && may_move) {
         return Ok(());
     }
@@ -173,7 +176,7 @@ fn suggest_additional_block(
         .min()?;
     let start = Prefix::around(cidr.first(), length)?;
     if let Some(parent) = pool.parent_id() {
-        return store.next_free_block_from_preferred(parent, start, &[AddressSpan::ALL]);
+        return next_free_block_from_preferred(store, parent, start, &[AddressSpan::ALL]);
     }
     let following = iter::successors(Some(start), |block| {
         let next = address_number(block.last()).checked_add(1)?;

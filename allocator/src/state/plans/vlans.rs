@@ -7,7 +7,9 @@ use alloc::string::{String, ToString};
 use crate::record::{Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::pools::vlan_label::write_vlan_id;
-use crate::state::pools::vlans::check_no_duplicates;
+use crate::state::pools::vlans::{
+    check_no_duplicates, new_vlan_duplicates, vlan_domain_of, vlan_of,
+};
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
@@ -32,7 +34,7 @@ pub(super) fn keep_vlan_domain(store: &Store, pool: &Pool, draft: &mut PoolDraft
             .flat_map(|it| pool_and_ancestors(store.tables(), store.pool(it)))
     };
     let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
-    if let Some(domain) = store.vlan_domain_of(pool).filter(|_| stays) {
+    if let Some(domain) = vlan_domain_of(store, pool).filter(|_| stays) {
         let ranges = effective_vlan_ranges(pool_and_ancestors(store.tables(), pool));
         draft.spec.vlan.domain = Some(domain.clone());
         draft.spec.vlan.ranges = ranges.unwrap_or_default().to_vec();
@@ -50,7 +52,7 @@ pub(super) fn vlan_change_note(store: &Store, plan: &ValidatedPlan) -> Option<St
         let lineage = || lineage_after_plan(store, plan, *id);
         let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
         for source in draft.sources.iter().map(|it| store.pool(*it)) {
-            let was = text(store.vlan_of(source), store.vlan_domain_of(source));
+            let was = text(vlan_of(store, source), vlan_domain_of(store, source));
             if was != is && source.tenant == plan.draft.tenant {
                 changes.insert(format!("{} (from {was} to {is})", source.spec.name));
             }
@@ -68,11 +70,11 @@ pub(super) fn merge_vlans(
     other: &Pool,
 ) -> Result<(), Rejection> {
     let is_active = store.is_rule_active(VersionedRule::PoolsHaveVlans);
-    let Some(theirs) = store.vlan_of(other).filter(|_| is_active) else {
+    let Some(theirs) = vlan_of(store, other).filter(|_| is_active) else {
         return Ok(());
     };
-    let is_typed = other.spec.vlan.id.is_some() || store.vlan_domain_of(other).is_some();
-    let ours = match spec.own_vlan().or_else(|| store.vlan_of(kept)) {
+    let is_typed = other.spec.vlan.id.is_some() || vlan_domain_of(store, other).is_some();
+    let ours = match spec.own_vlan().or_else(|| vlan_of(store, kept)) {
         Some(ours) if ours == theirs => return Ok(()),
         Some(ours) => format!("VLAN {ours}"),
         None if !is_typed => return Ok(()),
@@ -113,13 +115,13 @@ pub(super) fn plan_vlans_check(
         }
         let domain = effective_vlan_domain(lineage(*id));
         let mut sources = draft.sources.iter().map(|it| store.pool(*it));
-        has_new_domain |= sources.any(|it| store.vlan_domain_of(it) != domain);
+        has_new_domain |= sources.any(|it| vlan_domain_of(store, it) != domain);
     }
     if !has_new_domain {
         return Ok(());
     }
     refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
-    let duplicates = store.new_vlan_duplicates(plan.draft.tenant, |vlan, id| {
+    let duplicates = new_vlan_duplicates(store, plan.draft.tenant, |vlan, id| {
         let Some(successors) = plan.draft.removed_pools.get(&id) else {
             return effective_vlan_domain(lineage(id));
         };

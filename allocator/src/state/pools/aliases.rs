@@ -54,145 +54,143 @@ pub(super) fn narrow_aliases_after_edit(before: &PoolSpec, spec: &mut PoolSpec, 
     }
 }
 
-impl Store {
-    /// Checks that no alias has the name that a pool is to get.
-    pub(crate) fn check_name_not_alias(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-    ) -> Result<(), Rejection> {
-        self.alias_rejection(tenant, name, true).map_or(Ok(()), Err)
-    }
-
-    /// Checks the aliases that a new pool brings along, as in an import.
-    pub(crate) fn check_new_pool_aliases(
-        &self,
-        tenant: TenantId,
-        spec: &PoolSpec,
-        cidrs: &[Prefix],
-    ) -> Result<(), Rejection> {
-        count_limit_check(
-            "aliases",
-            len_to_u64(spec.aliases.len()),
-            len_to_u64(Alias::PER_POOL_MAX),
-        )?;
-        for (index, alias) in spec.aliases.iter().enumerate() {
-            let field = format!("aliases[{index}]");
-            let mut earlier = spec.aliases.iter().take(index);
-            if alias.name == spec.name
-                || self.pool_find(tenant, &alias.name).is_some()
-                || earlier.any(|other| other.name == alias.name)
-            {
-                let allowed = String::from("a name that no pool has, listed once");
-                return Err(invalid_field_rejection(
-                    &field,
-                    "its name is taken",
-                    allowed,
-                ));
-            }
-            let inside = intersect_blocks(&alias.cidrs, cidrs);
-            if inside.is_empty() || inside != coalesce_blocks(alias.cidrs.iter().copied()) {
-                let allowed = String::from("at least one block, and only blocks of the pool");
-                return Err(invalid_field_rejection(
-                    &field,
-                    "it does not lie in the pool",
-                    allowed,
-                ));
-            }
-            let others = self
-                .index()
-                .aliases
-                .pools_with_alias(tenant, &alias.name)
-                .count();
-            let pools = len_to_u64(others).saturating_add(1);
-            count_limit_check("pools with one alias", pools, len_to_u64(PLAN_PARTS_MAX))?;
-        }
-        Ok(())
-    }
+/// Checks that no alias has the name that a pool is to get.
+pub(crate) fn check_name_not_alias(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+) -> Result<(), Rejection> {
+    store
+        .alias_rejection(tenant, name, true)
+        .map_or(Ok(()), Err)
 }
 
-impl Txn<'_> {
-    /// Removes an alias from all its pools.
-    pub(crate) fn alias_delete(
-        &mut self,
-        tenant: &Name,
-        alias: &Name,
-    ) -> Result<Outcome, Rejection> {
-        let pools = self.store().pools_by_name_or_alias(tenant, alias)?;
-        if self.store().pool_find_or_reject(tenant, alias).is_ok() {
-            let allowed = String::from("a former name of a pool");
+/// Checks the aliases that a new pool brings along, as in an import.
+pub(super) fn check_new_pool_aliases(
+    store: &Store,
+    tenant: TenantId,
+    spec: &PoolSpec,
+    cidrs: &[Prefix],
+) -> Result<(), Rejection> {
+    count_limit_check(
+        "aliases",
+        len_to_u64(spec.aliases.len()),
+        len_to_u64(Alias::PER_POOL_MAX),
+    )?;
+    for (index, alias) in spec.aliases.iter().enumerate() {
+        let field = format!("aliases[{index}]");
+        let mut earlier = spec.aliases.iter().take(index);
+        if alias.name == spec.name
+            || store.pool_find(tenant, &alias.name).is_some()
+            || earlier.any(|other| other.name == alias.name)
+        {
+            let allowed = String::from("a name that no pool has, listed once");
             return Err(invalid_field_rejection(
-                "alias",
-                "it is the name of a pool",
+                &field,
+                "its name is taken",
                 allowed,
             ));
         }
-        let view = self.store().alias_view(alias, &pools);
-        let revision = self.ensure_command_revision();
-        for id in pools {
-            let mut pool = self.store().pool(id).clone();
-            let aliases = &mut Arc::make_mut(&mut pool.spec).aliases;
-            aliases.retain(|there| there.name != *alias);
-            (pool.revision, pool.updated_at_ms) = (revision, self.store().clock().wall_ms());
-            let tenant = self.store().tenant(pool.tenant).text;
-            let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
-            self.pool_replace(id, pool);
-            self.event_push(new_event);
+        let inside = intersect_blocks(&alias.cidrs, cidrs);
+        if inside.is_empty() || inside != coalesce_blocks(alias.cidrs.iter().copied()) {
+            let allowed = String::from("at least one block, and only blocks of the pool");
+            return Err(invalid_field_rejection(
+                &field,
+                "it does not lie in the pool",
+                allowed,
+            ));
         }
-        Ok(Outcome::PoolDeleted(Box::new(view)))
+        let others = store
+            .index()
+            .aliases
+            .pools_with_alias(tenant, &alias.name)
+            .count();
+        let pools = len_to_u64(others).saturating_add(1);
+        count_limit_check("pools with one alias", pools, len_to_u64(PLAN_PARTS_MAX))?;
+    }
+    Ok(())
+}
+
+/// Removes an alias from all its pools.
+pub(crate) fn alias_delete(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    alias: &Name,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let pools = store.pools_by_name_or_alias(tenant, alias)?;
+    if store.pool_find_or_reject(tenant, alias).is_ok() {
+        let allowed = String::from("a former name of a pool");
+        return Err(invalid_field_rejection(
+            "alias",
+            "it is the name of a pool",
+            allowed,
+        ));
+    }
+    let view = alias_view(store, alias, &pools);
+    let revision = txn.ensure_command_revision();
+    for id in pools {
+        let store = txn.store();
+        let mut pool = store.pool(id).clone();
+        let aliases = &mut Arc::make_mut(&mut pool.spec).aliases;
+        aliases.retain(|there| there.name != *alias);
+        (pool.revision, pool.updated_at_ms) = (revision, store.clock().wall_ms());
+        let tenant = store.tenant(pool.tenant).text;
+        let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, pool.text);
+        txn.pool_replace(id, pool);
+        txn.event_push(new_event);
+    }
+    Ok(Outcome::PoolDeleted(Box::new(view)))
+}
+
+/// The view of a pool, or of an alias and its pools.
+pub(crate) fn pool_or_alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
+    match *pools {
+        [id] if store.pool(id).spec.name == *name => store.pool_view(id),
+        _ => alias_view(store, name, pools),
     }
 }
 
-impl Store {
-    /// The view of a pool, or of an alias and its pools.
-    pub(crate) fn pool_or_alias_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
-        match *pools {
-            [id] if self.pool(id).spec.name == *name => self.pool_view(id),
-            _ => self.alias_view(name, pools),
-        }
+/// An alias as a pool: its own name, addresses and sharing, the settings of its first pool, and the sums of the
+/// figures of all.
+fn alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
+    let views = pools.iter().map(|id| store.pool_view(*id));
+    let mut view = views
+        .reduce(sum_pool_view_counts)
+        .expect("an alias has a pool");
+    let pools: Vec<&Pool> = pools.iter().map(|id| store.pool(*id)).collect();
+    view.alias_of = pools.iter().map(|pool| pool.spec.name.clone()).collect();
+    if let Some(alias) = view.spec.alias(name).cloned() {
+        view.spec.shared_with = alias.shared_with;
     }
-
-    /// An alias as a pool: its own name, addresses and sharing, the settings of its first pool, and the sums of the
-    /// figures of all.
-    fn alias_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
-        let views = pools.iter().map(|id| self.pool_view(*id));
-        let mut view = views
-            .reduce(sum_pool_view_counts)
-            .expect("an alias has a pool");
-        let pools: Vec<&Pool> = pools.iter().map(|id| self.pool(*id)).collect();
-        view.alias_of = pools.iter().map(|pool| pool.spec.name.clone()).collect();
-        if let Some(alias) = view.spec.alias(name).cloned() {
-            view.spec.shared_with = alias.shared_with;
-        }
-        view.origin = pools
-            .first()
-            .and_then(|pool| pool.origins.get(name).cloned());
-        view.spec.name = name.clone();
-        view.spec.aliases.clear();
-        if matches!(*pools, [only] if only.has_name_or_full_alias(name)) {
-            return view;
-        }
-        view.cidrs = pools
-            .iter()
-            .flat_map(|pool| alias_cidr_views(pool, name))
-            .collect();
-        let blocks = coalesce_blocks(view.cidrs.iter().map(|one| one.cidr));
-        let plain = |cidr: &Prefix| PoolCidr {
-            cidr: *cidr,
-            subnet: None,
-            gateway: None,
-        };
-        let listed: Vec<PoolCidr> = blocks.iter().map(plain).collect();
-        match (&mut view.spec.source, &*blocks) {
-            (PoolSource::Root { cidrs, .. }, _) => *cidrs = listed,
-            (PoolSource::Child { block, .. }, [only]) => {
-                *block = ChildBlock::Cidr(*only);
-                view.spec.child_cidrs.clear();
-            }
-            (PoolSource::Child { .. }, _) => view.spec.child_cidrs = listed,
-        }
-        view
+    view.origin = pools
+        .first()
+        .and_then(|pool| pool.origins.get(name).cloned());
+    view.spec.name = name.clone();
+    view.spec.aliases.clear();
+    if matches!(*pools, [only] if only.has_name_or_full_alias(name)) {
+        return view;
     }
+    view.cidrs = pools
+        .iter()
+        .flat_map(|pool| alias_cidr_views(pool, name))
+        .collect();
+    let blocks = coalesce_blocks(view.cidrs.iter().map(|one| one.cidr));
+    let plain = |cidr: &Prefix| PoolCidr {
+        cidr: *cidr,
+        subnet: None,
+        gateway: None,
+    };
+    let listed: Vec<PoolCidr> = blocks.iter().map(plain).collect();
+    match (&mut view.spec.source, &*blocks) {
+        (PoolSource::Root { cidrs, .. }, _) => *cidrs = listed,
+        (PoolSource::Child { block, .. }, [only]) => {
+            *block = ChildBlock::Cidr(*only);
+            view.spec.child_cidrs.clear();
+        }
+        (PoolSource::Child { .. }, _) => view.spec.child_cidrs = listed,
+    }
+    view
 }
 
 /// The parts of a pool's CIDRs that an alias stands for.

@@ -15,6 +15,9 @@ use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{Manager, Name, Outcome, PoolSpec, Rejection};
 
+use super::controllers::{check_controllers_reported, controllers_of};
+use super::former::pool_change_commit;
+
 /// Fails if the pool is closed.
 pub(crate) fn check_pool_open(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_closed() {
@@ -38,118 +41,116 @@ fn pool_closed_rejection(pool: &Pool) -> Rejection {
     }
 }
 
-impl Txn<'_> {
-    pub(crate) fn pool_open(&mut self, tenant: &Name, pool: &Name) -> Result<Outcome, Rejection> {
-        let id = self.store().pool_find_or_reject(tenant, pool)?;
-        self.store()
-            .check_controllers_reported(self.store().pool(id))?;
-        self.pool_open_commit(id);
-        Ok(Outcome::PoolEdited(Box::new(self.store().pool_view(id))))
-    }
+pub(crate) fn pool_open(
+    txn: &mut Txn<'_>,
+    tenant: &Name,
+    pool: &Name,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = store.pool_find_or_reject(tenant, pool)?;
+    check_controllers_reported(store, store.pool(id))?;
+    pool_open_commit(txn, id);
+    Ok(Outcome::PoolEdited(Box::new(txn.store().pool_view(id))))
+}
 
-    /// Opens a closed pool and its hosts' blocks.
-    pub(crate) fn pool_open_commit(&mut self, id: PoolId) {
-        let pool = self.store().pool(id);
-        if pool.closure == Closure::Never && self.store().has_roll_call(&pool.spec.tenant) {
-            let (at_ms, revision) = (
-                self.store().clock().now_ms(),
-                self.ensure_command_revision(),
-            );
-            self.pool_closed_state_set(id, Closure::Reopened { at_ms, revision });
+/// Opens a closed pool and its hosts' blocks.
+pub(super) fn pool_open_commit(txn: &mut Txn<'_>, id: PoolId) {
+    let pool = txn.store().pool(id);
+    if pool.closure == Closure::Never && txn.store().has_roll_call(&pool.spec.tenant) {
+        let (at_ms, revision) = (txn.store().clock().now_ms(), txn.ensure_command_revision());
+        pool_closed_state_set(txn, id, Closure::Reopened { at_ms, revision });
+    }
+    let store = txn.store();
+    if !store.pool(id).is_closed() {
+        return;
+    }
+    let children = store
+        .pool_index(id)
+        .usage
+        .children
+        .iter()
+        .map(|(_, id)| *id);
+    let blocks = children.filter(|child| store.pool(*child).is_host_block());
+    let pools: Vec<PoolId> = blocks.chain([id]).collect();
+    pools_open(txn, pools);
+}
+
+/// Opens all pools. From now on new pools start open.
+pub(crate) fn recovery_end(txn: &mut Txn<'_>) -> Result<Outcome, Rejection> {
+    if txn.store().meta().recovering {
+        let store = txn.store();
+        for (_, pool) in store.tables().pools.iter() {
+            check_controllers_reported(store, pool)?;
         }
-        if !self.store().pool(id).is_closed() {
-            return;
-        }
-        let children = self
+        txn.ensure_command_revision();
+        txn.clear_recovery();
+        let pools = txn
             .store()
-            .pool_index(id)
-            .usage
-            .children
+            .tables()
+            .pools
             .iter()
-            .map(|(_, id)| *id);
-        let blocks = children.filter(|child| self.store().pool(*child).is_host_block());
-        let pools: Vec<PoolId> = blocks.chain([id]).collect();
-        self.pools_open(pools);
+            .map(|(id, _)| id)
+            .collect();
+        pools_open(txn, pools);
     }
+    Ok(Outcome::RecoveryEnded(txn.store().recovery_status()))
+}
 
-    /// Opens all pools. From now on new pools start open.
-    pub(crate) fn recovery_end(&mut self) -> Result<Outcome, Rejection> {
-        if self.store().meta().recovering {
-            for (_, pool) in self.store().tables().pools.iter() {
-                self.store().check_controllers_reported(pool)?;
-            }
-            self.ensure_command_revision();
-            self.clear_recovery();
-            let pools = self
-                .store()
-                .tables()
-                .pools
-                .iter()
-                .map(|(id, _)| id)
-                .collect();
-            self.pools_open(pools);
+/// Leaves those closed that wait for a controller.
+pub(crate) fn pools_open(txn: &mut Txn<'_>, pools: Vec<PoolId>) {
+    let at_ms = txn.store().clock().now_ms();
+    for id in pools {
+        let pool = txn.store().pool(id);
+        if pool.is_closed() && check_controllers_reported(txn.store(), pool).is_ok() {
+            let revision = txn.ensure_command_revision();
+            pool_closed_state_set(txn, id, Closure::Reopened { at_ms, revision });
         }
-        Ok(Outcome::RecoveryEnded(self.store().recovery_status()))
-    }
-
-    /// Leaves those closed that wait for a controller.
-    pub(crate) fn pools_open(&mut self, pools: Vec<PoolId>) {
-        let at_ms = self.store().clock().now_ms();
-        for id in pools {
-            let pool = self.store().pool(id);
-            if pool.is_closed() && self.store().check_controllers_reported(pool).is_ok() {
-                let revision = self.ensure_command_revision();
-                self.pool_closed_state_set(id, Closure::Reopened { at_ms, revision });
-            }
-        }
-    }
-
-    pub(crate) fn pool_closed_state_set(&mut self, id: PoolId, closure: Closure) {
-        let pool = Pool {
-            closure,
-            ..self.store().pool(id).clone()
-        };
-        self.pool_change_commit(id, pool);
     }
 }
 
-impl Store {
-    /// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
-    pub(crate) fn new_pool_closed_state(
-        &self,
-        spec: &PoolSpec,
-        parent: Option<PoolId>,
-        origin: PoolCreationOrigin,
-    ) -> Closure {
-        let parent = parent.map(|id| self.pool(id));
-        let has_controllers = !spec.controllers.is_empty()
-            || parent.is_some_and(|it| self.controllers_of(it).next().is_some());
-        let is_closed = match parent {
-            Some(parent) if parent.is_closed() => true,
-            // A late host's block in a pool that is open again.
-            Some(_) if spec.keep_empty_seconds.is_some() => false,
-            Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
-            Some(_) | None => {
-                let is_in_use = origin == PoolCreationOrigin::Recovery;
-                let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
-                if self.meta().recovering {
-                    is_in_use
-                        || has_pods
-                        || (parent.is_none()
-                            && self.is_rule_active(VersionedRule::NewRootsStartClosed))
-                } else {
-                    (is_in_use || self.has_roll_call(&spec.tenant))
-                        && has_pods
-                        && self.is_rule_active(VersionedRule::PodsRecoverWithoutRestore)
-                }
+pub(crate) fn pool_closed_state_set(txn: &mut Txn<'_>, id: PoolId, closure: Closure) {
+    let pool = Pool {
+        closure,
+        ..txn.store().pool(id).clone()
+    };
+    pool_change_commit(txn, id, pool);
+}
+
+/// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
+pub(crate) fn new_pool_closed_state(
+    store: &Store,
+    spec: &PoolSpec,
+    parent: Option<PoolId>,
+    origin: PoolCreationOrigin,
+) -> Closure {
+    let parent = parent.map(|id| store.pool(id));
+    let has_controllers = !spec.controllers.is_empty()
+        || parent.is_some_and(|it| controllers_of(store, it).next().is_some());
+    let is_closed = match parent {
+        Some(parent) if parent.is_closed() => true,
+        // A late host's block in a pool that is open again.
+        Some(_) if spec.keep_empty_seconds.is_some() => false,
+        Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
+        Some(_) | None => {
+            let is_in_use = origin == PoolCreationOrigin::Recovery;
+            let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
+            if store.meta().recovering {
+                is_in_use
+                    || has_pods
+                    || (parent.is_none()
+                        && store.is_rule_active(VersionedRule::NewRootsStartClosed))
+            } else {
+                (is_in_use || store.has_roll_call(&spec.tenant))
+                    && has_pods
+                    && store.is_rule_active(VersionedRule::PodsRecoverWithoutRestore)
             }
-        };
-        if is_closed {
-            let since_ms = self.clock().wall_ms();
-            Closure::Closed { since_ms }
-        } else {
-            Closure::Never
         }
+    };
+    if is_closed {
+        let since_ms = store.clock().wall_ms();
+        Closure::Closed { since_ms }
+    } else {
+        Closure::Never
     }
 }
 

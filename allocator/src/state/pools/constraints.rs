@@ -217,21 +217,19 @@ pub(crate) fn check_pool_not_draining(pool: &Pool) -> Result<(), Rejection> {
     })
 }
 
-impl Store {
-    /// Checks that the block lies in the pool, and returns the trie of its CIDR.
-    pub(crate) fn check_block_in_pool(
-        &self,
-        field: &str,
-        pool: PoolId,
-        cidr: Prefix,
-    ) -> Result<&CidrTrie, Rejection> {
-        let blocks = &self.pool(pool).blocks;
-        self.pool_index(pool).trie_containing(cidr).ok_or_else(|| {
-            invalid_field_rejection(
-                field,
-                "it does not lie in the pool",
-                format!("a block inside {}", format_block_list(blocks)),
-            )
-        })
-    }
+/// Checks that the block lies in the pool, and returns the trie of its CIDR.
+pub(crate) fn check_block_in_pool<'s>(
+    store: &'s Store,
+    field: &str,
+    pool: PoolId,
+    cidr: Prefix,
+) -> Result<&'s CidrTrie, Rejection> {
+    let blocks = &store.pool(pool).blocks;
+    store.pool_index(pool).trie_containing(cidr).ok_or_else(|| {
+        invalid_field_rejection(
+            field,
+            "it does not lie in the pool",
+            format!("a block inside {}", format_block_list(blocks)),
+        )
+    })
 }

@@ -19,97 +19,89 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{ClaimSpec, Manager, Name, Rejection};
 
-impl Store {
-    /// Invariant 1.
-    pub(crate) fn check_controller_listed(
-        &self,
-        claim: &ClaimSpec,
-        pool: &Pool,
-    ) -> Result<(), Rejection> {
-        if claim.manager != Some(Manager::LoadBalancers) {
-            return Ok(());
-        }
-        let Some(controller) = Manager::controller(claim.manager, claim.owner.as_ref()) else {
-            let allowed = String::from("an owner that starts with the controller's name");
-            return Err(invalid_field_rejection("owner", "is missing", allowed));
-        };
-        if claim.tenant != pool.spec.tenant {
-            let allowed = String::from("for LoadBalancers, a pool of the claim's tenant");
-            return Err(invalid_field_rejection(
-                "pool",
-                "belongs to another tenant",
-                allowed,
-            ));
-        }
-        if self
-            .controllers_of(pool)
-            .any(|it| it.as_str() == controller)
-        {
-            return Ok(());
-        }
-        let name = &pool.spec.name;
-        Err(invalid_field_rejection(
+/// Invariant 1.
+pub(crate) fn check_controller_listed(
+    store: &Store,
+    claim: &ClaimSpec,
+    pool: &Pool,
+) -> Result<(), Rejection> {
+    if claim.manager != Some(Manager::LoadBalancers) {
+        return Ok(());
+    }
+    let Some(controller) = Manager::controller(claim.manager, claim.owner.as_ref()) else {
+        let allowed = String::from("an owner that starts with the controller's name");
+        return Err(invalid_field_rejection("owner", "is missing", allowed));
+    };
+    if claim.tenant != pool.spec.tenant {
+        let allowed = String::from("for LoadBalancers, a pool of the claim's tenant");
+        return Err(invalid_field_rejection(
             "pool",
-            &format!("{name} does not list the controller {controller}"),
-            format!(
-                "a pool that does, after `ipamctl pool edit {name} --add-controller {controller}`"
-            ),
-        ))
+            "belongs to another tenant",
+            allowed,
+        ));
     }
-
-    /// Invariant 2.
-    pub(crate) fn check_controllers_reported(&self, pool: &Pool) -> Result<(), Rejection> {
-        if !pool.is_closed() {
-            return Ok(());
-        }
-        let reports = &self.tenant(pool.tenant).reports;
-        let awaited: BTreeSet<&str> = self
-            .controllers_of(pool)
-            .filter(|name| reports.get(*name).is_none_or(|it| it.conflicts > 0))
-            .map(Name::as_str)
-            .collect();
-        if awaited.is_empty() {
-            return Ok(());
-        }
-        Err(plan_blocked_rejection(format!(
-            "The pool {}/{} stays closed until these controllers have reported without conflicts: {}. \
-             See `ipamctl cluster recover --status`. If a cluster is gone, use `ipamctl pool edit --remove-controller`.",
-            pool.spec.tenant,
-            pool.spec.name,
-            Vec::from_iter(awaited).join(", "),
-        )))
+    if controllers_of(store, pool).any(|it| it.as_str() == controller) {
+        return Ok(());
     }
-
-    /// Whether a closed pool waits for the report of this name. Walks through all pools.
-    pub(crate) fn is_controller_of_closed_pool(&self, tenant: TenantId, name: &Name) -> bool {
-        self.tables().pools.iter().any(|(_, pool)| {
-            pool.tenant == tenant
-                && pool.is_closed()
-                && self.controllers_of(pool).any(|it| it == name)
-        })
-    }
+    let name = &pool.spec.name;
+    Err(invalid_field_rejection(
+        "pool",
+        &format!("{name} does not list the controller {controller}"),
+        format!("a pool that does, after `ipamctl pool edit {name} --add-controller {controller}`"),
+    ))
 }
 
-impl Txn<'_> {
-    /// A report says nothing about a pool that is created closed after it.
-    pub(super) fn discard_reports_of_controllers(&mut self, id: PoolId) {
-        let pool = self.store().pool(id);
-        if !pool.is_closed() || self.store().controllers_of(pool).next().is_none() {
-            return;
-        }
-        let (tenant, mut record) = (pool.tenant, self.store().tenant(pool.tenant).clone());
-        for name in self.store().controllers_of(pool) {
-            Arc::make_mut(&mut record.reports).remove(name);
-        }
-        self.tenant_replace(tenant, record);
+/// Invariant 2.
+pub(super) fn check_controllers_reported(store: &Store, pool: &Pool) -> Result<(), Rejection> {
+    if !pool.is_closed() {
+        return Ok(());
     }
+    let reports = &store.tenant(pool.tenant).reports;
+    let awaited: BTreeSet<&str> = controllers_of(store, pool)
+        .filter(|name| reports.get(*name).is_none_or(|it| it.conflicts > 0))
+        .map(Name::as_str)
+        .collect();
+    if awaited.is_empty() {
+        return Ok(());
+    }
+    Err(plan_blocked_rejection(format!(
+        "The pool {}/{} stays closed until these controllers have reported without conflicts: {}. \
+         See `ipamctl cluster recover --status`. If a cluster is gone, use `ipamctl pool edit --remove-controller`.",
+        pool.spec.tenant,
+        pool.spec.name,
+        Vec::from_iter(awaited).join(", "),
+    )))
 }
 
-impl Store {
-    /// The controllers that a pool or an ancestor lists. A name may repeat.
-    pub(super) fn controllers_of<'s>(&'s self, pool: &'s Pool) -> impl Iterator<Item = &'s Name> {
-        pool_and_ancestors(self.tables(), pool)
-            .take_while(|above| above.tenant == pool.tenant)
-            .flat_map(|above| &above.spec.controllers)
+/// Whether a closed pool waits for the report of this name. Walks through all pools.
+pub(crate) fn is_controller_of_closed_pool(store: &Store, tenant: TenantId, name: &Name) -> bool {
+    store.tables().pools.iter().any(|(_, pool)| {
+        pool.tenant == tenant
+            && pool.is_closed()
+            && controllers_of(store, pool).any(|it| it == name)
+    })
+}
+
+/// A report says nothing about a pool that is created closed after it.
+pub(super) fn discard_reports_of_controllers(txn: &mut Txn<'_>, id: PoolId) {
+    let store = txn.store();
+    let pool = store.pool(id);
+    if !pool.is_closed() || controllers_of(store, pool).next().is_none() {
+        return;
     }
+    let (tenant, mut record) = (pool.tenant, store.tenant(pool.tenant).clone());
+    for name in controllers_of(store, pool) {
+        Arc::make_mut(&mut record.reports).remove(name);
+    }
+    txn.tenant_replace(tenant, record);
+}
+
+/// The controllers that a pool or an ancestor lists. A name may repeat.
+pub(super) fn controllers_of<'s>(
+    store: &'s Store,
+    pool: &'s Pool,
+) -> impl Iterator<Item = &'s Name> {
+    pool_and_ancestors(store.tables(), pool)
+        .take_while(|above| above.tenant == pool.tenant)
+        .flat_map(|above| &above.spec.controllers)
 }

@@ -15,51 +15,49 @@ use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, format_block_list, invalid_field_rejection};
 use crate::types::{DhcpRange, ExclusionKind, Prefix, Range, Rejection, len_to_u64};
 
-impl Store {
-    /// The former ranges after an edit of the current ones. What leaves them stays for so many seconds, or else until it is
-    /// reclaimed.
-    pub(super) fn former_ranges_after_edit(
-        &self,
-        former: &[FormerDhcpRange],
-        (before, after): (&[DhcpRange], &[DhcpRange]),
-        grace_seconds: Option<u32>,
-    ) -> Vec<FormerDhcpRange> {
-        let mut kept: Vec<Range> = after.iter().map(|it| it.range).collect();
-        let mut former = former_ranges_without(former, &kept);
-        if grace_seconds != Some(0) {
-            kept.extend(former.iter().map(|it| it.range));
-            let reclaim_ms =
-                grace_seconds.map(|it| self.clock().now_ms().saturating_add(seconds_to_ms(it)));
-            let leaving = before
-                .iter()
-                .flat_map(|it| it.range.without(kept.iter().copied()));
-            former.extend(leaving.map(|range| FormerDhcpRange { range, reclaim_ms }));
-            former.sort_unstable();
-        }
-        former
+/// The former ranges after an edit of the current ones. What leaves them stays for so many seconds, or else until it is
+/// reclaimed.
+pub(super) fn former_ranges_after_edit(
+    store: &Store,
+    former: &[FormerDhcpRange],
+    (before, after): (&[DhcpRange], &[DhcpRange]),
+    grace_seconds: Option<u32>,
+) -> Vec<FormerDhcpRange> {
+    let mut kept: Vec<Range> = after.iter().map(|it| it.range).collect();
+    let mut former = former_ranges_without(former, &kept);
+    if grace_seconds != Some(0) {
+        kept.extend(former.iter().map(|it| it.range));
+        let reclaim_ms =
+            grace_seconds.map(|it| store.clock().now_ms().saturating_add(seconds_to_ms(it)));
+        let leaving = before
+            .iter()
+            .flat_map(|it| it.range.without(kept.iter().copied()));
+        former.extend(leaving.map(|range| FormerDhcpRange { range, reclaim_ms }));
+        former.sort_unstable();
     }
+    former
+}
 
-    /// Checks that no range of an edited pool reaches into one of its child pools, which would choose addresses there.
-    pub(super) fn check_dhcp_ranges_avoid_children(
-        &self,
-        id: PoolId,
-        after: &Pool,
-    ) -> Result<(), Rejection> {
-        let children = &self.pool_index(id).usage.children;
-        for range in after.leased_ranges() {
-            let near = children
-                .range(..=(Prefix::single(range.last), PoolId::MAX))
-                .next_back();
-            if let Some((block, _)) = near.filter(|(block, _)| range.overlaps((*block).into())) {
-                return Err(invalid_field_rejection(
-                    "dhcpRanges",
-                    &format!("{range} overlaps the child pool at {block}"),
-                    String::from("addresses outside child pools, which have ranges of their own"),
-                ));
-            }
+/// Checks that no range of an edited pool reaches into one of its child pools, which would choose addresses there.
+pub(super) fn check_dhcp_ranges_avoid_children(
+    store: &Store,
+    id: PoolId,
+    after: &Pool,
+) -> Result<(), Rejection> {
+    let children = &store.pool_index(id).usage.children;
+    for range in after.leased_ranges() {
+        let near = children
+            .range(..=(Prefix::single(range.last), PoolId::MAX))
+            .next_back();
+        if let Some((block, _)) = near.filter(|(block, _)| range.overlaps((*block).into())) {
+            return Err(invalid_field_rejection(
+                "dhcpRanges",
+                &format!("{range} overlaps the child pool at {block}"),
+                String::from("addresses outside child pools, which have ranges of their own"),
+            ));
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Checks a pool's ranges, and adds them to the blocks that it reserves.

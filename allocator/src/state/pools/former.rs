@@ -24,120 +24,115 @@ use crate::types::{
 
 use super::dhcp::former_ranges_without;
 use super::fields::EXCLUSIONS_MAX;
+use super::reserved::sync_pool_reservations_unlimited;
 
-impl Store {
-    /// The exclusion of a gateway or unusable address that the pool has reserved so far.
-    pub(crate) fn former_address_exclusion(
-        &self,
-        address: Address,
-        reserved_as: ReservedAs,
-    ) -> Exclusion {
-        let was = match reserved_as {
-            ReservedAs::NetworkAddress => FormerUse::NetworkAddress,
-            ReservedAs::BroadcastAddress => FormerUse::BroadcastAddress,
-            ReservedAs::AnycastAddress => FormerUse::AnycastAddress,
-            _ => FormerUse::Gateway,
-        };
-        Exclusion {
-            kind: self.exclusion_kind_to_store(ExclusionKind::Former(was)),
-            ..former_exclusion(address, was)
-        }
-    }
-
-    /// No kind is stored before state version 6.
-    pub(crate) fn exclusion_kind_to_store(&self, kind: ExclusionKind) -> ExclusionKind {
-        if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            kind
-        } else {
-            ExclusionKind::Untyped
-        }
-    }
-
-    /// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of `spec`,
-    /// and returns the pool's former DHCP ranges.
-    pub(super) fn resolve_former_addresses(
-        &self,
-        before: Option<&Pool>,
-        spec: &mut PoolSpec,
-    ) -> Result<Vec<FormerDhcpRange>, Rejection> {
-        if !self.is_rule_active(VersionedRule::MarksAreTyped) {
-            return Ok(Vec::new());
-        }
-        match (spec.former_addresses.take(), before) {
-            (Some(stated), _) => return self.import_former_addresses(&stated, &mut spec.exclude),
-            (None, Some(before)) => keep_exclusion_kinds(before, &mut spec.exclude),
-            (None, None) if spec.exported.is_empty() => type_new_exclusions(spec),
-            (None, None) => type_exclusions_by_reason(&mut spec.exclude),
-        }
-        Ok(before
-            .map(|it| it.former_dhcp_ranges.clone())
-            .unwrap_or_default())
-    }
-
-    fn import_former_addresses(
-        &self,
-        stated: &[FormerAddresses],
-        exclude: &mut Vec<Exclusion>,
-    ) -> Result<Vec<FormerDhcpRange>, Rejection> {
-        let most = EXCLUSIONS_MAX.saturating_add(DhcpRange::PER_POOL_MAX);
-        count_limit_check(
-            "formerAddresses",
-            len_to_u64(stated.len()),
-            len_to_u64(most),
-        )?;
-        type_exclusions_as_listed(exclude);
-        let (now_ms, wall_ms) = (self.clock().now_ms(), self.clock().wall_ms());
-        let mut leased = Vec::new();
-        for (index, one) in stated.iter().enumerate() {
-            if one.was == FormerUse::DhcpRange {
-                let left_ms = one
-                    .reclaim_at_ms
-                    .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
-                leased.push(FormerDhcpRange {
-                    range: one.range,
-                    reclaim_ms: left_ms.map(|left| now_ms.saturating_add(left)),
-                });
-            } else if one.range.first != one.range.last || one.reclaim_at_ms.is_some() {
-                return Err(invalid_field_rejection(
-                    &format!("formerAddresses[{index}]"),
-                    "only a DHCP range has several addresses or an end",
-                    String::from("one address, without reclaimAt"),
-                ));
-            }
-        }
-        for one in stated
-            .iter()
-            .rev()
-            .filter(|it| it.was != FormerUse::DhcpRange)
-        {
-            if !mark_last_listed(exclude, one.range, one.was) {
-                exclude.push(former_exclusion(one.range.first, one.was));
-            }
-        }
-        leased.sort_unstable();
-        Ok(leased)
+/// The exclusion of a gateway or unusable address that the pool has reserved so far.
+pub(crate) fn former_address_exclusion(
+    store: &Store,
+    address: Address,
+    reserved_as: ReservedAs,
+) -> Exclusion {
+    let was = match reserved_as {
+        ReservedAs::NetworkAddress => FormerUse::NetworkAddress,
+        ReservedAs::BroadcastAddress => FormerUse::BroadcastAddress,
+        ReservedAs::AnycastAddress => FormerUse::AnycastAddress,
+        _ => FormerUse::Gateway,
+    };
+    Exclusion {
+        kind: exclusion_kind_to_store(store, ExclusionKind::Former(was)),
+        ..former_exclusion(address, was)
     }
 }
 
-impl Txn<'_> {
-    /// Replaces a pool with one that has other former addresses. The caller settles the gateways.
-    pub(super) fn commit_former_addresses(&mut self, id: PoolId, after: Pool) {
-        self.pool_change_commit(id, after);
-        self.sync_pool_reservations_unlimited(id);
-        self.mark_allocations_changed(id);
+/// No kind is stored before state version 6.
+pub(crate) fn exclusion_kind_to_store(store: &Store, kind: ExclusionKind) -> ExclusionKind {
+    if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        kind
+    } else {
+        ExclusionKind::Untyped
     }
+}
 
-    /// Replaces a pool, with a new revision and an event.
-    pub(super) fn pool_change_commit(&mut self, id: PoolId, mut after: Pool) {
-        (after.revision, after.updated_at_ms) = (
-            self.ensure_command_revision(),
-            self.store().clock().wall_ms(),
-        );
-        let tenant = self.store().tenant(after.tenant).text;
-        let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, after.text);
-        self.pool_replace(id, after);
-        self.event_push(new_event);
+/// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of `spec`,
+/// and returns the pool's former DHCP ranges.
+pub(super) fn resolve_former_addresses(
+    store: &Store,
+    before: Option<&Pool>,
+    spec: &mut PoolSpec,
+) -> Result<Vec<FormerDhcpRange>, Rejection> {
+    if !store.is_rule_active(VersionedRule::MarksAreTyped) {
+        return Ok(Vec::new());
     }
+    match (spec.former_addresses.take(), before) {
+        (Some(stated), _) => return import_former_addresses(store, &stated, &mut spec.exclude),
+        (None, Some(before)) => keep_exclusion_kinds(before, &mut spec.exclude),
+        (None, None) if spec.exported.is_empty() => type_new_exclusions(spec),
+        (None, None) => type_exclusions_by_reason(&mut spec.exclude),
+    }
+    Ok(before
+        .map(|it| it.former_dhcp_ranges.clone())
+        .unwrap_or_default())
+}
+
+fn import_former_addresses(
+    store: &Store,
+    stated: &[FormerAddresses],
+    exclude: &mut Vec<Exclusion>,
+) -> Result<Vec<FormerDhcpRange>, Rejection> {
+    let most = EXCLUSIONS_MAX.saturating_add(DhcpRange::PER_POOL_MAX);
+    count_limit_check(
+        "formerAddresses",
+        len_to_u64(stated.len()),
+        len_to_u64(most),
+    )?;
+    type_exclusions_as_listed(exclude);
+    let (now_ms, wall_ms) = (store.clock().now_ms(), store.clock().wall_ms());
+    let mut leased = Vec::new();
+    for (index, one) in stated.iter().enumerate() {
+        if one.was == FormerUse::DhcpRange {
+            let left_ms = one
+                .reclaim_at_ms
+                .map(|end| end.saturating_sub(wall_ms).min(seconds_to_ms(u32::MAX)));
+            leased.push(FormerDhcpRange {
+                range: one.range,
+                reclaim_ms: left_ms.map(|left| now_ms.saturating_add(left)),
+            });
+        } else if one.range.first != one.range.last || one.reclaim_at_ms.is_some() {
+            return Err(invalid_field_rejection(
+                &format!("formerAddresses[{index}]"),
+                "only a DHCP range has several addresses or an end",
+                String::from("one address, without reclaimAt"),
+            ));
+        }
+    }
+    for one in stated
+        .iter()
+        .rev()
+        .filter(|it| it.was != FormerUse::DhcpRange)
+    {
+        if !mark_last_listed(exclude, one.range, one.was) {
+            exclude.push(former_exclusion(one.range.first, one.was));
+        }
+    }
+    leased.sort_unstable();
+    Ok(leased)
+}
+
+/// Replaces a pool with one that has other former addresses. The caller settles the gateways.
+pub(super) fn commit_former_addresses(txn: &mut Txn<'_>, id: PoolId, after: Pool) {
+    pool_change_commit(txn, id, after);
+    sync_pool_reservations_unlimited(txn, id);
+    txn.mark_allocations_changed(id);
+}
+
+/// Replaces a pool, with a new revision and an event.
+pub(super) fn pool_change_commit(txn: &mut Txn<'_>, id: PoolId, mut after: Pool) {
+    (after.revision, after.updated_at_ms) =
+        (txn.ensure_command_revision(), txn.store().clock().wall_ms());
+    let tenant = txn.store().tenant(after.tenant).text;
+    let new_event = NewEvent::for_tenant_or_pool(EventKind::PoolChanged, tenant, after.text);
+    txn.pool_replace(id, after);
+    txn.event_push(new_event);
 }
 
 /// Removes the former addresses in a range; `false` if there are none.

@@ -22,274 +22,266 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
 
-impl Txn<'_> {
-    /// Updates the reservations after pools were written.
-    pub(crate) fn sync_gateway_reservations(&mut self) {
-        let changed = self.take_changed_gateways();
-        if !self
-            .store()
-            .is_rule_active(VersionedRule::GatewaysAreReserved)
-        {
-            return;
-        }
-        let mut updates: BTreeMap<PoolId, BTreeMap<Address, Option<GatewayRole>>> = BTreeMap::new();
-        for (tenant, space, address) in changed {
-            for id in self
-                .store()
-                .pools_containing_address(tenant, &space, address)
-            {
-                let role = self.store().expected_gateway_role(id, address);
-                if self.store().pool(id).gateways.get(&address) != role.as_ref() {
-                    updates.entry(id).or_default().insert(address, role);
-                }
+use super::reserved::{sync_address_reservation, sync_pool_reservations_unlimited};
+
+/// Updates the reservations after pools were written.
+pub(crate) fn sync_gateway_reservations(txn: &mut Txn<'_>) {
+    let changed = txn.take_changed_gateways();
+    let store = txn.store();
+    if !store.is_rule_active(VersionedRule::GatewaysAreReserved) {
+        return;
+    }
+    let mut updates: BTreeMap<PoolId, BTreeMap<Address, Option<GatewayRole>>> = BTreeMap::new();
+    for (tenant, space, address) in changed {
+        for id in pools_containing_address(store, tenant, &space, address) {
+            let role = expected_gateway_role(store, id, address);
+            if store.pool(id).gateways.get(&address) != role.as_ref() {
+                updates.entry(id).or_default().insert(address, role);
             }
-        }
-        for (id, roles) in updates {
-            let mut pool = self.store().pool(id).clone();
-            for (address, role) in &roles {
-                match role {
-                    Some(role) => pool.gateways.insert(*address, *role),
-                    None => pool.gateways.remove(address),
-                };
-            }
-            self.pool_replace(id, pool);
-            if self.store().pool(id).leased_ranges().next().is_some() {
-                // A gateway may have to be cut out of a DHCP range's reservation.
-                self.sync_pool_reservations_unlimited(id);
-            } else {
-                for address in roles.into_keys() {
-                    self.sync_address_reservation(id, address);
-                }
-            }
-            self.mark_allocations_changed(id);
         }
     }
-
-    /// Applies the rules of the active state version to the pools that exist.
-    pub(crate) fn activate_gateway_rules(&mut self) {
-        let pools: Vec<PoolId> = self
-            .store()
-            .tables()
-            .pools
-            .iter()
-            .map(|(id, _)| id)
-            .collect();
-        for id in pools {
-            self.mark_gateways_changed(id);
-            if self.store().are_all_free_addresses_skipped(id) {
-                self.mark_allocations_changed(id);
+    for (id, roles) in updates {
+        let mut pool = txn.store().pool(id).clone();
+        for (address, role) in &roles {
+            match role {
+                Some(role) => pool.gateways.insert(*address, *role),
+                None => pool.gateways.remove(address),
+            };
+        }
+        txn.pool_replace(id, pool);
+        if txn.store().pool(id).leased_ranges().next().is_some() {
+            // A gateway may have to be cut out of a DHCP range's reservation.
+            sync_pool_reservations_unlimited(txn, id);
+        } else {
+            for address in roles.into_keys() {
+                sync_address_reservation(txn, id, address);
             }
         }
-        self.sync_gateway_reservations();
+        txn.mark_allocations_changed(id);
     }
 }
 
-impl Store {
-    /// The entry that an address of a pool must have in `Pool::gateways`.
-    pub(crate) fn expected_gateway_role(
-        &self,
-        id: PoolId,
-        address: Address,
-    ) -> Option<GatewayRole> {
-        let pool = self.pool(id);
-        let is_own = pool.defaults_to_single_address()
-            && pool.blocks.iter().any(|it| it.gateway == Some(address));
-        let is_in_child = self.child_pool_containing(id, address).is_some();
-        if is_own || is_in_child {
-            return (is_own && is_in_child).then_some(GatewayRole::InChild);
-        }
-        let mut found = None;
-        for (user, role) in self.gateway_users(pool, Prefix::single(address)) {
-            if planted(Bug::GatewayFreeInChild) && pool.parent_id() == Some(user) {
-                continue;
-            }
-            if user != id || pool.next_hops.contains(&address) {
-                found = Some(role);
-                if role == GatewayRole::Current {
-                    break;
-                }
-            }
-        }
-        found
-    }
-
-    /// The pools with a current or former gateway in a block of `pool`, if `pool` must respect it.
-    pub(super) fn gateway_users<'s>(
-        &'s self,
-        pool: &'s Pool,
-        block: Prefix,
-    ) -> impl Iterator<Item = (PoolId, GatewayRole)> {
-        let tenants: BTreeSet<TenantId> = pool_and_ancestors(self.tables(), pool)
-            .map(|it| it.tenant)
-            .collect();
-        let gateways = tenants.into_iter().flat_map(move |tenant| {
-            self.index()
-                .gateways
-                .gateways_in_block(tenant, &pool.space, block)
-        });
-        gateways
-            .filter(|(address, user, _)| {
-                self.must_respect_gateway(self.pool(*user), *address, pool)
-            })
-            .map(|(_, user, role)| (user, role))
-    }
-
-    /// Whether a pool of the same space must respect this gateway of `user`.
-    pub(crate) fn must_respect_gateway(&self, user: &Pool, gateway: Address, pool: &Pool) -> bool {
-        let is_same_root =
-            root_pool_tenant(self.tables(), user) == root_pool_tenant(self.tables(), pool);
-        let named_by = iter::once(user).chain(self.ancestors_with_gateway(user, gateway));
-        // That pool may be shared no longer.
-        let is_carved_from = |guest: &Pool, host: &Pool| {
-            let parent =
-                pool_and_ancestors(self.tables(), guest).find(|it| it.tenant != guest.tenant);
-            parent.is_some_and(|it| (it.tenant, &it.spec.name) == (host.tenant, &host.spec.name))
-        };
-        pool_and_ancestors(self.tables(), pool).any(|above| {
-            above.tenant == user.tenant
-                || (is_same_root
-                    && named_by
-                        .clone()
-                        .any(|it| tenant_may_use_pool(it, above) || is_carved_from(it, above)))
-        })
-    }
-
-    /// The ancestors of a pool that have this gateway, or a route via it.
-    fn ancestors_with_gateway<'s>(
-        &'s self,
-        pool: &'s Pool,
-        gateway: Address,
-    ) -> impl Iterator<Item = &'s Pool> + Clone {
-        let ancestors = pool_and_ancestors(self.tables(), pool).skip(1);
-        let has_hops = self.is_rule_active(VersionedRule::NextHopsAreGateways);
-        ancestors.filter(move |it| {
-            it.blocks.iter().any(|block| block.gateway == Some(gateway))
-                || (has_hops && it.spec.network_config.next_hops().any(|hop| hop == gateway))
-        })
-    }
-
-    /// The existing pools that would have to reserve a gateway which `after` is the first to name.
-    pub(crate) fn required_gateway_reservations<'s>(
-        &'s self,
-        before: &[PoolId],
-        after: &Pool,
-    ) -> Vec<(Address, &'s Pool)> {
-        if !self.is_rule_active(VersionedRule::GatewaysAreReserved) {
-            return Vec::new();
-        }
-        let known = before
-            .iter()
-            .flat_map(|id| current_and_former_gateways(self.pool(*id)));
-        let known: BTreeSet<Address> = known.map(|(address, _)| address).collect();
-        let mut named = Vec::new();
-        for (address, _) in current_and_former_gateways(after) {
-            // A new pool has no children.
-            let is_its_own =
-                before.is_empty() && after.block_containing(Prefix::single(address)).is_some();
-            let is_known = known.contains(&address)
-                && before.iter().all(|id| self.pool(*id).space == after.space);
-            let is_inherited =
-                after.spec.network_config.routes.is_none() && after.next_hops.contains(&address);
-            if is_its_own
-                || is_known
-                || is_inherited
-                || self.ancestors_with_gateway(after, address).next().is_some()
-            {
-                continue;
-            }
-            for tenant in [after.tenant, root_pool_tenant(self.tables(), after)] {
-                for id in self.pools_containing_address(tenant, &after.space, address) {
-                    let pool = self.pool(id);
-                    if self.child_pool_containing(id, address).is_none()
-                        && !self
-                            .pool_index(id)
-                            .policy
-                            .overlaps_excluded(Prefix::single(address))
-                        && self.must_respect_gateway(after, address, pool)
-                    {
-                        named.push((address, pool));
-                    }
-                }
-            }
-        }
-        named
-    }
-
-    /// Checks that a pool, which replaces the pools `before`, reserves nothing in a pool that its tenant may not use.
-    pub(crate) fn check_gateway_reservation_access(
-        &self,
-        before: &[PoolId],
-        after: &Pool,
-    ) -> Result<(), Rejection> {
-        let mut named = self
-            .required_gateway_reservations(before, after)
-            .into_iter();
-        match named.find(|(_, pool)| !tenant_may_use_pool(after, pool)) {
-            None => Ok(()),
-            Some((address, _)) => Err(invalid_field_rejection(
-                if after.next_hops.contains(&address) {
-                    "routes"
-                } else {
-                    "gateway"
-                },
-                &format!("{address} lies in a pool of another tenant, which is not shared"),
-                String::from("an address that the tenant may use"),
-            )),
+/// Applies the rules of the active state version to the pools that exist.
+pub(crate) fn activate_gateway_rules(txn: &mut Txn<'_>) {
+    let pools: Vec<PoolId> = txn
+        .store()
+        .tables()
+        .pools
+        .iter()
+        .map(|(id, _)| id)
+        .collect();
+    for id in pools {
+        txn.mark_gateways_changed(id);
+        if txn.store().are_all_free_addresses_skipped(id) {
+            txn.mark_allocations_changed(id);
         }
     }
+    sync_gateway_reservations(txn);
+}
 
-    /// Whether an allocation is the reservation of a gateway, which a new child pool takes over.
-    pub(crate) fn is_gateway_reservation(&self, id: AllocationId) -> bool {
-        let allocation = self.allocation(id);
-
-        let (pool, block) = (self.pool(allocation.pool), allocation.block);
-        self.is_rule_active(VersionedRule::GatewaysAreReserved)
-            && allocation.is_pool_reservation()
-            && pool.leased_range_overlapping(block).is_none()
-            && match self.reservation_kind(allocation) {
-                ReservedAs::Gateway => true,
-                ReservedAs::FormerGateway => {
-                    pool.spec.exclude.iter().all(|it| it.first != block.first())
-                }
-                _ => false,
-            }
+/// The entry that an address of a pool must have in `Pool::gateways`.
+fn expected_gateway_role(store: &Store, id: PoolId, address: Address) -> Option<GatewayRole> {
+    let pool = store.pool(id);
+    let is_own = pool.defaults_to_single_address()
+        && pool.blocks.iter().any(|it| it.gateway == Some(address));
+    let is_in_child = child_pool_containing(store, id, address).is_some();
+    if is_own || is_in_child {
+        return (is_own && is_in_child).then_some(GatewayRole::InChild);
     }
+    let mut found = None;
+    for (user, role) in gateway_users(store, pool, Prefix::single(address)) {
+        if planted(Bug::GatewayFreeInChild) && pool.parent_id() == Some(user) {
+            continue;
+        }
+        if user != id || pool.next_hops.contains(&address) {
+            found = Some(role);
+            if role == GatewayRole::Current {
+                break;
+            }
+        }
+    }
+    found
+}
 
-    /// The pools of any tenant that contain an address, below a tenant's roots and below its child pools in shared pools.
-    pub(super) fn pools_containing_address(
-        &self,
-        tenant: TenantId,
-        space: &Name,
-        address: Address,
-    ) -> Vec<PoolId> {
-        let single = Prefix::single(address);
-        let root = self
+/// The pools with a current or former gateway in a block of `pool`, if `pool` must respect it.
+pub(super) fn gateway_users<'s>(
+    store: &'s Store,
+    pool: &'s Pool,
+    block: Prefix,
+) -> impl Iterator<Item = (PoolId, GatewayRole)> {
+    let tenants: BTreeSet<TenantId> = pool_and_ancestors(store.tables(), pool)
+        .map(|it| it.tenant)
+        .collect();
+    let gateways = tenants.into_iter().flat_map(move |tenant| {
+        store
             .index()
-            .root_overlapping(tenant, space, single)
-            .map(|(_, id)| id);
-        let guests = self
-            .index()
-            .cross_tenant
-            .allocations_containing(tenant, single)
-            .filter_map(|id| match self.allocation(id).holder {
-                Holder::Child { pool } => Some(pool).filter(|it| self.pool(*it).space == *space),
-                Holder::Claim(_) | Holder::Reservation { .. } => None,
-            });
-        let downwards =
-            |top| iter::successors(Some(top), |id| self.child_pool_containing(*id, address));
-        root.into_iter().chain(guests).flat_map(downwards).collect()
-    }
+            .gateways
+            .gateways_in_block(tenant, &pool.space, block)
+    });
+    gateways
+        .filter(|(address, user, _)| must_respect_gateway(store, store.pool(*user), *address, pool))
+        .map(|(_, user, role)| (user, role))
+}
 
-    pub(super) fn child_pool_containing(&self, id: PoolId, address: Address) -> Option<PoolId> {
-        let single = Prefix::single(address);
-        let allocation = self
-            .pool_index(id)
-            .trie_containing(single)?
-            .covering_allocation(&self.index().nodes, single)?;
-        match self.allocation(allocation).holder {
-            Holder::Child { pool } => Some(pool),
+/// Whether a pool of the same space must respect this gateway of `user`.
+pub(crate) fn must_respect_gateway(
+    store: &Store,
+    user: &Pool,
+    gateway: Address,
+    pool: &Pool,
+) -> bool {
+    let is_same_root =
+        root_pool_tenant(store.tables(), user) == root_pool_tenant(store.tables(), pool);
+    let named_by = iter::once(user).chain(ancestors_with_gateway(store, user, gateway));
+    // That pool may be shared no longer.
+    let is_carved_from = |guest: &Pool, host: &Pool| {
+        let parent = pool_and_ancestors(store.tables(), guest).find(|it| it.tenant != guest.tenant);
+        parent.is_some_and(|it| (it.tenant, &it.spec.name) == (host.tenant, &host.spec.name))
+    };
+    pool_and_ancestors(store.tables(), pool).any(|above| {
+        above.tenant == user.tenant
+            || (is_same_root
+                && named_by
+                    .clone()
+                    .any(|it| tenant_may_use_pool(it, above) || is_carved_from(it, above)))
+    })
+}
+
+/// The ancestors of a pool that have this gateway, or a route via it.
+fn ancestors_with_gateway<'s>(
+    store: &'s Store,
+    pool: &'s Pool,
+    gateway: Address,
+) -> impl Iterator<Item = &'s Pool> + Clone {
+    let ancestors = pool_and_ancestors(store.tables(), pool).skip(1);
+    let has_hops = store.is_rule_active(VersionedRule::NextHopsAreGateways);
+    ancestors.filter(move |it| {
+        it.blocks.iter().any(|block| block.gateway == Some(gateway))
+            || (has_hops && it.spec.network_config.next_hops().any(|hop| hop == gateway))
+    })
+}
+
+/// The existing pools that would have to reserve a gateway which `after` is the first to name.
+pub(super) fn required_gateway_reservations<'s>(
+    store: &'s Store,
+    before: &[PoolId],
+    after: &Pool,
+) -> Vec<(Address, &'s Pool)> {
+    if !store.is_rule_active(VersionedRule::GatewaysAreReserved) {
+        return Vec::new();
+    }
+    let known = before
+        .iter()
+        .flat_map(|id| current_and_former_gateways(store.pool(*id)));
+    let known: BTreeSet<Address> = known.map(|(address, _)| address).collect();
+    let mut named = Vec::new();
+    for (address, _) in current_and_former_gateways(after) {
+        // A new pool has no children.
+        let is_its_own =
+            before.is_empty() && after.block_containing(Prefix::single(address)).is_some();
+        let is_known = known.contains(&address)
+            && before.iter().all(|id| store.pool(*id).space == after.space);
+        let is_inherited =
+            after.spec.network_config.routes.is_none() && after.next_hops.contains(&address);
+        if is_its_own
+            || is_known
+            || is_inherited
+            || ancestors_with_gateway(store, after, address)
+                .next()
+                .is_some()
+        {
+            continue;
+        }
+        for tenant in [after.tenant, root_pool_tenant(store.tables(), after)] {
+            for id in pools_containing_address(store, tenant, &after.space, address) {
+                let pool = store.pool(id);
+                if child_pool_containing(store, id, address).is_none()
+                    && !store
+                        .pool_index(id)
+                        .policy
+                        .overlaps_excluded(Prefix::single(address))
+                    && must_respect_gateway(store, after, address, pool)
+                {
+                    named.push((address, pool));
+                }
+            }
+        }
+    }
+    named
+}
+
+/// Checks that a pool, which replaces the pools `before`, reserves nothing in a pool that its tenant may not use.
+pub(crate) fn check_gateway_reservation_access(
+    store: &Store,
+    before: &[PoolId],
+    after: &Pool,
+) -> Result<(), Rejection> {
+    let mut named = required_gateway_reservations(store, before, after).into_iter();
+    match named.find(|(_, pool)| !tenant_may_use_pool(after, pool)) {
+        None => Ok(()),
+        Some((address, _)) => Err(invalid_field_rejection(
+            if after.next_hops.contains(&address) {
+                "routes"
+            } else {
+                "gateway"
+            },
+            &format!("{address} lies in a pool of another tenant, which is not shared"),
+            String::from("an address that the tenant may use"),
+        )),
+    }
+}
+
+/// Whether an allocation is the reservation of a gateway, which a new child pool takes over.
+pub(crate) fn is_gateway_reservation(store: &Store, id: AllocationId) -> bool {
+    let allocation = store.allocation(id);
+
+    let (pool, block) = (store.pool(allocation.pool), allocation.block);
+    store.is_rule_active(VersionedRule::GatewaysAreReserved)
+        && allocation.is_pool_reservation()
+        && pool.leased_range_overlapping(block).is_none()
+        && match store.reservation_kind(allocation) {
+            ReservedAs::Gateway => true,
+            ReservedAs::FormerGateway => {
+                pool.spec.exclude.iter().all(|it| it.first != block.first())
+            }
+            _ => false,
+        }
+}
+
+/// The pools of any tenant that contain an address, below a tenant's roots and below its child pools in shared pools.
+pub(super) fn pools_containing_address(
+    store: &Store,
+    tenant: TenantId,
+    space: &Name,
+    address: Address,
+) -> Vec<PoolId> {
+    let single = Prefix::single(address);
+    let root = store
+        .index()
+        .root_overlapping(tenant, space, single)
+        .map(|(_, id)| id);
+    let guests = store
+        .index()
+        .cross_tenant
+        .allocations_containing(tenant, single)
+        .filter_map(|id| match store.allocation(id).holder {
+            Holder::Child { pool } => Some(pool).filter(|it| store.pool(*it).space == *space),
             Holder::Claim(_) | Holder::Reservation { .. } => None,
-        }
+        });
+    let downwards =
+        |top| iter::successors(Some(top), |id| child_pool_containing(store, *id, address));
+    root.into_iter().chain(guests).flat_map(downwards).collect()
+}
+
+pub(super) fn child_pool_containing(store: &Store, id: PoolId, address: Address) -> Option<PoolId> {
+    let single = Prefix::single(address);
+    let allocation = store
+        .pool_index(id)
+        .trie_containing(single)?
+        .covering_allocation(&store.index().nodes, single)?;
+    match store.allocation(allocation).holder {
+        Holder::Child { pool } => Some(pool),
+        Holder::Claim(_) | Holder::Reservation { .. } => None,
     }
 }
 

@@ -22,6 +22,8 @@ use crate::types::{
 };
 
 use super::fields::ResolvedPoolFields;
+use super::former::former_address_exclusion;
+use super::gateway_reservations::{child_pool_containing, pools_containing_address};
 
 /// Maximum number of allocations that are examined to find a host in a block. Beyond that, it is assumed to have one.
 const HOST_SEARCH_ALLOCATIONS_MAX: usize = 1_024;
@@ -141,156 +143,154 @@ pub(super) fn omitted_automatic_exclusions(
         .collect()
 }
 
-impl Store {
-    /// Whether the pool has claims of single addresses or DHCP clients, which use its subnets and gateways.
-    pub(crate) fn has_hosts(&self, id: PoolId) -> bool {
-        let pool = self.pool(id);
-        self.pool_index(id)
-            .policy
-            .has_holder_of_length(pool.family.bits())
-            || pool.leased_ranges().next().is_some()
-    }
+/// Whether the pool has claims of single addresses or DHCP clients, which use its subnets and gateways.
+pub(crate) fn has_hosts(store: &Store, id: PoolId) -> bool {
+    let pool = store.pool(id);
+    store
+        .pool_index(id)
+        .policy
+        .has_holder_of_length(pool.family.bits())
+        || pool.leased_ranges().next().is_some()
+}
 
-    /// Whether the pool has a host in the part that two blocks have in common.
-    fn has_host_in_overlap(&self, id: PoolId, own: Prefix, other: Prefix) -> bool {
-        let part = if own.contains(other) { other } else { own };
-        if own.overlaps(other) && self.pool(id).leased_range_overlapping(part).is_some() {
-            return true;
-        }
-        let trie = self
-            .pool_index(id)
-            .trie_containing(part)
-            .filter(|_| own.overlaps(other));
-        let (mut left, mut found) = (HOST_SEARCH_ALLOCATIONS_MAX, false);
-        let _end = trie.map(|trie| {
-            trie.visit_allocations_from(&self.index().nodes, Some(part.first()), &mut |id| {
-                let allocation = self.allocation(id);
-                if allocation.block.first() > part.last() {
-                    return ControlFlow::Break(());
-                }
-                left = left.saturating_sub(1);
-                found =
-                    left == 0 || (allocation.block.is_single() && allocation.is_ordinary_holder());
-                if found {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                }
-            })
-        });
-        found
+/// Whether the pool has a host in the part that two blocks have in common.
+fn has_host_in_overlap(store: &Store, id: PoolId, own: Prefix, other: Prefix) -> bool {
+    let part = if own.contains(other) { other } else { own };
+    if own.overlaps(other) && store.pool(id).leased_range_overlapping(part).is_some() {
+        return true;
     }
+    let trie = store
+        .pool_index(id)
+        .trie_containing(part)
+        .filter(|_| own.overlaps(other));
+    let (mut left, mut found) = (HOST_SEARCH_ALLOCATIONS_MAX, false);
+    let _end = trie.map(|trie| {
+        trie.visit_allocations_from(&store.index().nodes, Some(part.first()), &mut |id| {
+            let allocation = store.allocation(id);
+            if allocation.block.first() > part.last() {
+                return ControlFlow::Break(());
+            }
+            left = left.saturating_sub(1);
+            found = left == 0 || (allocation.block.is_single() && allocation.is_ordinary_holder());
+            if found {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })
+    });
+    found
+}
 
-    /// Adds the gateways of `source` to the exclusions of a pool that gets its hosts and has other gateways.
-    pub(crate) fn carry_over_former_gateways(
-        &self,
-        source: PoolId,
-        used: impl Iterator<Item = (Address, GatewayRole)>,
-        spec: &mut PoolSpec,
-        fields: &ResolvedPoolFields,
-    ) {
-        if !self.is_rule_active(VersionedRule::GatewaysAreReserved) {
-            return;
-        }
-        let before = self.pool(source);
-        let has_host = |old: &&PoolBlock| {
-            self.has_hosts(source)
-                && fields
-                    .blocks
-                    .iter()
-                    .any(|new| self.has_host_in_overlap(source, old.cidr, new.cidr))
-        };
-        let subnets: Vec<Prefix> = before
-            .blocks
-            .iter()
-            .filter(has_host)
-            .map(|it| it.subnet)
-            .collect();
-        let is_of_hosts = fields.bounds.default == Some(fields.family.bits());
-        for (address, role) in used {
-            let is_used = subnets
+/// Adds the gateways of `source` to the exclusions of a pool that gets its hosts and has other gateways.
+pub(crate) fn carry_over_former_gateways(
+    store: &Store,
+    source: PoolId,
+    used: impl Iterator<Item = (Address, GatewayRole)>,
+    spec: &mut PoolSpec,
+    fields: &ResolvedPoolFields,
+) {
+    if !store.is_rule_active(VersionedRule::GatewaysAreReserved) {
+        return;
+    }
+    let before = store.pool(source);
+    let has_host = |old: &&PoolBlock| {
+        has_hosts(store, source)
+            && fields
+                .blocks
                 .iter()
-                .any(|it| role == GatewayRole::Former || it.contains_address(address));
-            let stays = fields.next_hops.contains(&address)
-                || (is_of_hosts && fields.blocks.iter().any(|it| it.gateway == Some(address)));
-            // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. It takes the
-            // place of a former gateway only if an operator has put it there.
-            let is_in_child = self.child_pool_containing(source, address).is_some();
-            let is_listed = spec.exclude.iter().any(|it| {
-                (it.first, it.last) == (address, address)
-                    && (is_former_gateway_exclusion(it)
-                        || (role == GatewayRole::Former && !is_in_child))
-            });
-            // Like a gateway, a next hop in the pool stays reserved even without hosts. Unlike one, it may lie outside their subnet.
-            let is_own = is_of_hosts
-                && !is_in_child
-                && fields
-                    .blocks
-                    .iter()
-                    .any(|it| it.cidr.contains_address(address));
-            let is_kept_hop = before.next_hops.contains(&address)
-                && (is_own || (!subnets.is_empty() && self.is_in_space_of(before, address)));
-            if (is_used || is_kept_hop) && !stays && !is_listed {
-                spec.exclude
-                    .push(self.former_address_exclusion(address, ReservedAs::Gateway));
-            }
-        }
-    }
-
-    /// Whether an address has the pool's family, and lies in any pool of its space.
-    fn is_in_space_of(&self, pool: &Pool, address: Address) -> bool {
-        let mut tenants = [pool.tenant, root_pool_tenant(self.tables(), pool)].into_iter();
-        Family::of(address) == pool.family
-            && tenants.any(|tenant| {
-                !self
-                    .pools_containing_address(tenant, &pool.space, address)
-                    .is_empty()
-            })
-    }
-
-    /// Before state version 6: checks that no address that is allocated in the pool itself becomes a gateway through a rule.
-    pub(crate) fn check_gateways_unallocated(
-        &self,
-        id: PoolId,
-        spec: &PoolSpec,
-        fields: &ResolvedPoolFields,
-    ) -> Result<(), Rejection> {
-        if self.is_rule_active(VersionedRule::GatewaysAvoidHolders)
-            || default_claim_mode(spec.usable_only, fields.bounds.default, fields.family)
-                == DefaultClaimMode::None
-        {
-            return Ok(());
-        }
-        let before = &self.pool(id).blocks;
-        let there: Vec<Address> = before.iter().filter_map(|block| block.gateway).collect();
-        let index = self.pool_index(id);
-        for block in fields
-            .blocks
+                .any(|new| has_host_in_overlap(store, source, old.cidr, new.cidr))
+    };
+    let subnets: Vec<Prefix> = before
+        .blocks
+        .iter()
+        .filter(has_host)
+        .map(|it| it.subnet)
+        .collect();
+    let is_of_hosts = fields.bounds.default == Some(fields.family.bits());
+    for (address, role) in used {
+        let is_used = subnets
             .iter()
-            .filter(|block| is_positional_gateway(block.rule))
-        {
-            let Some(gateway) = block.gateway.filter(|gateway| !there.contains(gateway)) else {
-                continue;
-            };
-            let single = Prefix::single(gateway);
-            let held = index
-                .trie_containing(single)
-                .and_then(|trie| trie.overlapping_allocation(&self.index().nodes, single));
-            let Some(held) = held else {
-                continue;
-            };
-            let is_withheld = match &self.allocation(held).holder {
-                Holder::Reservation { .. } => true,
-                Holder::Claim(claim) => claim.asked.reservation,
-                Holder::Child { .. } => self.is_rule_active(VersionedRule::GatewaysAreReserved),
-            };
-            if !is_withheld {
-                return Err(Rejection::AddressTaken {
-                    cidr: single,
-                    held: Box::new(self.allocation_view(held)),
-                });
-            }
+            .any(|it| role == GatewayRole::Former || it.contains_address(address));
+        let stays = fields.next_hops.contains(&address)
+            || (is_of_hosts && fields.blocks.iter().any(|it| it.gateway == Some(address)));
+        // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. It takes the
+        // place of a former gateway only if an operator has put it there.
+        let is_in_child = child_pool_containing(store, source, address).is_some();
+        let is_listed = spec.exclude.iter().any(|it| {
+            (it.first, it.last) == (address, address)
+                && (is_former_gateway_exclusion(it)
+                    || (role == GatewayRole::Former && !is_in_child))
+        });
+        // Like a gateway, a next hop in the pool stays reserved even without hosts. Unlike one, it may lie outside their subnet.
+        let is_own = is_of_hosts
+            && !is_in_child
+            && fields
+                .blocks
+                .iter()
+                .any(|it| it.cidr.contains_address(address));
+        let is_kept_hop = before.next_hops.contains(&address)
+            && (is_own || (!subnets.is_empty() && is_in_space_of(store, before, address)));
+        if (is_used || is_kept_hop) && !stays && !is_listed {
+            spec.exclude.push(former_address_exclusion(
+                store,
+                address,
+                ReservedAs::Gateway,
+            ));
         }
-        Ok(())
     }
+}
+
+/// Whether an address has the pool's family, and lies in any pool of its space.
+fn is_in_space_of(store: &Store, pool: &Pool, address: Address) -> bool {
+    let mut tenants = [pool.tenant, root_pool_tenant(store.tables(), pool)].into_iter();
+    Family::of(address) == pool.family
+        && tenants
+            .any(|tenant| !pools_containing_address(store, tenant, &pool.space, address).is_empty())
+}
+
+/// Before state version 6: checks that no address that is allocated in the pool itself becomes a gateway through a rule.
+pub(super) fn check_gateways_unallocated(
+    store: &Store,
+    id: PoolId,
+    spec: &PoolSpec,
+    fields: &ResolvedPoolFields,
+) -> Result<(), Rejection> {
+    if store.is_rule_active(VersionedRule::GatewaysAvoidHolders)
+        || default_claim_mode(spec.usable_only, fields.bounds.default, fields.family)
+            == DefaultClaimMode::None
+    {
+        return Ok(());
+    }
+    let before = &store.pool(id).blocks;
+    let there: Vec<Address> = before.iter().filter_map(|block| block.gateway).collect();
+    let index = store.pool_index(id);
+    for block in fields
+        .blocks
+        .iter()
+        .filter(|block| is_positional_gateway(block.rule))
+    {
+        let Some(gateway) = block.gateway.filter(|gateway| !there.contains(gateway)) else {
+            continue;
+        };
+        let single = Prefix::single(gateway);
+        let held = index
+            .trie_containing(single)
+            .and_then(|trie| trie.overlapping_allocation(&store.index().nodes, single));
+        let Some(held) = held else {
+            continue;
+        };
+        let is_withheld = match &store.allocation(held).holder {
+            Holder::Reservation { .. } => true,
+            Holder::Claim(claim) => claim.asked.reservation,
+            Holder::Child { .. } => store.is_rule_active(VersionedRule::GatewaysAreReserved),
+        };
+        if !is_withheld {
+            return Err(Rejection::AddressTaken {
+                cidr: single,
+                held: Box::new(store.allocation_view(held)),
+            });
+        }
+    }
+    Ok(())
 }

@@ -14,99 +14,92 @@ use crate::state::store::txn::Txn;
 use crate::types::{Address, PoolSpec, Rejection, Route};
 
 use super::fields::{ResolvedPoolFields, validate_pool_fields};
+use super::former::commit_former_addresses;
+use super::gateways::carry_over_former_gateways;
 
-impl Store {
-    /// The next hops that a pool must list, by the routes that it and its stored ancestors have.
-    pub(crate) fn effective_next_hops(&self, pool: &Pool) -> Vec<Address> {
-        let routes = self.effective_network_config(pool).routes;
-        self.next_hops_of_routes(
-            routes
-                .as_deref()
-                .filter(|_| pool.defaults_to_single_address()),
-        )
-    }
+/// The next hops that a pool must list, by the routes that it and its stored ancestors have.
+pub(crate) fn effective_next_hops(store: &Store, pool: &Pool) -> Vec<Address> {
+    let routes = store.effective_network_config(pool).routes;
+    next_hops_of_routes(
+        store,
+        routes
+            .as_deref()
+            .filter(|_| pool.defaults_to_single_address()),
+    )
+}
 
-    /// The next hops of the routes of a pool of single addresses, in order of address.
-    pub(crate) fn next_hops_of_routes(&self, routes: Option<&[Route]>) -> Vec<Address> {
-        let routes = routes.filter(|_| self.is_rule_active(VersionedRule::NextHopsAreGateways));
-        let hops: BTreeSet<Address> = routes
-            .into_iter()
-            .flatten()
-            .filter_map(|route| route.gw)
+/// The next hops of the routes of a pool of single addresses, in order of address.
+pub(crate) fn next_hops_of_routes(store: &Store, routes: Option<&[Route]>) -> Vec<Address> {
+    let routes = routes.filter(|_| store.is_rule_active(VersionedRule::NextHopsAreGateways));
+    let hops: BTreeSet<Address> = routes
+        .into_iter()
+        .flatten()
+        .filter_map(|route| route.gw)
+        .collect();
+    hops.into_iter()
+        .filter(|hop| !hop.is_unspecified())
+        .collect()
+}
+
+/// Gives the descendants that inherit an edited pool's routes their next hops. Fails if one would have too many exclusions.
+pub(super) fn pass_on_next_hops(txn: &mut Txn<'_>, edited: PoolId) -> Result<(), Rejection> {
+    let mut parents = Vec::from([edited]);
+    while let Some(parent) = parents.pop() {
+        let store = txn.store();
+        let children = store.pool_index(parent).usage.child_pools.keys().copied();
+        let heirs: Vec<PoolId> = children
+            .filter(|id| store.pool(*id).spec.network_config.routes.is_none())
             .collect();
-        hops.into_iter()
-            .filter(|hop| !hop.is_unspecified())
-            .collect()
+        for id in &heirs {
+            inherit_next_hops(txn, *id)?;
+        }
+        parents.extend(heirs);
     }
+    Ok(())
 }
 
-impl Txn<'_> {
-    /// Gives the descendants that inherit an edited pool's routes their next hops. Fails if one would have too many exclusions.
-    pub(super) fn pass_on_next_hops(&mut self, edited: PoolId) -> Result<(), Rejection> {
-        let mut parents = Vec::from([edited]);
-        while let Some(parent) = parents.pop() {
-            let children = self
-                .store()
-                .pool_index(parent)
-                .usage
-                .child_pools
-                .keys()
-                .copied();
-            let heirs: Vec<PoolId> = children
-                .filter(|id| self.store().pool(*id).spec.network_config.routes.is_none())
-                .collect();
-            for id in &heirs {
-                self.inherit_next_hops(*id)?;
-            }
-            parents.extend(heirs);
-        }
-        Ok(())
+fn inherit_next_hops(txn: &mut Txn<'_>, id: PoolId) -> Result<(), Rejection> {
+    let store = txn.store();
+    let before = store.pool(id);
+    let fields = ResolvedPoolFields {
+        next_hops: effective_next_hops(store, before),
+        ..ResolvedPoolFields::from(before)
+    };
+    if fields.next_hops == before.next_hops {
+        return Ok(());
     }
-
-    fn inherit_next_hops(&mut self, id: PoolId) -> Result<(), Rejection> {
-        let before = self.store().pool(id);
-        let fields = ResolvedPoolFields {
-            next_hops: self.store().effective_next_hops(before),
-            ..ResolvedPoolFields::from(before)
-        };
-        if fields.next_hops == before.next_hops {
-            return Ok(());
-        }
-        let mut spec = PoolSpec::clone(&before.spec);
-        self.store()
-            .carry_over_former_next_hops(id, &mut spec, &fields)?;
-        let after = Pool {
-            next_hops: fields.next_hops,
-            spec: Arc::new(spec),
-            ..before.clone()
-        };
-        if after.spec == before.spec {
-            self.pool_replace(id, after);
-        } else {
-            self.commit_former_addresses(id, after);
-        }
-        Ok(())
+    let mut spec = PoolSpec::clone(&before.spec);
+    carry_over_former_next_hops(store, id, &mut spec, &fields)?;
+    let after = Pool {
+        next_hops: fields.next_hops,
+        spec: Arc::new(spec),
+        ..before.clone()
+    };
+    if after.spec == before.spec {
+        txn.pool_replace(id, after);
+    } else {
+        commit_former_addresses(txn, id, after);
     }
+    Ok(())
 }
 
-impl Store {
-    /// Excludes the next hops that a pool loses, if nothing else about it changes.
-    pub(crate) fn carry_over_former_next_hops(
-        &self,
-        id: PoolId,
-        spec: &mut PoolSpec,
-        fields: &ResolvedPoolFields,
-    ) -> Result<(), Rejection> {
-        let hops = &self.pool(id).next_hops;
-        if *hops == fields.next_hops {
-            return Ok(());
-        }
-        self.carry_over_former_gateways(
-            id,
-            hops.iter().map(|hop| (*hop, GatewayRole::Current)),
-            spec,
-            fields,
-        );
-        validate_pool_fields(spec)
+/// Excludes the next hops that a pool loses, if nothing else about it changes.
+pub(crate) fn carry_over_former_next_hops(
+    store: &Store,
+    id: PoolId,
+    spec: &mut PoolSpec,
+    fields: &ResolvedPoolFields,
+) -> Result<(), Rejection> {
+    let hops = &store.pool(id).next_hops;
+    if *hops == fields.next_hops {
+        return Ok(());
     }
+    carry_over_former_gateways(
+        store,
+        id,
+        hops.iter().map(|hop| (*hop, GatewayRole::Current)),
+        spec,
+        fields,
+    );
+    validate_pool_fields(spec)
 }

@@ -13,43 +13,44 @@ use crate::types::{
     Rejection,
 };
 
-impl Txn<'_> {
-    /// Walks through all pools. The caller rolls back a rejection.
-    pub(crate) fn reserve_ends_of_reported_subnets(
-        &mut self,
-        tenant: TenantId,
-        details: &HostDetails,
-    ) -> Result<(), Rejection> {
-        let candidates = self.store().tables().pools.iter().filter(|(_, pool)| {
-            pool.tenant == tenant
-                && pool.is_closed()
-                && pool.parent.is_none()
-                && pool.spec.usable_only
-                && pool.spec.manager == Some(Manager::Cni)
-        });
-        let candidates: Vec<PoolId> = candidates.map(|(id, _)| id).collect();
-        for (reported, subnet, _) in &details.gateways {
-            let Some(reported) = self.store().pool_find(tenant, reported) else {
+use super::edit::pool_edit;
+
+/// Walks through all pools. The caller rolls back a rejection.
+pub(crate) fn reserve_ends_of_reported_subnets(
+    txn: &mut Txn<'_>,
+    tenant: TenantId,
+    details: &HostDetails,
+) -> Result<(), Rejection> {
+    let candidates = txn.store().tables().pools.iter().filter(|(_, pool)| {
+        pool.tenant == tenant
+            && pool.is_closed()
+            && pool.parent.is_none()
+            && pool.spec.usable_only
+            && pool.spec.manager == Some(Manager::Cni)
+    });
+    let candidates: Vec<PoolId> = candidates.map(|(id, _)| id).collect();
+    for (reported, subnet, _) in &details.gateways {
+        let Some(reported) = txn.store().pool_find(tenant, reported) else {
+            continue;
+        };
+        for id in &candidates {
+            let store = txn.store();
+            let pool = store.pool(*id);
+            let missing = unreserved_ends(pool, *subnet);
+            if missing.is_empty() || pool.space != store.pool(reported).space {
                 continue;
-            };
-            for id in &candidates {
-                let pool = self.store().pool(*id);
-                let missing = unreserved_ends(pool, *subnet);
-                if missing.is_empty() || pool.space != self.store().pool(reported).space {
-                    continue;
-                }
-                let former = [self.store().former_addresses(pool), missing].concat();
-                let edit = PoolEdit {
-                    tenant: pool.spec.tenant.clone(),
-                    pool: pool.spec.name.clone(),
-                    if_revision: None,
-                    changes: vec![PoolChange::FormerAddresses(former)],
-                };
-                self.pool_edit(&edit)?;
             }
+            let former = [store.former_addresses(pool), missing].concat();
+            let edit = PoolEdit {
+                tenant: pool.spec.tenant.clone(),
+                pool: pool.spec.name.clone(),
+                if_revision: None,
+                changes: vec![PoolChange::FormerAddresses(former)],
+            };
+            pool_edit(txn, &edit)?;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 fn unreserved_ends(pool: &Pool, subnet: Prefix) -> Vec<FormerAddresses> {

@@ -17,225 +17,218 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
 use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
 
+use super::constraints::check_block_in_pool;
 use super::fields;
 use super::fields::ResolvedPoolFields;
 
-impl Store {
-    /// Validates a pool's exclusions, and returns the blocks that it reserves.
-    pub(crate) fn validate_blocks_to_reserve(
-        &self,
-        spec: &PoolSpec,
-        fields: &ResolvedPoolFields,
-        gateways: &GatewayRolesByAddress,
-    ) -> Result<ReservedBlocks, Rejection> {
-        fields::validated_reserved_blocks(
-            spec,
-            fields,
-            Some(gateways).filter(|_| self.is_rule_active(VersionedRule::GatewaysAreReserved)),
-        )
-    }
-
-    /// The blocks to reserve for a pool's exclusions: all parts that are not already allocated.
-    pub(crate) fn unallocated_parts_to_reserve(
-        &self,
-        id: PoolId,
-        excluded_blocks: &ReservedBlocks,
-    ) -> Result<ReservedBlocks, Rejection> {
-        // Other pools' gateways do not count towards the limit.
-        let limit = RESERVATIONS_MAX.saturating_add(self.pool(id).gateways.len());
-        self.unallocated_parts_up_to(id, excluded_blocks, limit)
-    }
-
-    fn unallocated_parts_up_to(
-        &self,
-        id: PoolId,
-        excluded_blocks: &ReservedBlocks,
-        limit: usize,
-    ) -> Result<ReservedBlocks, Rejection> {
-        let (index, nodes) = (self.pool_index(id), &self.index().nodes);
-        let held = index.allocated_blocks_overlapping(
-            nodes,
-            self.tables(),
-            excluded_blocks.keys(),
-            limit,
-            |allocation| !allocation.is_pool_reservation(),
-        );
-        let mut reservations = BTreeMap::new();
-        for (block, reason) in excluded_blocks {
-            let _end = visit_unallocated_parts(*block, &held, &mut |part| {
-                reservations.insert(part, reason.clone());
-                // This many are rejected, so there is no need to find more.
-                if reservations.len() > limit {
-                    return ControlFlow::Break(());
-                }
-                ControlFlow::Continue(())
-            });
-        }
-        let most = reservations.len().max(held.len());
-        count_limit_check("exclude", len_to_u64(most), len_to_u64(limit))?;
-        Ok(reservations)
-    }
+/// Validates a pool's exclusions, and returns the blocks that it reserves.
+pub(crate) fn validate_blocks_to_reserve(
+    store: &Store,
+    spec: &PoolSpec,
+    fields: &ResolvedPoolFields,
+    gateways: &GatewayRolesByAddress,
+) -> Result<ReservedBlocks, Rejection> {
+    fields::validated_reserved_blocks(
+        spec,
+        fields,
+        Some(gateways).filter(|_| store.is_rule_active(VersionedRule::GatewaysAreReserved)),
+    )
 }
 
-impl Txn<'_> {
-    /// Removes the allocation of a claim or child pool, and reserves any part of its block that the pool now excludes.
-    pub(crate) fn remove_allocation_reserving_excluded(&mut self, id: AllocationId) {
-        let allocation = self.store().allocation(id);
-        let (pool, block) = (allocation.pool, allocation.block);
-        let policy = &self.store().pool_index(pool).policy;
-        if !policy.overlaps_excluded(block) {
-            self.allocation_remove(id);
-            return;
-        }
-        let parts: Vec<(Prefix, Arc<str>)> = policy
-            .excluded_parts_of(block)
-            .map(|(part, why)| (part, Arc::clone(&why.reason)))
-            .collect();
-        self.allocation_remove(id);
-        for (part, reason) in parts {
-            self.reserve_block(pool, part, reason);
-        }
-    }
-
-    /// Makes a pool's reservations those that its policy calls for, around its holders. Fails if they would be too many.
-    pub(crate) fn sync_pool_reservations(&mut self, id: PoolId) -> Result<(), Rejection> {
-        let wanted = self
-            .store()
-            .unallocated_parts_to_reserve(id, &pool_reserved_blocks(self.store().pool(id)))?;
-        self.replace_reservations(id, wanted);
-        Ok(())
-    }
-
-    /// Like [`Self::sync_pool_reservations`], for a change that cannot be refused.
-    pub(super) fn sync_pool_reservations_unlimited(&mut self, id: PoolId) {
-        let wanted = self.store().unallocated_parts_up_to(
-            id,
-            self.store().pool_index(id).policy.blocks(),
-            usize::MAX,
-        );
-        self.replace_reservations(id, wanted.expect("there is no limit"));
-    }
-
-    fn replace_reservations(&mut self, id: PoolId, mut missing: ReservedBlocks) {
-        let mut stale = Vec::new();
-        for (block, allocation) in &self.store().pool_index(id).excluded_blocks {
-            let holder = &self.store().allocation(*allocation).holder;
-            let wanted = missing.get(block).map(|why| &why.reason);
-            if matches!(holder, Holder::Reservation { reason } if wanted == Some(reason)) {
-                missing.remove(block);
-            } else {
-                stale.push(*allocation);
-            }
-        }
-        for allocation in stale {
-            self.allocation_remove(allocation);
-        }
-        for (block, why) in missing {
-            self.reserve_block(id, block, why.reason);
-        }
-    }
-
-    /// Reserves or frees one address, as the pool's policy says.
-    pub(super) fn sync_address_reservation(&mut self, pool: PoolId, address: Address) {
-        let single = Prefix::single(address);
-        let index = self.store().pool_index(pool);
-        let wanted = index
-            .policy
-            .reserved(single)
-            .map(|why| Arc::clone(&why.reason));
-        let holder = index
-            .trie_containing(single)
-            .and_then(|trie| trie.covering_allocation(&self.store().index().nodes, single));
-        if let Some(id) = holder {
-            match &self.store().allocation(id).holder {
-                Holder::Reservation { reason } if Some(reason) != wanted.as_ref() => {
-                    self.allocation_remove(id);
-                }
-                _ => return,
-            }
-        }
-        if let Some(reason) = wanted {
-            self.reserve_block(pool, single, reason);
-        }
-    }
+/// The blocks to reserve for a pool's exclusions: all parts that are not already allocated.
+pub(super) fn unallocated_parts_to_reserve(
+    store: &Store,
+    id: PoolId,
+    excluded_blocks: &ReservedBlocks,
+) -> Result<ReservedBlocks, Rejection> {
+    // Other pools' gateways do not count towards the limit.
+    let limit = RESERVATIONS_MAX.saturating_add(store.pool(id).gateways.len());
+    unallocated_parts_up_to(store, id, excluded_blocks, limit)
 }
 
-impl Store {
-    /// Checks that an exact block lies in the pool, and overlaps only allocations that may give way.
-    pub(crate) fn check_exact_block_obtainable(
-        &self,
-        pool: PoolId,
-        cidr: Prefix,
-        gives_way: impl Fn(AllocationId) -> bool,
-    ) -> Result<(), Rejection> {
-        let (trie, nodes) = (
-            self.check_block_in_pool("cidr", pool, cidr)?,
-            &self.index().nodes,
-        );
-        let Some(first) = trie.overlapping_allocation(nodes, cidr) else {
-            return Ok(());
-        };
-        let mut taken = None;
-        let _end = trie.visit_allocations_from(
-            nodes,
-            Some(self.allocation(first).block.first()),
-            &mut |id| {
-                if !self.allocation(id).block.overlaps(cidr) {
-                    return ControlFlow::Break(());
-                }
-                if gives_way(id) {
-                    return ControlFlow::Continue(());
-                }
-                taken = Some(id);
-                ControlFlow::Break(())
-            },
-        );
-        taken.map_or(Ok(()), |id| {
-            let held = Box::new(self.allocation_view(id));
-            Err(Rejection::AddressTaken { cidr, held })
-        })
-    }
-}
-
-impl Txn<'_> {
-    /// Removes a block from the pool's reservations, for a holder that is about to get it.
-    pub(crate) fn unreserve_block(&mut self, pool: PoolId, cidr: Prefix) {
-        let reserved = &self.store().pool_index(pool).excluded_blocks;
-        let around = reserved
-            .range(..cidr)
-            .next_back()
-            .filter(|(block, _)| block.contains(cidr));
-        let inside = reserved.range(cidr..=Prefix::single(cidr.last()));
-        let overlapping: Vec<AllocationId> = around
-            .into_iter()
-            .chain(inside)
-            .map(|(_, id)| *id)
-            .collect();
-        for id in overlapping {
-            let Allocation { block, holder, .. } = self.store().allocation(id).clone();
-            self.allocation_remove(id);
-            if let Holder::Reservation { reason } = holder {
-                for rest in subtract_blocks(block, &[cidr]) {
-                    self.reserve_block(pool, rest, Arc::clone(&reason));
-                }
+fn unallocated_parts_up_to(
+    store: &Store,
+    id: PoolId,
+    excluded_blocks: &ReservedBlocks,
+    limit: usize,
+) -> Result<ReservedBlocks, Rejection> {
+    let (index, nodes) = (store.pool_index(id), &store.index().nodes);
+    let held = index.allocated_blocks_overlapping(
+        nodes,
+        store.tables(),
+        excluded_blocks.keys(),
+        limit,
+        |allocation| !allocation.is_pool_reservation(),
+    );
+    let mut reservations = BTreeMap::new();
+    for (block, reason) in excluded_blocks {
+        let _end = visit_unallocated_parts(*block, &held, &mut |part| {
+            reservations.insert(part, reason.clone());
+            // This many are rejected, so there is no need to find more.
+            if reservations.len() > limit {
+                return ControlFlow::Break(());
             }
-        }
-    }
-
-    /// Reserves a free block.
-    pub(crate) fn reserve_block(&mut self, pool: PoolId, block: Prefix, reason: Arc<str>) {
-        let (revision, generation) = (self.ensure_command_revision(), self.issue_generation());
-        self.allocation_insert(Allocation {
-            block,
-            phase: Phase::Allocated,
-            returned: false,
-            pool,
-            generation,
-            revision,
-            allocated_at_ms: self.store().clock().wall_ms(),
-            holder: Holder::Reservation { reason },
+            ControlFlow::Continue(())
         });
     }
+    let most = reservations.len().max(held.len());
+    count_limit_check("exclude", len_to_u64(most), len_to_u64(limit))?;
+    Ok(reservations)
+}
+
+/// Removes the allocation of a claim or child pool, and reserves any part of its block that the pool now excludes.
+pub(crate) fn remove_allocation_reserving_excluded(txn: &mut Txn<'_>, id: AllocationId) {
+    let store = txn.store();
+    let allocation = store.allocation(id);
+    let (pool, block) = (allocation.pool, allocation.block);
+    let policy = &store.pool_index(pool).policy;
+    if !policy.overlaps_excluded(block) {
+        txn.allocation_remove(id);
+        return;
+    }
+    let parts: Vec<(Prefix, Arc<str>)> = policy
+        .excluded_parts_of(block)
+        .map(|(part, why)| (part, Arc::clone(&why.reason)))
+        .collect();
+    txn.allocation_remove(id);
+    for (part, reason) in parts {
+        reserve_block(txn, pool, part, reason);
+    }
+}
+
+/// Makes a pool's reservations those that its policy calls for, around its holders. Fails if they would be too many.
+pub(crate) fn sync_pool_reservations(txn: &mut Txn<'_>, id: PoolId) -> Result<(), Rejection> {
+    let store = txn.store();
+    let wanted = unallocated_parts_to_reserve(store, id, &pool_reserved_blocks(store.pool(id)))?;
+    replace_reservations(txn, id, wanted);
+    Ok(())
+}
+
+/// Like [`Self::sync_pool_reservations`], for a change that cannot be refused.
+pub(super) fn sync_pool_reservations_unlimited(txn: &mut Txn<'_>, id: PoolId) {
+    let store = txn.store();
+    let wanted =
+        unallocated_parts_up_to(store, id, store.pool_index(id).policy.blocks(), usize::MAX);
+    replace_reservations(txn, id, wanted.expect("there is no limit"));
+}
+
+fn replace_reservations(txn: &mut Txn<'_>, id: PoolId, mut missing: ReservedBlocks) {
+    let mut stale = Vec::new();
+    let store = txn.store();
+    for (block, allocation) in &store.pool_index(id).excluded_blocks {
+        let holder = &store.allocation(*allocation).holder;
+        let wanted = missing.get(block).map(|why| &why.reason);
+        if matches!(holder, Holder::Reservation { reason } if wanted == Some(reason)) {
+            missing.remove(block);
+        } else {
+            stale.push(*allocation);
+        }
+    }
+    for allocation in stale {
+        txn.allocation_remove(allocation);
+    }
+    for (block, why) in missing {
+        reserve_block(txn, id, block, why.reason);
+    }
+}
+
+/// Reserves or frees one address, as the pool's policy says.
+pub(super) fn sync_address_reservation(txn: &mut Txn<'_>, pool: PoolId, address: Address) {
+    let single = Prefix::single(address);
+    let store = txn.store();
+    let index = store.pool_index(pool);
+    let wanted = index
+        .policy
+        .reserved(single)
+        .map(|why| Arc::clone(&why.reason));
+    let holder = index
+        .trie_containing(single)
+        .and_then(|trie| trie.covering_allocation(&store.index().nodes, single));
+    if let Some(id) = holder {
+        match &txn.store().allocation(id).holder {
+            Holder::Reservation { reason } if Some(reason) != wanted.as_ref() => {
+                txn.allocation_remove(id);
+            }
+            _ => return,
+        }
+    }
+    if let Some(reason) = wanted {
+        reserve_block(txn, pool, single, reason);
+    }
+}
+
+/// Checks that an exact block lies in the pool, and overlaps only allocations that may give way.
+pub(crate) fn check_exact_block_obtainable(
+    store: &Store,
+    pool: PoolId,
+    cidr: Prefix,
+    gives_way: impl Fn(AllocationId) -> bool,
+) -> Result<(), Rejection> {
+    let (trie, nodes) = (
+        check_block_in_pool(store, "cidr", pool, cidr)?,
+        &store.index().nodes,
+    );
+    let Some(first) = trie.overlapping_allocation(nodes, cidr) else {
+        return Ok(());
+    };
+    let mut taken = None;
+    let _end = trie.visit_allocations_from(
+        nodes,
+        Some(store.allocation(first).block.first()),
+        &mut |id| {
+            if !store.allocation(id).block.overlaps(cidr) {
+                return ControlFlow::Break(());
+            }
+            if gives_way(id) {
+                return ControlFlow::Continue(());
+            }
+            taken = Some(id);
+            ControlFlow::Break(())
+        },
+    );
+    taken.map_or(Ok(()), |id| {
+        let held = Box::new(store.allocation_view(id));
+        Err(Rejection::AddressTaken { cidr, held })
+    })
+}
+
+/// Removes a block from the pool's reservations, for a holder that is about to get it.
+pub(crate) fn unreserve_block(txn: &mut Txn<'_>, pool: PoolId, cidr: Prefix) {
+    let reserved = &txn.store().pool_index(pool).excluded_blocks;
+    let around = reserved
+        .range(..cidr)
+        .next_back()
+        .filter(|(block, _)| block.contains(cidr));
+    let inside = reserved.range(cidr..=Prefix::single(cidr.last()));
+    let overlapping: Vec<AllocationId> = around
+        .into_iter()
+        .chain(inside)
+        .map(|(_, id)| *id)
+        .collect();
+    for id in overlapping {
+        let Allocation { block, holder, .. } = txn.store().allocation(id).clone();
+        txn.allocation_remove(id);
+        if let Holder::Reservation { reason } = holder {
+            for rest in subtract_blocks(block, &[cidr]) {
+                reserve_block(txn, pool, rest, Arc::clone(&reason));
+            }
+        }
+    }
+}
+
+/// Reserves a free block.
+pub(super) fn reserve_block(txn: &mut Txn<'_>, pool: PoolId, block: Prefix, reason: Arc<str>) {
+    let (revision, generation) = (txn.ensure_command_revision(), txn.issue_generation());
+    txn.allocation_insert(Allocation {
+        block,
+        phase: Phase::Allocated,
+        returned: false,
+        pool,
+        generation,
+        revision,
+        allocated_at_ms: txn.store().clock().wall_ms(),
+        holder: Holder::Reservation { reason },
+    });
 }
 
 /// The largest parts of a block that overlap none of the given disjoint blocks.

@@ -10,93 +10,91 @@ use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{Address, Exclusion, PoolSpec, Prefix, Range};
 
-impl Txn<'_> {
-    /// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
-    pub(crate) fn refresh_exhaustion_below(&mut self, mut pools: Vec<PoolId>) {
-        if !self
-            .store()
-            .is_rule_active(VersionedRule::NameServersAreSkipped)
+use super::former::former_address_exclusion;
+use super::gateway_reservations::child_pool_containing;
+use super::gateways::has_hosts;
+
+/// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
+pub(crate) fn refresh_exhaustion_below(txn: &mut Txn<'_>, mut pools: Vec<PoolId>) {
+    if !txn
+        .store()
+        .is_rule_active(VersionedRule::NameServersAreSkipped)
+    {
+        return;
+    }
+    while let Some(id) = pools.pop() {
+        let status = txn.store().tables().pool_statuses.get(id);
+        if status.is_some_and(|it| it.exhausted_since_ms.is_some() != txn.store().is_exhausted(id))
         {
-            return;
+            txn.mark_allocations_changed(id);
         }
-        while let Some(id) = pools.pop() {
-            let status = self.store().tables().pool_statuses.get(id);
-            if status
-                .is_some_and(|it| it.exhausted_since_ms.is_some() != self.store().is_exhausted(id))
-            {
-                self.mark_allocations_changed(id);
-            }
-            let children = self.store().pool_index(id).usage.child_pools.keys();
-            pools.extend(
-                children.filter(|it| self.store().pool(**it).spec.network_config.dns.is_none()),
-            );
-        }
+        let store = txn.store();
+        let children = store.pool_index(id).usage.child_pools.keys();
+        pools.extend(children.filter(|it| store.pool(**it).spec.network_config.dns.is_none()));
     }
 }
 
-impl Store {
-    /// Excludes the skipped ends of the sources' subnets that lie inside a wider subnet of `blocks`. Hosts with the old mask
-    /// could not reach them.
-    pub(crate) fn exclude_former_subnet_ends(
-        &self,
-        sources: &[PoolId],
-        spec: &mut PoolSpec,
-        blocks: &[PoolBlock],
-    ) {
-        if !self.is_rule_active(VersionedRule::WidenedSubnetsKeepTheirEnds) || spec.all_addresses {
-            return;
-        }
-        // A site may have a gateway rule only for its subnets to inherit.
-        let is_subnet = |id: &&PoolId| {
-            self.has_hosts(**id)
-                || (self.pool(**id).defaults_to_single_address()
-                    && self.pool_index(**id).usage.children.is_empty())
-        };
-        let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
-        let subnets = sources.iter().filter(is_subnet);
-        for old in subnets.flat_map(|id| self.blocks_with_skipped_ends(self.pool(*id))) {
-            for (address, kind) in unusable_addresses(old.subnet) {
-                let becomes_usable = |new: &PoolBlock| {
-                    new.cidr.contains_address(address)
-                        && new.subnet.contains(old.subnet)
-                        && !sources
-                            .iter()
-                            .any(|id| self.had_subnet_at(*id, address, new.subnet))
-                        && new.gateway != Some(address)
-                        && unusable_addresses(new.subnet).all(|(end, _)| end != address)
-                };
-                if blocks.iter().any(becomes_usable)
-                    && !spec
-                        .exclude
+/// Excludes the skipped ends of the sources' subnets that lie inside a wider subnet of `blocks`. Hosts with the old mask
+/// could not reach them.
+pub(crate) fn exclude_former_subnet_ends(
+    store: &Store,
+    sources: &[PoolId],
+    spec: &mut PoolSpec,
+    blocks: &[PoolBlock],
+) {
+    if !store.is_rule_active(VersionedRule::WidenedSubnetsKeepTheirEnds) || spec.all_addresses {
+        return;
+    }
+    // A site may have a gateway rule only for its subnets to inherit.
+    let is_subnet = |id: &&PoolId| {
+        has_hosts(store, **id)
+            || (store.pool(**id).defaults_to_single_address()
+                && store.pool_index(**id).usage.children.is_empty())
+    };
+    let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
+    let subnets = sources.iter().filter(is_subnet);
+    for old in subnets.flat_map(|id| store.blocks_with_skipped_ends(store.pool(*id))) {
+        for (address, kind) in unusable_addresses(old.subnet) {
+            let becomes_usable = |new: &PoolBlock| {
+                new.cidr.contains_address(address)
+                    && new.subnet.contains(old.subnet)
+                    && !sources
                         .iter()
-                        .any(|it| it.range().overlaps(Range::single(address)))
-                    && !self.is_held_in_any(sources, address)
-                {
-                    former.insert(address, self.former_address_exclusion(address, kind));
-                }
+                        .any(|id| had_subnet_at(store, *id, address, new.subnet))
+                    && new.gateway != Some(address)
+                    && unusable_addresses(new.subnet).all(|(end, _)| end != address)
+            };
+            if blocks.iter().any(becomes_usable)
+                && !spec
+                    .exclude
+                    .iter()
+                    .any(|it| it.range().overlaps(Range::single(address)))
+                && !is_held_in_any(store, sources, address)
+            {
+                former.insert(address, former_address_exclusion(store, address, kind));
             }
         }
-        spec.exclude.extend(former.into_values());
     }
+    spec.exclude.extend(former.into_values());
+}
 
-    /// Whether a claim in one of the pools has the address, or a child pool that is not among them.
-    fn is_held_in_any(&self, pools: &[PoolId], address: Address) -> bool {
-        let single = Prefix::single(address);
-        let tries = pools
-            .iter()
-            .filter_map(|id| self.pool_index(*id).trie_containing(single));
-        let mut held = tries.filter_map(|it| it.covering_allocation(&self.index().nodes, single));
-        held.any(|id| match &self.allocation(id).holder {
-            Holder::Claim(_) => true,
-            Holder::Child { pool } => !pools.contains(pool),
-            Holder::Reservation { .. } => false,
-        })
-    }
+/// Whether a claim in one of the pools has the address, or a child pool that is not among them.
+fn is_held_in_any(store: &Store, pools: &[PoolId], address: Address) -> bool {
+    let single = Prefix::single(address);
+    let tries = pools
+        .iter()
+        .filter_map(|id| store.pool_index(*id).trie_containing(single));
+    let mut held = tries.filter_map(|it| it.covering_allocation(&store.index().nodes, single));
+    held.any(|id| match &store.allocation(id).holder {
+        Holder::Claim(_) => true,
+        Holder::Child { pool } => !pools.contains(pool),
+        Holder::Reservation { .. } => false,
+    })
+}
 
-    /// Whether the pool itself had the address, in this subnet.
-    fn had_subnet_at(&self, id: PoolId, address: Address, subnet: Prefix) -> bool {
-        let block = self.pool(id).block_containing(Prefix::single(address));
-        block.is_some_and(|it| it.subnet == subnet)
-            && self.child_pool_containing(id, address).is_none()
-    }
+/// Whether the pool itself had the address, in this subnet.
+fn had_subnet_at(store: &Store, id: PoolId, address: Address, subnet: Prefix) -> bool {
+    let block = store.pool(id).block_containing(Prefix::single(address));
+    block.is_some_and(|it| it.subnet == subnet)
+        && child_pool_containing(store, id, address).is_none()
 }

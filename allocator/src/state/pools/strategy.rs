@@ -25,109 +25,107 @@ struct BlockSearchCriteria<'a> {
     spans: &'a [AddressSpan],
 }
 
-impl Store {
-    /// The next block of this length according to the pool's strategy.
-    pub(crate) fn next_free_block(
-        &self,
-        pool: PoolId,
-        length: u8,
-        spans: &[AddressSpan],
-    ) -> Result<Prefix, Rejection> {
-        let index = self.pool_index(pool);
-        let nodes = &self.index().nodes;
-        let search = BlockSearchCriteria { length, spans };
-        let spec = &self.pool(pool).spec;
-        let found = match spec.strategy {
-            Strategy::FirstFit if spec.sparse => index.find_in_largest_free_block(nodes, search),
-            Strategy::FirstFit => index.find_first_fit(nodes, search, Wanted::UpTo(length)),
-            Strategy::BestFit => index.find_best_fit(nodes, search),
-            Strategy::NextFit => index.find_next_fit(nodes, search, self.next_fit_cursor(pool)),
-            Strategy::LeastUtilized => index.find_in_least_utilized_cidr(nodes, search),
-        };
-        found.ok_or_else(|| {
-            let (tenant, name) = self.tenant_and_pool_name(pool);
-            Rejection::PoolExhausted {
-                tenant,
-                pool: name,
-                prefix_length: length,
-                free: index.available_address_count(),
-                largest_free_prefix_length: index.largest_free_length(),
-                within: spans != [AddressSpan::ALL],
-                skipped: Vec::new(),
-                dhcp_range: self.leased_range_in_spans(pool, spans).map(Box::new),
-            }
-        })
-    }
-
-    /// The block for a claim that names none: its preferred one or the next free one, but no address that the pool skips.
-    pub(crate) fn choose_preferred_or_next_block(
-        &self,
-        pool: PoolId,
-        length: u8,
-        preferred: Option<Prefix>,
-        spans: &[AddressSpan],
-    ) -> Result<Prefix, Rejection> {
-        let choose = |spans: &[AddressSpan]| match preferred
-            .and_then(|it| self.next_free_block_from_preferred(pool, it, spans))
-        {
-            Some(block) => Ok(block),
-            None => self.next_free_block(pool, length, spans),
-        };
-        let block = choose(spans)?;
-        if !block.is_single()
-            || Some(block) == preferred
-            || !self
-                .skipped_special_addresses(pool)
-                .any(|it| it == block.first())
-        {
-            return Ok(block);
+/// The next block of this length according to the pool's strategy.
+pub(super) fn next_free_block(
+    store: &Store,
+    pool: PoolId,
+    length: u8,
+    spans: &[AddressSpan],
+) -> Result<Prefix, Rejection> {
+    let index = store.pool_index(pool);
+    let nodes = &store.index().nodes;
+    let search = BlockSearchCriteria { length, spans };
+    let spec = &store.pool(pool).spec;
+    let found = match spec.strategy {
+        Strategy::FirstFit if spec.sparse => index.find_in_largest_free_block(nodes, search),
+        Strategy::FirstFit => index.find_first_fit(nodes, search, Wanted::UpTo(length)),
+        Strategy::BestFit => index.find_best_fit(nodes, search),
+        Strategy::NextFit => index.find_next_fit(nodes, search, next_fit_cursor(store, pool)),
+        Strategy::LeastUtilized => index.find_in_least_utilized_cidr(nodes, search),
+    };
+    found.ok_or_else(|| {
+        let (tenant, name) = store.tenant_and_pool_name(pool);
+        Rejection::PoolExhausted {
+            tenant,
+            pool: name,
+            prefix_length: length,
+            free: index.available_address_count(),
+            largest_free_prefix_length: index.largest_free_length(),
+            within: spans != [AddressSpan::ALL],
+            skipped: Vec::new(),
+            dhcp_range: leased_range_in_spans(store, pool, spans).map(Box::new),
         }
-        let mut skipped: Vec<Address> = self.skipped_special_addresses(pool).collect();
-        skipped.sort_unstable();
-        choose(&spans_without_addresses(spans, &skipped)).map_err(|mut full| {
-            if let Rejection::PoolExhausted {
-                within,
-                skipped: shown,
-                ..
-            } = &mut full
-            {
-                skipped.truncate(SKIPPED_ADDRESSES_SHOWN_MAX);
-                (*within, *shown) = (spans != [AddressSpan::ALL], skipped);
-            }
-            full
-        })
-    }
+    })
+}
 
-    /// The first current or former DHCP range of a pool that overlaps one of the spans.
-    fn leased_range_in_spans(&self, pool: PoolId, spans: &[AddressSpan]) -> Option<Range> {
-        let found = self.pool(pool).leased_ranges().find(|range| {
-            let (first, last) = (address_number(range.first), address_number(range.last));
-            spans.iter().any(|it| it.first <= last && first <= it.last)
-        });
-        found.filter(|_| self.is_rule_active(VersionedRule::ExhaustionNamesDhcpRange))
+/// The block for a claim that names none: its preferred one or the next free one, but no address that the pool skips.
+pub(crate) fn choose_preferred_or_next_block(
+    store: &Store,
+    pool: PoolId,
+    length: u8,
+    preferred: Option<Prefix>,
+    spans: &[AddressSpan],
+) -> Result<Prefix, Rejection> {
+    let choose = |spans: &[AddressSpan]| match preferred
+        .and_then(|it| next_free_block_from_preferred(store, pool, it, spans))
+    {
+        Some(block) => Ok(block),
+        None => next_free_block(store, pool, length, spans),
+    };
+    let block = choose(spans)?;
+    if !block.is_single()
+        || Some(block) == preferred
+        || !store
+            .skipped_special_addresses(pool)
+            .any(|it| it == block.first())
+    {
+        return Ok(block);
     }
+    let mut skipped: Vec<Address> = store.skipped_special_addresses(pool).collect();
+    skipped.sort_unstable();
+    choose(&spans_without_addresses(spans, &skipped)).map_err(|mut full| {
+        if let Rejection::PoolExhausted {
+            within,
+            skipped: shown,
+            ..
+        } = &mut full
+        {
+            skipped.truncate(SKIPPED_ADDRESSES_SHOWN_MAX);
+            (*within, *shown) = (spans != [AddressSpan::ALL], skipped);
+        }
+        full
+    })
+}
 
-    /// The preferred block if it is free, or else the next free one after it. The search wraps around.
-    pub(crate) fn next_free_block_from_preferred(
-        &self,
-        pool: PoolId,
-        preferred: Prefix,
-        spans: &[AddressSpan],
-    ) -> Option<Prefix> {
-        let length = preferred.length();
-        let before = address_number(preferred.first()).checked_sub(1);
-        self.pool_index(pool).find_next_fit(
-            &self.index().nodes,
-            BlockSearchCriteria { length, spans },
-            before,
-        )
-    }
+/// The first current or former DHCP range of a pool that overlaps one of the spans.
+fn leased_range_in_spans(store: &Store, pool: PoolId, spans: &[AddressSpan]) -> Option<Range> {
+    let found = store.pool(pool).leased_ranges().find(|range| {
+        let (first, last) = (address_number(range.first), address_number(range.last));
+        spans.iter().any(|it| it.first <= last && first <= it.last)
+    });
+    found.filter(|_| store.is_rule_active(VersionedRule::ExhaustionNamesDhcpRange))
+}
 
-    /// The last address that the pool allocated.
-    fn next_fit_cursor(&self, pool: PoolId) -> Option<u128> {
-        let cursor = self.tables().pool_statuses.get(pool)?.cursor?;
-        Some(address_number(cursor))
-    }
+/// The preferred block if it is free, or else the next free one after it. The search wraps around.
+pub(crate) fn next_free_block_from_preferred(
+    store: &Store,
+    pool: PoolId,
+    preferred: Prefix,
+    spans: &[AddressSpan],
+) -> Option<Prefix> {
+    let length = preferred.length();
+    let before = address_number(preferred.first()).checked_sub(1);
+    store.pool_index(pool).find_next_fit(
+        &store.index().nodes,
+        BlockSearchCriteria { length, spans },
+        before,
+    )
+}
+
+/// The last address that the pool allocated.
+fn next_fit_cursor(store: &Store, pool: PoolId) -> Option<u128> {
+    let cursor = store.tables().pool_statuses.get(pool)?.cursor?;
+    Some(address_number(cursor))
 }
 
 /// The spans without some addresses, which are in order.

@@ -10,22 +10,20 @@ use crate::types::{Name, PoolSpec, Prefix};
 
 use super::fields::TAKEN_FROM_MAX;
 
-impl Store {
-    /// The names for a pool that has only the annotation of 0.4.0.
-    pub(crate) fn annotated_taken_from(&self, pool: &Pool) -> BTreeSet<Name> {
-        let annotation = pool.spec.annotations.get(TAKEN_FROM_ANNOTATION);
-        let Some(name) = annotation.and_then(|it| Name::new(it).ok()) else {
-            return BTreeSet::new();
-        };
-        let mut ancestors = pool_and_ancestors(self.tables(), pool).skip(1);
-        let source = ancestors.find(|it| has_name_or_alias(&it.spec, &name));
-        let names = source.map(|it| names_of_hosts_in(&it.spec, &pool.cidrs()));
-        [name]
-            .into_iter()
-            .chain(names.into_iter().flatten())
-            .take(TAKEN_FROM_MAX)
-            .collect()
-    }
+/// The names for a pool that has only the annotation of 0.4.0.
+pub(crate) fn annotated_taken_from(store: &Store, pool: &Pool) -> BTreeSet<Name> {
+    let annotation = pool.spec.annotations.get(TAKEN_FROM_ANNOTATION);
+    let Some(name) = annotation.and_then(|it| Name::new(it).ok()) else {
+        return BTreeSet::new();
+    };
+    let mut ancestors = pool_and_ancestors(store.tables(), pool).skip(1);
+    let source = ancestors.find(|it| has_name_or_alias(&it.spec, &name));
+    let names = source.map(|it| names_of_hosts_in(&it.spec, &pool.cidrs()));
+    [name]
+        .into_iter()
+        .chain(names.into_iter().flatten())
+        .take(TAKEN_FROM_MAX)
+        .collect()
 }
 
 /// The names that the requests of a pool's hosts in these blocks may have.

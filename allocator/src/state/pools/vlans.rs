@@ -50,131 +50,126 @@ pub(crate) struct VlanDuplicate<'s> {
     other: &'s Name,
 }
 
-impl Store {
-    pub(super) fn resolve_new_pool_vlan(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        pool: &mut Pool,
-        origin: PoolCreationOrigin,
-    ) -> Result<(), Rejection> {
-        let mut spec = PoolSpec::clone(&pool.spec);
-        let write = PoolWrite {
-            store: self,
-            pool_limit,
-            id: None,
-            pool,
-            stated: StatedVlan::in_new_pool(&pool.spec),
-            is_copy: origin == PoolCreationOrigin::Recovery
-                || !spec.exported.is_empty()
-                || spec.carved_for.is_some(),
-        };
-        write.resolve(&mut spec)?;
-        pool.spec = Arc::new(spec);
-        Ok(())
-    }
+pub(super) fn resolve_new_pool_vlan(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    pool: &mut Pool,
+    origin: PoolCreationOrigin,
+) -> Result<(), Rejection> {
+    let mut spec = PoolSpec::clone(&pool.spec);
+    let write = PoolWrite {
+        store,
+        pool_limit,
+        id: None,
+        pool,
+        stated: StatedVlan::in_new_pool(&pool.spec),
+        is_copy: origin == PoolCreationOrigin::Recovery
+            || !spec.exported.is_empty()
+            || spec.carved_for.is_some(),
+    };
+    write.resolve(&mut spec)?;
+    pool.spec = Arc::new(spec);
+    Ok(())
+}
 
-    /// Completes `spec`, to which the changes were applied.
-    pub(super) fn resolve_edited_vlan(
-        &self,
-        pool_limit: Option<&PoolLimit>,
-        id: PoolId,
-        spec: &mut PoolSpec,
-        changes: &[PoolChange],
-    ) -> Result<(), Rejection> {
-        let before = self.pool(id);
-        let pool = &Pool {
-            spec: Arc::new(spec.clone()),
-            ..before.clone()
-        };
-        let stated = StatedVlan::in_edit(changes);
-        let write = PoolWrite {
-            store: self,
-            pool_limit,
-            id: Some(id),
-            pool,
-            stated,
-            is_copy: before.is_closed() && !matches!(stated.field, Stated::Set(_)),
-        };
-        write.resolve(spec)?;
-        if self
-            .vlan_domain_of(before)
-            .is_none_or(|it| Some(it) == write.domain_of(pool))
-        {
-            return Ok(());
-        }
-        let is_checked = write.is_shared()
-            || matches!(stated.field, Stated::Set(VlanChoice::SameAs(_)))
-            || spec.own_vlan() != before.spec.own_vlan();
-        let duplicates = self.new_vlan_duplicates(pool.tenant, |_, it| {
-            write
-                .domain_of(write.pool_after(it))
-                .filter(|_| it != id || !is_checked)
-        });
-        check_no_duplicates(&duplicates)
+/// Completes `spec`, to which the changes were applied.
+pub(super) fn resolve_edited_vlan(
+    store: &Store,
+    pool_limit: Option<&PoolLimit>,
+    id: PoolId,
+    spec: &mut PoolSpec,
+    changes: &[PoolChange],
+) -> Result<(), Rejection> {
+    let before = store.pool(id);
+    let pool = &Pool {
+        spec: Arc::new(spec.clone()),
+        ..before.clone()
+    };
+    let stated = StatedVlan::in_edit(changes);
+    let write = PoolWrite {
+        store,
+        pool_limit,
+        id: Some(id),
+        pool,
+        stated,
+        is_copy: before.is_closed() && !matches!(stated.field, Stated::Set(_)),
+    };
+    write.resolve(spec)?;
+    if vlan_domain_of(store, before).is_none_or(|it| Some(it) == write.domain_of(pool)) {
+        return Ok(());
     }
+    let is_checked = write.is_shared()
+        || matches!(stated.field, Stated::Set(VlanChoice::SameAs(_)))
+        || spec.own_vlan() != before.spec.own_vlan();
+    let duplicates = new_vlan_duplicates(store, pool.tenant, |_, it| {
+        write
+            .domain_of(write.pool_after(it))
+            .filter(|_| it != id || !is_checked)
+    });
+    check_no_duplicates(&duplicates)
+}
 
-    /// Gives a repeated request the pool's VLAN fields where it omits them, or asks for what the pool has.
-    pub(super) fn normalize_repeated_vlan(&self, pool: &Pool, asked: &mut PoolSpec) {
-        let (own, id) = (&pool.spec.vlan, pool.spec.own_vlan());
-        let is_match = match &asked.vlan.id {
-            None => own.id.is_some(),
-            Some(VlanChoice::Id(it) | VlanChoice::Shared(it)) => id == Some(*it),
-            Some(VlanChoice::Next) => id.is_some(),
-            Some(VlanChoice::SameAs(name)) => {
-                let other = self.pool_find(pool.tenant, name);
-                id.is_some() && other.is_none_or(|it| self.vlan_of(self.pool(it)) == id)
-            }
-        };
-        if is_match {
-            asked.vlan.id.clone_from(&own.id);
-            keep_vlan_label(&pool.spec, asked);
+/// Gives a repeated request the pool's VLAN fields where it omits them, or asks for what the pool has.
+pub(super) fn normalize_repeated_vlan(store: &Store, pool: &Pool, asked: &mut PoolSpec) {
+    let (own, id) = (&pool.spec.vlan, pool.spec.own_vlan());
+    let is_match = match &asked.vlan.id {
+        None => own.id.is_some(),
+        Some(VlanChoice::Id(it) | VlanChoice::Shared(it)) => id == Some(*it),
+        Some(VlanChoice::Next) => id.is_some(),
+        Some(VlanChoice::SameAs(name)) => {
+            let other = store.pool_find(pool.tenant, name);
+            id.is_some() && other.is_none_or(|it| vlan_of(store, store.pool(it)) == id)
         }
-        if asked.vlan.domain.is_none() {
-            asked.vlan.domain.clone_from(&own.domain);
-        }
-        if asked.vlan.ranges.is_empty() {
-            asked.vlan.ranges.clone_from(&own.ranges);
-        }
+    };
+    if is_match {
+        asked.vlan.id.clone_from(&own.id);
+        keep_vlan_label(&pool.spec, asked);
     }
+    if asked.vlan.domain.is_none() {
+        asked.vlan.domain.clone_from(&own.domain);
+    }
+    if asked.vlan.ranges.is_empty() {
+        asked.vlan.ranges.clone_from(&own.ranges);
+    }
+}
 
-    /// The duplicates that would arise if each pool with an ID had the domain that `domain_after` gives it.
-    pub(crate) fn new_vlan_duplicates<'s>(
-        &'s self,
-        tenant: TenantId,
-        domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
-    ) -> Vec<VlanDuplicate<'s>> {
-        let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
-        for (vlan, id) in self.index().vlans.of_tenant(tenant) {
-            let Some(domain) = domain_after(vlan, id) else {
-                continue;
+/// The duplicates that would arise if each pool with an ID had the domain that `domain_after` gives it.
+pub(crate) fn new_vlan_duplicates<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
+) -> Vec<VlanDuplicate<'s>> {
+    let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
+    for (vlan, id) in store.index().vlans.of_tenant(tenant) {
+        let Some(domain) = domain_after(vlan, id) else {
+            continue;
+        };
+        let pool = store.pool(id);
+        let (name, from) = (&pool.spec.name, vlan_domain_of(store, pool));
+        let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
+        if from != first_from {
+            let (arriving, other) = if from == Some(domain) {
+                (first, name)
+            } else {
+                (name, first)
             };
-            let pool = self.pool(id);
-            let (name, from) = (&pool.spec.name, self.vlan_domain_of(pool));
-            let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
-            if from != first_from {
-                let (arriving, other) = if from == Some(domain) {
-                    (first, name)
-                } else {
-                    (name, first)
-                };
-                duplicates.push(VlanDuplicate {
-                    vlan,
-                    domain,
-                    arriving,
-                    other,
-                });
-            }
+            duplicates.push(VlanDuplicate {
+                vlan,
+                domain,
+                arriving,
+                other,
+            });
         }
-        duplicates
     }
+    duplicates
+}
 
-    pub(crate) fn vlan_of(&self, pool: &Pool) -> Option<u16> {
-        effective_vlan(pool_and_ancestors(self.tables(), pool))
-    }
+pub(crate) fn vlan_of(store: &Store, pool: &Pool) -> Option<u16> {
+    effective_vlan(pool_and_ancestors(store.tables(), pool))
+}
 
-    pub(crate) fn vlan_domain_of<'s>(&'s self, pool: &'s Pool) -> Option<&'s Name> {
-        effective_vlan_domain(pool_and_ancestors(self.tables(), pool))
-    }
+pub(crate) fn vlan_domain_of<'s>(store: &'s Store, pool: &'s Pool) -> Option<&'s Name> {
+    effective_vlan_domain(pool_and_ancestors(store.tables(), pool))
 }
 
 impl<'s> PoolWrite<'s> {
@@ -230,14 +225,14 @@ impl<'s> PoolWrite<'s> {
             .pool_find_or_reject(&self.pool.spec.tenant, name)?;
         self.check_within_limit(id)?;
         let other = self.store.tables().pool(id);
-        let vlan = self.store.vlan_of(other).ok_or_else(|| {
+        let vlan = vlan_of(self.store, other).ok_or_else(|| {
             let problem = format!("names the pool {name}, which has no VLAN");
             invalid_field_rejection("vlan", &problem, String::from("a pool that has one"))
         })?;
         let has_it_there = |own| {
             let before = self.store.tables().pool(own);
             before.spec.own_vlan() == Some(vlan)
-                && self.store.vlan_domain_of(before) == self.domain_of(self.pool)
+                && vlan_domain_of(self.store, before) == self.domain_of(self.pool)
         };
         // The same number in another domain is another VLAN, so the request does not mean to share this one.
         if self.domain_of(self.pool_after(id)) != self.domain_of(self.pool)

@@ -10,6 +10,7 @@ use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
+use crate::state::pools::aliases::pool_or_alias_view;
 use crate::state::store::Store;
 use crate::types::{
     Address, ClaimFilter, ClaimView, Family, Name, Owner, Page, Phase, PoolFilter, PoolPhase,
@@ -82,7 +83,11 @@ pub(crate) fn tenants_after(store: &Store, after: Option<&Name>) -> impl Iterato
 
 /// Implements [`State::pool`](crate::State::pool).
 pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
-    Ok(store.pool_or_alias_view(pool, &store.pools_by_name_or_alias(tenant, pool)?))
+    Ok(pool_or_alias_view(
+        store,
+        pool,
+        &store.pools_by_name_or_alias(tenant, pool)?,
+    ))
 }
 
 /// Implements [`State::pools`](crate::State::pools).

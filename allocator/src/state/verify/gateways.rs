@@ -7,6 +7,8 @@ use alloc::vec::Vec;
 
 use crate::record::{GatewayRole, GatewayRolesByAddress, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::pools::gateway_reservations::must_respect_gateway;
+use crate::state::pools::next_hops::effective_next_hops;
 use crate::state::store::Store;
 use crate::state::store::index::gateways::{GatewayIndex, pool_and_ancestors, root_pool_tenant};
 use crate::state::store::index::usage::AddOrRemove;
@@ -18,7 +20,7 @@ use super::{VerifyFailure, check_invariant};
 pub(super) fn verify_next_hops(store: &Store) -> Result<(), VerifyFailure> {
     store.tables().pools.iter().try_for_each(|(_, pool)| {
         check_invariant(
-            pool.next_hops == store.effective_next_hops(pool),
+            pool.next_hops == effective_next_hops(store, pool),
             22,
             || format!("the next hops of pool {}", pool.spec.name),
         )
@@ -75,7 +77,7 @@ pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
                 } else if !is_own
                     && !is_in_child
                     && (*user != id || pool.next_hops.contains(address))
-                    && store.must_respect_gateway(store.pool(*user), *address, pool)
+                    && must_respect_gateway(store, store.pool(*user), *address, pool)
                 {
                     let known = expected.entry(*address).or_insert(*role);
                     *known = (*role).min(*known);

@@ -1,7 +1,7 @@
 //! Access control in the state machine: manages credentials, and checks that a command's credential authorizes it.
 
 mod node_role;
-mod pool_grants;
+pub(super) mod pool_grants;
 pub(super) mod pool_limit;
 
 use alloc::boxed::Box;
@@ -28,6 +28,10 @@ use super::store::pool_limit::PoolLimit;
 use super::store::txn::Txn;
 use super::validation::count_limit_check;
 use node_role::{node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields};
+use pool_grants::{
+    current_pool_grant, granted_pools, resolve_granted_pools, with_current_pool_names,
+};
+use pool_limit::pool_limit_of;
 
 /// The name of the first admin token.
 const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap";
@@ -45,541 +49,524 @@ pub struct Held {
     pub used_at_ms: Option<u64>,
 }
 
-impl Store {
-    /// Implements [`State::credential_of`](crate::State::credential_of).
-    pub(crate) fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
-        let id = self.index().credentials.bearers.get(bearer)?;
-        let credential = self.tables().credentials.get(*id)?;
-        Some(Held {
-            id: credential.serial,
-            spec: self.effective_credential_spec(credential),
-            used_at_ms: credential.used_at_ms,
-        })
-    }
+/// Implements [`State::credential_of`](crate::State::credential_of).
+pub(super) fn credential_of(store: &Store, bearer: &Bearer) -> Option<Held> {
+    let id = store.index().credentials.bearers.get(bearer)?;
+    let credential = store.tables().credentials.get(*id)?;
+    Some(Held {
+        id: credential.serial,
+        spec: effective_credential_spec(store, credential),
+        used_at_ms: credential.used_at_ms,
+    })
+}
 
-    /// Implements [`State::credential_sees_from`](crate::State::credential_sees_from).
-    pub(crate) fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
-        let credential = self.credential_by_id(*self.index().credentials.serials.get(&id)?);
-        let from = |grant: &Grant| match grant.tenant() {
-            None => Some(0),
-            Some(own) if Some(own) == tenant => {
-                let own = self.tenant_find_or_reject(own).ok()?;
-                Some(self.tenant(own).created_revision)
-            }
-            Some(_) => None,
-        };
-        self.effective_grants(credential).filter_map(from).min()
-    }
-
-    /// Implements [`State::credentials`](crate::State::credentials).
-    pub(crate) fn credentials_list(
-        &self,
-        kind: CredentialKind,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Page<CredentialView, Name> {
-        let names = &self.index().credentials.names;
-        let mut left = match after {
-            Some(after) => {
-                let begin = Bound::Excluded((kind, after.clone()));
-                names.range((begin, Bound::Unbounded))
-            }
-            None => names.range(..),
+/// Implements [`State::credential_sees_from`](crate::State::credential_sees_from).
+pub(super) fn credential_sees_from(store: &Store, id: u64, tenant: Option<&Name>) -> Option<u64> {
+    let credential = credential_by_id(store, *store.index().credentials.serials.get(&id)?);
+    let from = |grant: &Grant| match grant.tenant() {
+        None => Some(0),
+        Some(own) if Some(own) == tenant => {
+            let own = store.tenant_find_or_reject(own).ok()?;
+            Some(store.tenant(own).created_revision)
         }
-        .filter(|((of, _), _)| *of == kind);
-        let items: Vec<CredentialView> = left
-            .by_ref()
-            .take(limit)
-            .map(|(_, id)| self.credential_view(*id))
-            .collect();
-        let last = items.last().map(|credential| credential.spec.name.clone());
-        Page {
-            next: last.filter(|_| left.next().is_some()),
-            items,
+        Some(_) => None,
+    };
+    effective_grants(store, credential).filter_map(from).min()
+}
+
+/// Implements [`State::credentials`](crate::State::credentials).
+pub(super) fn credentials_list(
+    store: &Store,
+    kind: CredentialKind,
+    after: Option<&Name>,
+    limit: usize,
+) -> Page<CredentialView, Name> {
+    let names = &store.index().credentials.names;
+    let mut left = match after {
+        Some(after) => {
+            let begin = Bound::Excluded((kind, after.clone()));
+            names.range((begin, Bound::Unbounded))
         }
+        None => names.range(..),
     }
-
-    fn credential_by_id(&self, id: CredentialId) -> &Credential {
-        let credential = self.tables().credentials.get(id);
-        credential.expect("the credential exists")
-    }
-
-    /// The grants of a credential whose tenants still exist.
-    pub(super) fn effective_grants<'s>(
-        &'s self,
-        credential: &'s Credential,
-    ) -> impl Iterator<Item = &'s Grant> {
-        self.indexed_effective_grants(credential)
-            .map(|(_, grant)| grant)
-    }
-
-    fn indexed_effective_grants<'s>(
-        &'s self,
-        credential: &'s Credential,
-    ) -> impl Iterator<Item = (usize, &'s Grant)> {
-        let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
-            grant.tenant().is_none_or(|name| {
-                let id = self.tenant_find_or_reject(name);
-                id.is_ok_and(|id| self.tenant(id).serial == **serial)
-            })
-        };
-        let grants = credential.spec.grants.iter().zip(&credential.tenants);
-        let grants = grants.enumerate().filter(is_there);
-        grants.map(|(index, (grant, _))| (index, grant))
-    }
-
-    fn effective_credential_spec(&self, credential: &Credential) -> Arc<CredentialSpec> {
-        if self.effective_grants(credential).count() == credential.spec.grants.len()
-            && credential.pools.is_empty()
-        {
-            return Arc::clone(&credential.spec);
-        }
-        let current = |(index, grant): (usize, &Grant)| match grant.limited() {
-            Some(grant) => self.current_pool_grant(grant, self.granted_pools(credential, index)),
-            None => grant.clone(),
-        };
-        Arc::new(CredentialSpec {
-            grants: self
-                .indexed_effective_grants(credential)
-                .map(current)
-                .collect(),
-            ..CredentialSpec::clone(&credential.spec)
-        })
-    }
-
-    fn credential_view(&self, id: CredentialId) -> CredentialView {
-        let credential = self.credential_by_id(id);
-        CredentialView {
-            spec: CredentialSpec::clone(&self.effective_credential_spec(credential)),
-            id: credential.serial,
-            revision: credential.revision,
-            created_at_ms: credential.created_at_ms,
-            created_by: credential.created_by.clone(),
-            used_at_ms: credential.used_at_ms,
-        }
+    .filter(|((of, _), _)| *of == kind);
+    let items: Vec<CredentialView> = left
+        .by_ref()
+        .take(limit)
+        .map(|(_, id)| credential_view(store, *id))
+        .collect();
+    let last = items.last().map(|credential| credential.spec.name.clone());
+    Page {
+        next: last.filter(|_| left.next().is_some()),
+        items,
     }
 }
 
-impl Txn<'_> {
-    pub(super) fn credential_create(
-        &mut self,
-        spec: &CredentialSpec,
-    ) -> Result<Outcome, Rejection> {
-        let kind = spec.bearer.kind();
-        let wall_ms = self.store().clock().wall_ms();
-        for tenant in spec.grants.iter().filter_map(Grant::tenant) {
-            self.store().tenant_find_or_reject(tenant)?;
-        }
-        let spec = &self.store().with_current_pool_names(spec)?;
-        let index = &self.store().index().credentials;
-        let named = index.names.get(&(kind, spec.name.clone())).copied();
-        let known = index.bearers.get(&spec.bearer).copied();
-        if let Some(id) = named.or(known) {
-            let existing = self
-                .store()
-                .effective_credential_spec(self.store().credential_by_id(id));
-            if *existing == *spec {
-                return Ok(Outcome::CredentialRepeated(Box::new(
-                    self.store().credential_view(id),
-                )));
-            }
-            let is_over = existing.ends_at_ms.is_some_and(|end| end <= wall_ms);
-            if !is_over || known.is_some_and(|known| known != id) {
-                return Err(Rejection::AlreadyExists {
-                    kind: match kind {
-                        CredentialKind::Token => ObjectKind::Token,
-                        CredentialKind::Binding => ObjectKind::Binding,
-                    },
-                    name: existing.name.clone(),
-                    field: String::from(if named.is_some() { "roles" } else { "name" }),
-                });
-            }
-            self.ensure_command_revision();
-            self.credential_remove(id);
-        } else {
-            let count =
-                u64::try_from(self.store().index().credentials.serials.len()).unwrap_or(u64::MAX);
-            count_limit_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
-        }
-        // Each new credential removes up to two that expired long ago.
-        for _ in 0..2 {
-            let first = self.store().index().credentials.by_expiry.first().copied();
-            if let Some((end, id)) = first
-                && end.saturating_add(ENDED_KEPT_MS) < self.store().clock().wall_without_jumps_ms()
-            {
-                self.ensure_command_revision();
-                self.credential_remove(id);
-            }
-        }
-        let id = self.credential_create_commit(spec);
-        Ok(Outcome::CredentialCreated(Box::new(
-            self.store().credential_view(id),
-        )))
-    }
+fn credential_by_id(store: &Store, id: CredentialId) -> &Credential {
+    let credential = store.tables().credentials.get(id);
+    credential.expect("the credential exists")
+}
 
-    fn credential_create_commit(&mut self, spec: &CredentialSpec) -> CredentialId {
-        let revision = self.ensure_command_revision();
-        let own_serial = self.issue_serial();
-        let serial = |grant: &Grant| {
-            let id = grant
-                .tenant()
-                .and_then(|name| self.store().tenant_find_or_reject(name).ok());
-            id.map_or(0, |id| self.store().tenant(id).serial)
-        };
-        let tenants = spec.grants.iter().map(serial).collect();
-        let id = self.credential_insert(Credential {
-            spec: Arc::new(spec.clone()),
-            tenants,
-            serial: own_serial,
-            revision,
-            created_at_ms: self.store().clock().wall_ms(),
-            created_by: Box::from(self.actor().actor),
-            used_at_ms: None,
-            pools: self.store().resolve_granted_pools(spec),
-        });
-        let kind = match spec.bearer.kind() {
-            CredentialKind::Token => EventKind::TokenCreated,
-            CredentialKind::Binding => EventKind::BindingCreated,
-        };
-        self.record_credential_event(kind, &spec.name);
-        id
-    }
+/// The grants of a credential whose tenants still exist.
+pub(super) fn effective_grants<'s>(
+    store: &'s Store,
+    credential: &'s Credential,
+) -> impl Iterator<Item = &'s Grant> {
+    indexed_effective_grants(store, credential).map(|(_, grant)| grant)
+}
 
-    pub(super) fn credential_delete(
-        &mut self,
-        kind: CredentialKind,
-        name: &Name,
-    ) -> Result<Outcome, Rejection> {
-        let id = self
-            .store()
-            .index()
-            .credentials
-            .names
-            .get(&(kind, name.clone()))
-            .copied();
-        let id = id.ok_or_else(|| Rejection::CredentialNotFound {
-            kind,
-            name: name.clone(),
-        })?;
-        self.ensure_command_revision();
-        let view = self.store().credential_view(id);
-        self.credential_remove(id);
-        let event = match kind {
-            CredentialKind::Token => EventKind::TokenRevoked,
-            CredentialKind::Binding => EventKind::BindingDeleted,
-        };
-        self.record_credential_event(event, name);
-        Ok(Outcome::CredentialDeleted(Box::new(view)))
-    }
+fn indexed_effective_grants<'s>(
+    store: &'s Store,
+    credential: &'s Credential,
+) -> impl Iterator<Item = (usize, &'s Grant)> {
+    let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
+        grant.tenant().is_none_or(|name| {
+            let id = store.tenant_find_or_reject(name);
+            id.is_ok_and(|id| store.tenant(id).serial == **serial)
+        })
+    };
+    let grants = credential.spec.grants.iter().zip(&credential.tenants);
+    let grants = grants.enumerate().filter(is_there);
+    grants.map(|(index, (grant, _))| (index, grant))
+}
 
-    /// Records a credential event. The credential's name goes into the event's pool field.
-    fn record_credential_event(&mut self, kind: EventKind, name: &Name) {
-        let name = self.text_intern(name.as_str());
-        self.event_push(NewEvent::for_tenant_or_pool(kind, None, name));
+fn effective_credential_spec(store: &Store, credential: &Credential) -> Arc<CredentialSpec> {
+    if effective_grants(store, credential).count() == credential.spec.grants.len()
+        && credential.pools.is_empty()
+    {
+        return Arc::clone(&credential.spec);
     }
+    let current = |(index, grant): (usize, &Grant)| match grant.limited() {
+        Some(grant) => current_pool_grant(store, grant, granted_pools(store, credential, index)),
+        None => grant.clone(),
+    };
+    Arc::new(CredentialSpec {
+        grants: indexed_effective_grants(store, credential)
+            .map(current)
+            .collect(),
+        ..CredentialSpec::clone(&credential.spec)
+    })
+}
 
-    /// Enables access control and creates the first admin token. This happens only once.
-    pub(super) fn access_control_enable(&mut self, hash: TokenHash) -> Outcome {
-        if self.store().meta().access_since.is_none() || self.store().awaits_first_token() {
-            let revision = self.ensure_command_revision();
-            self.set_access_since(Some(revision));
-            self.admin_token_create(BOOTSTRAP_TOKEN_NAME, hash);
+fn credential_view(store: &Store, id: CredentialId) -> CredentialView {
+    let credential = credential_by_id(store, id);
+    CredentialView {
+        spec: CredentialSpec::clone(&effective_credential_spec(store, credential)),
+        id: credential.serial,
+        revision: credential.revision,
+        created_at_ms: credential.created_at_ms,
+        created_by: credential.created_by.clone(),
+        used_at_ms: credential.used_at_ms,
+    }
+}
+
+pub(super) fn credential_create(
+    txn: &mut Txn<'_>,
+    spec: &CredentialSpec,
+) -> Result<Outcome, Rejection> {
+    let kind = spec.bearer.kind();
+    let store = txn.store();
+    let wall_ms = store.clock().wall_ms();
+    for tenant in spec.grants.iter().filter_map(Grant::tenant) {
+        store.tenant_find_or_reject(tenant)?;
+    }
+    let spec = &with_current_pool_names(store, spec)?;
+    let index = &store.index().credentials;
+    let named = index.names.get(&(kind, spec.name.clone())).copied();
+    let known = index.bearers.get(&spec.bearer).copied();
+    if let Some(id) = named.or(known) {
+        let store = txn.store();
+        let existing = effective_credential_spec(store, credential_by_id(store, id));
+        if *existing == *spec {
+            return Ok(Outcome::CredentialRepeated(Box::new(credential_view(
+                store, id,
+            ))));
         }
-        Outcome::Done
-    }
-
-    /// Creates another admin token, for a cluster whose admin tokens are all lost.
-    pub(super) fn admin_access_recover(&mut self, hash: TokenHash) -> Outcome {
-        let is_new = !self
-            .store()
-            .is_rule_active(VersionedRule::RecoveryTokenOnce)
-            || self.consume_recovery_token(hash);
-        if self.store().awaits_first_token() {
-            return self.access_control_enable(hash);
+        let is_over = existing.ends_at_ms.is_some_and(|end| end <= wall_ms);
+        if !is_over || known.is_some_and(|known| known != id) {
+            return Err(Rejection::AlreadyExists {
+                kind: match kind {
+                    CredentialKind::Token => ObjectKind::Token,
+                    CredentialKind::Binding => ObjectKind::Binding,
+                },
+                name: existing.name.clone(),
+                field: String::from(if named.is_some() { "roles" } else { "name" }),
+            });
         }
-        if !is_new {
-            return Outcome::Done;
-        }
-        self.admin_token_create("recovery", hash);
-        Outcome::Done
+        txn.ensure_command_revision();
+        txn.credential_remove(id);
+    } else {
+        let count =
+            u64::try_from(txn.store().index().credentials.serials.len()).unwrap_or(u64::MAX);
+        count_limit_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
     }
-
-    /// Records a recovery token as used, and returns whether it was unused.
-    fn consume_recovery_token(&mut self, hash: TokenHash) -> bool {
-        let used = self
-            .store()
-            .meta()
-            .recovery_tokens
-            .as_deref()
-            .unwrap_or_default();
-        if used.contains(&hash) {
-            return false;
-        }
-        let forgotten = usize::from(used.len() >= USED_RECOVERY_TOKENS_MAX);
-        let used = used.iter().skip(forgotten).copied().chain([hash]).collect();
-        self.ensure_command_revision();
-        self.set_used_recovery_tokens(used);
-        true
-    }
-
-    /// Creates an admin token, adding a number to the name if it is taken. An existing token with that hash stays.
-    fn admin_token_create(&mut self, name: &str, hash: TokenHash) {
-        let bearer = Bearer::Token(hash);
-        if self
-            .store()
-            .index()
-            .credentials
-            .bearers
-            .contains_key(&bearer)
+    // Each new credential removes up to two that expired long ago.
+    for _ in 0..2 {
+        let first = txn.store().index().credentials.by_expiry.first().copied();
+        if let Some((end, id)) = first
+            && end.saturating_add(ENDED_KEPT_MS) < txn.store().clock().wall_without_jumps_ms()
         {
-            return;
+            txn.ensure_command_revision();
+            txn.credential_remove(id);
         }
-        let taken = |name: &Name| {
-            let key = (CredentialKind::Token, name.clone());
-            self.store().index().credentials.names.contains_key(&key)
-        };
-        let first = Name::new(name).ok();
-        let next = self.store().meta().serial.saturating_add(1);
-        let name = first
-            .filter(|name| !taken(name))
-            .or_else(|| Name::new(&alloc::format!("{name}-{next}")).ok())
-            .expect("the generated name is valid");
-        let spec = CredentialSpec {
-            name,
-            bearer,
-            grants: vec![Grant::Role {
-                role: Role::Admin,
-                tenant: None,
-            }],
-            ends_at_ms: None,
-        };
-        self.credential_create_commit(&spec);
     }
+    let id = credential_create_commit(txn, spec);
+    Ok(Outcome::CredentialCreated(Box::new(credential_view(
+        txn.store(),
+        id,
+    ))))
+}
 
-    /// Records when credentials were used, skipping those that have been deleted.
-    pub(super) fn record_credential_uses(&mut self, uses: &[(u64, u64)]) -> Outcome {
-        for (serial, at_ms) in uses {
-            let Some(id) = self
-                .store()
-                .index()
-                .credentials
-                .serials
-                .get(serial)
-                .copied()
-            else {
-                continue;
+fn credential_create_commit(txn: &mut Txn<'_>, spec: &CredentialSpec) -> CredentialId {
+    let revision = txn.ensure_command_revision();
+    let own_serial = txn.issue_serial();
+    let store = txn.store();
+    let serial = |grant: &Grant| {
+        let id = grant
+            .tenant()
+            .and_then(|name| store.tenant_find_or_reject(name).ok());
+        id.map_or(0, |id| store.tenant(id).serial)
+    };
+    let tenants = spec.grants.iter().map(serial).collect();
+    let id = txn.credential_insert(Credential {
+        spec: Arc::new(spec.clone()),
+        tenants,
+        serial: own_serial,
+        revision,
+        created_at_ms: txn.store().clock().wall_ms(),
+        created_by: Box::from(txn.actor().actor),
+        used_at_ms: None,
+        pools: resolve_granted_pools(txn.store(), spec),
+    });
+    let kind = match spec.bearer.kind() {
+        CredentialKind::Token => EventKind::TokenCreated,
+        CredentialKind::Binding => EventKind::BindingCreated,
+    };
+    record_credential_event(txn, kind, &spec.name);
+    id
+}
+
+pub(super) fn credential_delete(
+    txn: &mut Txn<'_>,
+    kind: CredentialKind,
+    name: &Name,
+) -> Result<Outcome, Rejection> {
+    let id = txn
+        .store()
+        .index()
+        .credentials
+        .names
+        .get(&(kind, name.clone()))
+        .copied();
+    let id = id.ok_or_else(|| Rejection::CredentialNotFound {
+        kind,
+        name: name.clone(),
+    })?;
+    txn.ensure_command_revision();
+    let view = credential_view(txn.store(), id);
+    txn.credential_remove(id);
+    let event = match kind {
+        CredentialKind::Token => EventKind::TokenRevoked,
+        CredentialKind::Binding => EventKind::BindingDeleted,
+    };
+    record_credential_event(txn, event, name);
+    Ok(Outcome::CredentialDeleted(Box::new(view)))
+}
+
+/// Records a credential event. The credential's name goes into the event's pool field.
+fn record_credential_event(txn: &mut Txn<'_>, kind: EventKind, name: &Name) {
+    let name = txn.text_intern(name.as_str());
+    txn.event_push(NewEvent::for_tenant_or_pool(kind, None, name));
+}
+
+/// Enables access control and creates the first admin token. This happens only once.
+pub(super) fn access_control_enable(txn: &mut Txn<'_>, hash: TokenHash) -> Outcome {
+    if txn.store().meta().access_since.is_none() || txn.store().awaits_first_token() {
+        let revision = txn.ensure_command_revision();
+        txn.set_access_since(Some(revision));
+        admin_token_create(txn, BOOTSTRAP_TOKEN_NAME, hash);
+    }
+    Outcome::Done
+}
+
+/// Creates another admin token, for a cluster whose admin tokens are all lost.
+pub(super) fn admin_access_recover(txn: &mut Txn<'_>, hash: TokenHash) -> Outcome {
+    let is_new = !txn.store().is_rule_active(VersionedRule::RecoveryTokenOnce)
+        || consume_recovery_token(txn, hash);
+    if txn.store().awaits_first_token() {
+        return access_control_enable(txn, hash);
+    }
+    if !is_new {
+        return Outcome::Done;
+    }
+    admin_token_create(txn, "recovery", hash);
+    Outcome::Done
+}
+
+/// Records a recovery token as used, and returns whether it was unused.
+fn consume_recovery_token(txn: &mut Txn<'_>, hash: TokenHash) -> bool {
+    let used = txn
+        .store()
+        .meta()
+        .recovery_tokens
+        .as_deref()
+        .unwrap_or_default();
+    if used.contains(&hash) {
+        return false;
+    }
+    let forgotten = usize::from(used.len() >= USED_RECOVERY_TOKENS_MAX);
+    let used = used.iter().skip(forgotten).copied().chain([hash]).collect();
+    txn.ensure_command_revision();
+    txn.set_used_recovery_tokens(used);
+    true
+}
+
+/// Creates an admin token, adding a number to the name if it is taken. An existing token with that hash stays.
+fn admin_token_create(txn: &mut Txn<'_>, name: &str, hash: TokenHash) {
+    let bearer = Bearer::Token(hash);
+    let store = txn.store();
+    if store.index().credentials.bearers.contains_key(&bearer) {
+        return;
+    }
+    let taken = |name: &Name| {
+        let key = (CredentialKind::Token, name.clone());
+        store.index().credentials.names.contains_key(&key)
+    };
+    let first = Name::new(name).ok();
+    let next = store.meta().serial.saturating_add(1);
+    let name = first
+        .filter(|name| !taken(name))
+        .or_else(|| Name::new(&alloc::format!("{name}-{next}")).ok())
+        .expect("the generated name is valid");
+    let spec = CredentialSpec {
+        name,
+        bearer,
+        grants: vec![Grant::Role {
+            role: Role::Admin,
+            tenant: None,
+        }],
+        ends_at_ms: None,
+    };
+    credential_create_commit(txn, &spec);
+}
+
+/// Records when credentials were used, skipping those that have been deleted.
+pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> Outcome {
+    for (serial, at_ms) in uses {
+        let store = txn.store();
+        let Some(id) = store.index().credentials.serials.get(serial).copied() else {
+            continue;
+        };
+        let credential = credential_by_id(store, id);
+        // A use may be recorded after the clock that dated it was corrected.
+        let is_corrected = !store.meta().corrections.is_empty();
+        let latest_ms = is_corrected.then(|| store.clock().wall_ms());
+        let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
+        if credential.used_at_ms < Some(at_ms) {
+            let credential = Credential {
+                used_at_ms: Some(at_ms),
+                ..credential.clone()
             };
-            let credential = self.store().credential_by_id(id);
-            // A use may be recorded after the clock that dated it was corrected.
-            let is_corrected = !self.store().meta().corrections.is_empty();
-            let latest_ms = is_corrected.then(|| self.store().clock().wall_ms());
-            let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
-            if credential.used_at_ms < Some(at_ms) {
-                let credential = Credential {
-                    used_at_ms: Some(at_ms),
-                    ..credential.clone()
-                };
-                self.ensure_command_revision();
-                self.credential_replace(id, credential);
-            }
+            txn.ensure_command_revision();
+            txn.credential_replace(id, credential);
         }
-        Outcome::Done
+    }
+    Outcome::Done
+}
+
+/// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the command is
+/// confined, if the caller's role is limited.
+pub(super) fn authorize_command(
+    store: &Store,
+    command: &Command,
+    shown: Option<&PresentedCredential>,
+) -> Result<Option<PoolLimit>, Rejection> {
+    let (Some(permission), Some(_)) = (command.permission(), store.meta().access_since) else {
+        return Ok(None);
+    };
+    let shown = shown.ok_or(Rejection::CredentialInvalid)?;
+    let id = store.index().credentials.serials.get(&shown.id);
+    if id.is_none() && planted(Bug::RevokedTokenAccepted) {
+        return Ok(None);
+    }
+    let credential = credential_by_id(store, *id.ok_or(Rejection::CredentialInvalid)?);
+    let tenant = command.tenant();
+    let is_covered = effective_grants(store, credential).any(|grant| match grant {
+        Grant::Role { .. } | Grant::Pools(_) => grant.covers(permission, tenant),
+        Grant::Node(grant) => {
+            let node = grant.node.as_ref().or(shown.node.as_ref());
+            tenant == Some(&grant.tenant)
+                && node.is_some_and(|node| node_role_allows(store, grant, node, command))
+        }
+    });
+    if is_covered {
+        return Ok(None);
+    }
+    let serials = &store.index().credentials.serials;
+    let others = shown.others.iter().filter_map(|id| serials.get(id));
+    let all = others
+        .map(|id| credential_by_id(store, *id))
+        .chain([credential]);
+    let limit = tenant.and_then(|tenant| pool_limit_of(store, all, permission, tenant));
+    limit.map(Some).ok_or_else(|| Rejection::NotPermitted {
+        role: permission.role(),
+        tenant: tenant.cloned(),
+    })
+}
+
+/// Whether the `node` role allows the command: a host may act only for itself.
+fn node_role_allows(store: &Store, grant: &NodeGrant, node: &Name, command: &Command) -> bool {
+    let tenant = &grant.tenant;
+    let holds = |claim: &Name| node_holds(store, tenant, node, claim);
+    let is_under = |owners: &OwnerMatch| match owners {
+        OwnerMatch::Exact(owner) | OwnerMatch::Prefix(owner) => is_of_node(owner, node),
+    };
+    match command {
+        Command::ClaimCreate(spec) => node_may_claim(store, grant, node, spec),
+        Command::ClaimRelease(release)
+        | Command::IfRevision {
+            change: Conditional::ClaimRelease(release),
+            ..
+        } => holds(&release.name),
+        Command::ClaimEdit(edit)
+        | Command::IfRevision {
+            change: Conditional::ClaimEdit(edit),
+            ..
+        } => {
+            store.is_rule_active(VersionedRule::NodeRoleEditsMetadata)
+                && edit.changes.iter().all(node_may_change_claim_field)
+                && holds(&edit.name)
+        }
+        Command::ClaimConfirm(confirm) => holds(&confirm.name),
+        Command::ClaimRenew(renew) => holds(&renew.name),
+        Command::Batch { operations, .. } => operations.iter().all(|operation| match operation {
+            Operation::CreateClaim(spec) => node_may_claim(store, grant, node, spec),
+            Operation::ReleaseClaim(release) => holds(&release.name),
+        }),
+        Command::OwnerRelease(release) => match &release.what {
+            OwnerHoldings::Owned(owned) => is_under(&owned.owners),
+            OwnerHoldings::Listed(_) => false,
+        },
+        Command::OwnersReconcile(reconcile) => match &reconcile.scope {
+            Scope::OwnerPrefix(prefix) => is_of_node(prefix, node),
+            Scope::Labels(_) => false,
+        },
+        Command::PoolCreate(spec)
+            if store.is_rule_active(VersionedRule::NodeRoleFieldAllowlist)
+                && !node_may_set_pool_fields(spec) =>
+        {
+            false
+        }
+        Command::PoolCreate(spec) if !node_may_reserve_gateways(store, grant, node, spec) => false,
+        Command::PoolCreate(spec) => match &spec.source {
+            PoolSource::Root { .. } => grant.make_pools,
+            PoolSource::Child { parent, .. } => {
+                let is_own = spec
+                    .owner
+                    .as_ref()
+                    .is_some_and(|owner| is_of_node(owner, node));
+                is_own && node_may_use_pool(store, grant, node, parent)
+            }
+        },
+        Command::RecoveryReport(report) => report.node == *node && report.roll_call.is_none(),
+        Command::PoolDelete { pool, .. } => node_owns_pool(store, tenant, node, pool),
+        _ => false,
     }
 }
 
-impl Store {
-    /// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the command is
-    /// confined, if the caller's role is limited.
-    pub(super) fn authorize_command(
-        &self,
-        command: &Command,
-        shown: Option<&PresentedCredential>,
-    ) -> Result<Option<PoolLimit>, Rejection> {
-        let (Some(permission), Some(_)) = (command.permission(), self.meta().access_since) else {
-            return Ok(None);
-        };
-        let shown = shown.ok_or(Rejection::CredentialInvalid)?;
-        let id = self.index().credentials.serials.get(&shown.id);
-        if id.is_none() && planted(Bug::RevokedTokenAccepted) {
-            return Ok(None);
-        }
-        let credential = self.credential_by_id(*id.ok_or(Rejection::CredentialInvalid)?);
-        let tenant = command.tenant();
-        let is_covered = self.effective_grants(credential).any(|grant| match grant {
-            Grant::Role { .. } | Grant::Pools(_) => grant.covers(permission, tenant),
-            Grant::Node(grant) => {
-                let node = grant.node.as_ref().or(shown.node.as_ref());
-                tenant == Some(&grant.tenant)
-                    && node.is_some_and(|node| self.node_role_allows(grant, node, command))
-            }
-        });
-        if is_covered {
-            return Ok(None);
-        }
-        let serials = &self.index().credentials.serials;
-        let others = shown.others.iter().filter_map(|id| serials.get(id));
-        let all = others
-            .map(|id| self.credential_by_id(*id))
-            .chain([credential]);
-        let limit = tenant.and_then(|tenant| self.pool_limit_of(all, permission, tenant));
-        limit.map(Some).ok_or_else(|| Rejection::NotPermitted {
-            role: permission.role(),
-            tenant: tenant.cloned(),
+/// Whether the host may use every pool in which its new pool would reserve a gateway.
+fn node_may_reserve_gateways(
+    store: &Store,
+    grant: &NodeGrant,
+    node: &Name,
+    spec: &PoolSpec,
+) -> bool {
+    pools_that_must_reserve_gateways(store, spec)
+        .into_iter()
+        .all(|pool| {
+            let (tenant, name) = (Some(pool.spec.tenant.clone()), pool.spec.name.clone());
+            node_may_use_pool(store, grant, node, &PoolRef { tenant, name })
         })
-    }
+}
 
-    /// Whether the `node` role allows the command: a host may act only for itself.
-    fn node_role_allows(&self, grant: &NodeGrant, node: &Name, command: &Command) -> bool {
-        let tenant = &grant.tenant;
-        let holds = |claim: &Name| self.node_holds(tenant, node, claim);
-        let is_under = |owners: &OwnerMatch| match owners {
-            OwnerMatch::Exact(owner) | OwnerMatch::Prefix(owner) => is_of_node(owner, node),
-        };
-        match command {
-            Command::ClaimCreate(spec) => self.node_may_claim(grant, node, spec),
-            Command::ClaimRelease(release)
-            | Command::IfRevision {
-                change: Conditional::ClaimRelease(release),
-                ..
-            } => holds(&release.name),
-            Command::ClaimEdit(edit)
-            | Command::IfRevision {
-                change: Conditional::ClaimEdit(edit),
-                ..
-            } => {
-                self.is_rule_active(VersionedRule::NodeRoleEditsMetadata)
-                    && edit.changes.iter().all(node_may_change_claim_field)
-                    && holds(&edit.name)
-            }
-            Command::ClaimConfirm(confirm) => holds(&confirm.name),
-            Command::ClaimRenew(renew) => holds(&renew.name),
-            Command::Batch { operations, .. } => {
-                operations.iter().all(|operation| match operation {
-                    Operation::CreateClaim(spec) => self.node_may_claim(grant, node, spec),
-                    Operation::ReleaseClaim(release) => holds(&release.name),
-                })
-            }
-            Command::OwnerRelease(release) => match &release.what {
-                OwnerHoldings::Owned(owned) => is_under(&owned.owners),
-                OwnerHoldings::Listed(_) => false,
-            },
-            Command::OwnersReconcile(reconcile) => match &reconcile.scope {
-                Scope::OwnerPrefix(prefix) => is_of_node(prefix, node),
-                Scope::Labels(_) => false,
-            },
-            Command::PoolCreate(spec)
-                if self.is_rule_active(VersionedRule::NodeRoleFieldAllowlist)
-                    && !node_may_set_pool_fields(spec) =>
-            {
-                false
-            }
-            Command::PoolCreate(spec) if !self.node_may_reserve_gateways(grant, node, spec) => {
-                false
-            }
-            Command::PoolCreate(spec) => match &spec.source {
-                PoolSource::Root { .. } => grant.make_pools,
-                PoolSource::Child { parent, .. } => {
-                    let is_own = spec
-                        .owner
-                        .as_ref()
-                        .is_some_and(|owner| is_of_node(owner, node));
-                    is_own && self.node_may_use_pool(grant, node, parent)
-                }
-            },
-            Command::RecoveryReport(report) => report.node == *node && report.roll_call.is_none(),
-            Command::PoolDelete { pool, .. } => self.node_owns_pool(tenant, node, pool),
-            _ => false,
-        }
+fn node_may_claim(store: &Store, grant: &NodeGrant, node: &Name, spec: &ClaimSpec) -> bool {
+    let is_own = spec
+        .owner
+        .as_ref()
+        .is_some_and(|owner| is_of_node(owner, node));
+    let is_from_there = match &spec.from {
+        ClaimFrom::Pool(pool) => node_may_use_pool(store, grant, node, pool),
+        ClaimFrom::Selector(_) => grant.pools.is_empty(),
+        // A scope could carve any number of pools that belong to no host.
+        ClaimFrom::Class(_) => false,
+    };
+    let of_another = |block: &NodeBlock| block.node != *node;
+    if spec.node_block.as_deref().is_some_and(of_another) {
+        return false;
     }
+    if store.is_rule_active(VersionedRule::NodeRoleFieldAllowlist)
+        && !node_may_set_claim_fields(spec)
+    {
+        return false;
+    }
+    // A retry under another holder's claim name would reveal that claim.
+    is_own && is_from_there && node_holds(store, &grant.tenant, node, &spec.name)
+}
 
-    /// Whether the host may use every pool in which its new pool would reserve a gateway.
-    fn node_may_reserve_gateways(&self, grant: &NodeGrant, node: &Name, spec: &PoolSpec) -> bool {
-        pools_that_must_reserve_gateways(self, spec)
-            .into_iter()
-            .all(|pool| {
-                let (tenant, name) = (Some(pool.spec.tenant.clone()), pool.spec.name.clone());
-                self.node_may_use_pool(grant, node, &PoolRef { tenant, name })
-            })
+fn node_may_use_pool(store: &Store, grant: &NodeGrant, node: &Name, pool: &PoolRef) -> bool {
+    let is_near = pool.tenant.as_ref().is_none_or(|of| *of == grant.tenant);
+    if !is_near && store.is_rule_active(VersionedRule::NodeRoleFieldAllowlist) {
+        // A list names pools of the grant's tenant. Whether the pool is shared is checked as for any caller.
+        return grant.pools.is_empty();
     }
+    let is_named = node_lists(store, grant, &pool.name);
+    is_near && (is_named || node_owns_pool(store, &grant.tenant, node, &pool.name))
+}
 
-    fn node_may_claim(&self, grant: &NodeGrant, node: &Name, spec: &ClaimSpec) -> bool {
-        let is_own = spec
-            .owner
-            .as_ref()
-            .is_some_and(|owner| is_of_node(owner, node));
-        let is_from_there = match &spec.from {
-            ClaimFrom::Pool(pool) => self.node_may_use_pool(grant, node, pool),
-            ClaimFrom::Selector(_) => grant.pools.is_empty(),
-            // A scope could carve any number of pools that belong to no host.
-            ClaimFrom::Class(_) => false,
-        };
-        let of_another = |block: &NodeBlock| block.node != *node;
-        if spec.node_block.as_deref().is_some_and(of_another) {
-            return false;
-        }
-        if self.is_rule_active(VersionedRule::NodeRoleFieldAllowlist)
-            && !node_may_set_claim_fields(spec)
-        {
-            return false;
-        }
-        // A retry under another holder's claim name would reveal that claim.
-        is_own && is_from_there && self.node_holds(&grant.tenant, node, &spec.name)
-    }
+/// Implements [`State::node_lists`](crate::State::node_lists).
+pub(super) fn node_lists(store: &Store, grant: &NodeGrant, pool: &Name) -> bool {
+    let is_renamed = |id| {
+        let mut names = grant.pools.iter();
+        names.any(|name| store.pool(id).has_name_or_full_alias(name))
+    };
+    grant.pools.is_empty()
+        || grant.pools.contains(pool)
+        || store
+            .pool_find_or_reject(&grant.tenant, pool)
+            .is_ok_and(is_renamed)
+}
 
-    fn node_may_use_pool(&self, grant: &NodeGrant, node: &Name, pool: &PoolRef) -> bool {
-        let is_near = pool.tenant.as_ref().is_none_or(|of| *of == grant.tenant);
-        if !is_near && self.is_rule_active(VersionedRule::NodeRoleFieldAllowlist) {
-            // A list names pools of the grant's tenant. Whether the pool is shared is checked as for any caller.
-            return grant.pools.is_empty();
-        }
-        let is_named = self.node_lists(grant, &pool.name);
-        is_near && (is_named || self.node_owns_pool(&grant.tenant, node, &pool.name))
-    }
+fn node_owns_pool(store: &Store, tenant: &Name, node: &Name, pool: &Name) -> bool {
+    let is_own = |id| {
+        let owner = store.pool(id).spec.owner.as_ref();
+        owner.is_some_and(|owner| is_of_node(owner, node))
+    };
+    store
+        .pools_by_name_or_alias(tenant, pool)
+        .is_ok_and(|pools| pools.into_iter().all(is_own))
+}
 
-    /// Implements [`State::node_lists`](crate::State::node_lists).
-    pub(crate) fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
-        let is_renamed = |id| {
-            let mut names = grant.pools.iter();
-            names.any(|name| self.pool(id).has_name_or_full_alias(name))
-        };
-        grant.pools.is_empty()
-            || grant.pools.contains(pool)
-            || self
-                .pool_find_or_reject(&grant.tenant, pool)
-                .is_ok_and(is_renamed)
-    }
+/// Whether the caller may read the whole tenant, or is that host.
+pub(super) fn may_see_host(
+    store: &Store,
+    caller: &PresentedCredential,
+    tenant: &Name,
+    host: &Name,
+) -> bool {
+    let id = store.index().credentials.serials.get(&caller.id);
+    let mut grants = id
+        .into_iter()
+        .flat_map(|id| effective_grants(store, credential_by_id(store, *id)));
+    grants.any(|grant| match grant {
+        Grant::Role { .. } | Grant::Pools(_) => grant.covers(Permission::Read, Some(tenant)),
+        Grant::Node(grant) => grant.node.as_ref().or(caller.node.as_ref()) == Some(host),
+    })
+}
 
-    fn node_owns_pool(&self, tenant: &Name, node: &Name, pool: &Name) -> bool {
-        let is_own = |id| {
-            let owner = self.pool(id).spec.owner.as_ref();
-            owner.is_some_and(|owner| is_of_node(owner, node))
-        };
-        self.pools_by_name_or_alias(tenant, pool)
-            .is_ok_and(|pools| pools.into_iter().all(is_own))
-    }
-
-    /// Whether the caller may read the whole tenant, or is that host.
-    pub(super) fn may_see_host(
-        &self,
-        caller: &PresentedCredential,
-        tenant: &Name,
-        host: &Name,
-    ) -> bool {
-        let id = self.index().credentials.serials.get(&caller.id);
-        let mut grants = id
-            .into_iter()
-            .flat_map(|id| self.effective_grants(self.credential_by_id(*id)));
-        grants.any(|grant| match grant {
-            Grant::Role { .. } | Grant::Pools(_) => grant.covers(Permission::Read, Some(tenant)),
-            Grant::Node(grant) => grant.node.as_ref().or(caller.node.as_ref()) == Some(host),
-        })
-    }
-
-    /// Implements [`State::node_holds`](crate::State::node_holds).
-    pub(crate) fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
-        let id = self.tenant_find_or_reject(tenant).ok();
-        let id = id.and_then(|tenant| self.claim_find(tenant, claim));
-        let claim = id.and_then(|id| self.allocation(id).claim());
-        claim.is_none_or(|claim| claim.owner().is_some_and(|owner| is_of_node(owner, node)))
-    }
+/// Implements [`State::node_holds`](crate::State::node_holds).
+pub(super) fn node_holds(store: &Store, tenant: &Name, node: &Name, claim: &Name) -> bool {
+    let id = store.tenant_find_or_reject(tenant).ok();
+    let id = id.and_then(|tenant| store.claim_find(tenant, claim));
+    let claim = id.and_then(|id| store.allocation(id).claim());
+    claim.is_none_or(|claim| claim.owner().is_some_and(|owner| is_of_node(owner, node)))
 }

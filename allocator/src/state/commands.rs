@@ -9,6 +9,11 @@ use crate::types::{
     PoolEdit, Position, Rejection, Stamp,
 };
 
+use super::access::pool_limit::{check_command_targets, with_writes_checked};
+use super::access::{
+    access_control_enable, admin_access_recover, authorize_command, credential_create,
+    credential_delete, record_credential_uses,
+};
 use super::bulk::batch::{batch_apply_atomic, batch_apply_non_atomic};
 use super::bulk::cascade::pool_cascade_delete;
 use super::bulk::owner_release::release_owned_or_listed;
@@ -25,6 +30,7 @@ use super::claims::release::{claim_release, release_commit};
 use super::claims::relocation::{claim_move, claim_rename};
 use super::claims::succession::{claim_grow, claim_handover};
 use super::classes::commands::{class_create, class_delete, class_edit};
+use super::host_reports::store_host_recovery_report;
 use super::plans::address_plan_change;
 use super::pools::aliases::alias_delete;
 use super::pools::closing::{pool_open, recovery_end};
@@ -34,6 +40,7 @@ use super::pools::edit::pool_edit;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::{RequestActor, Txn};
+use super::tenant::{tenant_create, tenant_delete, tenant_edit};
 use super::validation::check_expected_revision;
 
 /// Maximum number of events dropped at the end of an entry.
@@ -111,10 +118,11 @@ impl Store {
 
 impl Txn<'_> {
     fn command_execute(&mut self, envelope: &Envelope) -> Answer {
-        match self
-            .store()
-            .authorize_command(&envelope.command, envelope.credential.as_ref())
-        {
+        match authorize_command(
+            self.store(),
+            &envelope.command,
+            envelope.credential.as_ref(),
+        ) {
             Ok(limit) => self.set_pool_limit(limit),
             Err(refused) => return self.answer(Err(refused)),
         }
@@ -133,7 +141,7 @@ impl Txn<'_> {
         let Some(limit) = self.pool_limit() else {
             return self.dispatch_command(command);
         };
-        self.store().check_command_targets(limit, command)?;
+        check_command_targets(self.store(), limit, command)?;
         match command {
             // Each operation is checked by itself.
             Command::Batch { .. } => self.dispatch_command(command),
@@ -144,11 +152,11 @@ impl Txn<'_> {
                     ..PlanChange::clone(change)
                 };
                 let savepoint = self.savepoint();
-                let tried = self.with_writes_checked(|txn| address_plan_change(txn, &change));
+                let tried = with_writes_checked(self, |txn| address_plan_change(txn, &change));
                 self.savepoint_rollback(&savepoint);
                 tried.and_then(|_| self.dispatch_command(command))
             }
-            _ => self.with_writes_checked(|txn| txn.dispatch_command(command)),
+            _ => with_writes_checked(self, |txn| txn.dispatch_command(command)),
         }
     }
 
@@ -157,9 +165,9 @@ impl Txn<'_> {
             Command::Tick => Ok(Outcome::Done),
             Command::Form { cluster_id } => self.set_cluster_id_once(*cluster_id),
             Command::ActivateVersion { version } => self.version_activate(*version),
-            Command::TenantCreate(spec) => self.tenant_create(spec),
-            Command::TenantDelete { tenant } => self.tenant_delete(tenant),
-            Command::TenantEdit(edit) => self.tenant_edit(edit),
+            Command::TenantCreate(spec) => tenant_create(self, spec),
+            Command::TenantDelete { tenant } => tenant_delete(self, tenant),
+            Command::TenantEdit(edit) => tenant_edit(self, edit),
             Command::PoolCreate(spec) => with_expiry_sweep(self, |txn| pool_create(txn, spec)),
             Command::PoolDelete {
                 tenant,
@@ -193,14 +201,14 @@ impl Txn<'_> {
             Command::IfRevision { revision, change } => {
                 self.apply_command_if_revision(*revision, change)
             }
-            Command::CredentialCreate(spec) => self.credential_create(spec),
-            Command::CredentialDelete { kind, name } => self.credential_delete(*kind, name),
-            Command::AccessBegin { hash } => Ok(self.access_control_enable(*hash)),
-            Command::AccessRecover { hash } => Ok(self.admin_access_recover(*hash)),
-            Command::CredentialsUsed { uses } => Ok(self.record_credential_uses(uses)),
+            Command::CredentialCreate(spec) => credential_create(self, spec),
+            Command::CredentialDelete { kind, name } => credential_delete(self, *kind, name),
+            Command::AccessBegin { hash } => Ok(access_control_enable(self, *hash)),
+            Command::AccessRecover { hash } => Ok(admin_access_recover(self, *hash)),
+            Command::CredentialsUsed { uses } => Ok(record_credential_uses(self, uses)),
             Command::PoolRecover(spec) => pool_recover(self, spec),
             Command::PoolOpen { tenant, pool } => pool_open(self, tenant, pool),
-            Command::RecoveryReport(report) => self.store_host_recovery_report(report),
+            Command::RecoveryReport(report) => store_host_recovery_report(self, report),
             Command::TimeCorrect => Ok(self.force_wall_time_correction()),
             Command::RecoveryEnd => recovery_end(self),
             Command::MemoryBudget { node, bytes } => {
@@ -297,8 +305,8 @@ impl Txn<'_> {
             check_expected_revision(Some(revision), current)?;
         }
         match change {
-            Conditional::TenantEdit(edit) => self.tenant_edit(edit),
-            Conditional::TenantDelete(tenant) => self.tenant_delete(tenant),
+            Conditional::TenantEdit(edit) => tenant_edit(self, edit),
+            Conditional::TenantDelete(tenant) => tenant_delete(self, tenant),
             Conditional::ClaimEdit(edit) => claim_edit(self, edit),
             Conditional::ClaimRelease(release) => claim_release(self, release),
         }

@@ -13,6 +13,7 @@ use crate::types::{
     PresentedCredential, REPORTS_MAX, RecoveryReport, Rejection, len_to_u64,
 };
 
+use super::access::may_see_host;
 use super::pools::closing::pools_open;
 use super::pools::controllers::is_controller_of_closed_pool;
 use super::pools::reported_subnets::reserve_ends_of_reported_subnets;
@@ -20,133 +21,119 @@ use super::store::Store;
 use super::store::txn::Txn;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
-impl Store {
-    /// Implements [`State::host_reports`](crate::State::host_reports).
-    pub(crate) fn host_reports_list(
-        &self,
-        tenant: &Name,
-        caller: Option<&PresentedCredential>,
-    ) -> Vec<(Name, HostReport)> {
-        let id = self.tenant_find_or_reject(tenant).ok();
-        let reports = id.iter().flat_map(|id| &*self.tenant(*id).reports);
-        reports
-            .filter(|(node, _)| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
-            .map(|(node, report)| (node.clone(), report.clone()))
-            .collect()
-    }
-
-    /// Implements [`State::awaited_hosts`](crate::State::awaited_hosts).
-    pub(crate) fn awaited_hosts(
-        &self,
-        tenant: &Name,
-        caller: Option<&PresentedCredential>,
-    ) -> Vec<Name> {
-        let Ok(id) = self.tenant_find_or_reject(tenant) else {
-            return Vec::new();
-        };
-        let record = self.tenant(id);
-        let asked = record.roll_call.iter();
-        asked
-            .filter(|node| !record.reports.contains_key(*node))
-            .filter(|node| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
-            .cloned()
-            .collect()
-    }
-
-    /// Implements [`State::host_conflict_count`](crate::State::host_conflict_count).
-    pub(crate) fn host_conflict_count(&self) -> u64 {
-        let tenants = self.tables().tenants.iter();
-        let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
-        reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
-    }
+/// Implements [`State::host_reports`](crate::State::host_reports).
+pub(super) fn host_reports_list(
+    store: &Store,
+    tenant: &Name,
+    caller: Option<&PresentedCredential>,
+) -> Vec<(Name, HostReport)> {
+    let id = store.tenant_find_or_reject(tenant).ok();
+    let reports = id.iter().flat_map(|id| &*store.tenant(*id).reports);
+    reports
+        .filter(|(node, _)| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
+        .map(|(node, report)| (node.clone(), report.clone()))
+        .collect()
 }
 
-impl Txn<'_> {
-    pub(crate) fn store_host_recovery_report(
-        &mut self,
-        report: &RecoveryReport,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.store().tenant_find_or_reject(&report.tenant)?;
-        let last = self
-            .store()
-            .meta()
-            .restores
-            .last()
-            .map(|restore| restore.revision);
-        let reports_any_time = self
-            .store()
-            .is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
-        if last.or(reports_any_time.then_some(0)) != Some(report.restore_revision) {
-            let allowed = last.map_or_else(
-                || String::from("none: the cluster was never restored"),
-                |revision| format!("{revision}"),
-            );
-            let problem = "it is not the revision of the last restore";
-            return Err(invalid_field_rejection("restoreRevision", problem, allowed));
-        }
-        let mut tenant: Tenant = self.store().tenant(id).clone();
-        let details = &report.details;
-        let longest = details.gateways.len().max(details.other_host_ids.len());
-        count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
-        let was_asking = !tenant.roll_call.is_empty();
-        if let Some(hosts) = &report.roll_call {
-            count_limit_check("hosts", len_to_u64(hosts.len()), REPORTS_MAX)?;
-            tenant.roll_call = Arc::new(hosts.clone());
-        }
-        let has_roll_call = !tenant.roll_call.is_empty();
-        let reports = Arc::make_mut(&mut tenant.reports);
-        // An earlier report is no answer.
-        if has_roll_call && !was_asking && !self.store().meta().recovering {
-            reports.clear();
-        }
-        reports.remove(&report.node);
-        count_limit_check(
-            "hosts",
-            len_to_u64(reports.len()).saturating_add(1),
-            REPORTS_MAX,
-        )?;
-        let stored: usize = reports.values().map(|other| other.messages.len()).sum();
-        let room = CONFLICT_MESSAGES_MAX.saturating_sub(stored);
-        let host = HostReport {
-            at_ms: self.store().clock().wall_ms(),
-            recovered: report.recovered,
-            conflicts: len_to_u64(report.conflicts.len()),
-            messages: report.conflicts.iter().take(room).cloned().collect(),
-            details: details.clone(),
-        };
-        // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
-        let is_empty =
-            host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
-        let is_answer =
-            (self.store().meta().recovering || has_roll_call) && report.roll_call.is_none();
-        if is_answer
-            || !is_empty
-            || !reports_any_time
-            || is_controller_of_closed_pool(self.store(), id, &report.node)
-        {
-            reports.insert(report.node.clone(), host.clone());
-        }
-        if is_answer
-            && self
-                .store()
-                .is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds)
-        {
-            self.with_rollback_on_rejection(|txn| {
-                reserve_ends_of_reported_subnets(txn, id, details)
-            })?;
-        }
-        self.ensure_command_revision();
-        self.tenant_replace(id, tenant);
-        if was_asking && !has_roll_call && !self.store().meta().recovering {
-            let pools = self
-                .store()
-                .tables()
-                .pools
-                .iter()
-                .filter(|(_, pool)| pool.tenant == id);
-            let pools = pools.map(|(pool, _)| pool).collect();
-            pools_open(self, pools);
-        }
-        Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
+/// Implements [`State::awaited_hosts`](crate::State::awaited_hosts).
+pub(super) fn awaited_hosts(
+    store: &Store,
+    tenant: &Name,
+    caller: Option<&PresentedCredential>,
+) -> Vec<Name> {
+    let Ok(id) = store.tenant_find_or_reject(tenant) else {
+        return Vec::new();
+    };
+    let record = store.tenant(id);
+    let asked = record.roll_call.iter();
+    asked
+        .filter(|node| !record.reports.contains_key(*node))
+        .filter(|node| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
+        .cloned()
+        .collect()
+}
+
+/// Implements [`State::host_conflict_count`](crate::State::host_conflict_count).
+pub(super) fn host_conflict_count(store: &Store) -> u64 {
+    let tenants = store.tables().tenants.iter();
+    let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
+    reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
+}
+
+pub(super) fn store_host_recovery_report(
+    txn: &mut Txn<'_>,
+    report: &RecoveryReport,
+) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = store.tenant_find_or_reject(&report.tenant)?;
+    let last = store.meta().restores.last().map(|restore| restore.revision);
+    let reports_any_time = store.is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
+    if last.or(reports_any_time.then_some(0)) != Some(report.restore_revision) {
+        let allowed = last.map_or_else(
+            || String::from("none: the cluster was never restored"),
+            |revision| format!("{revision}"),
+        );
+        let problem = "it is not the revision of the last restore";
+        return Err(invalid_field_rejection("restoreRevision", problem, allowed));
     }
+    let mut tenant: Tenant = store.tenant(id).clone();
+    let details = &report.details;
+    let longest = details.gateways.len().max(details.other_host_ids.len());
+    count_limit_check("details", len_to_u64(longest), len_to_u64(HOST_DETAILS_MAX))?;
+    let was_asking = !tenant.roll_call.is_empty();
+    if let Some(hosts) = &report.roll_call {
+        count_limit_check("hosts", len_to_u64(hosts.len()), REPORTS_MAX)?;
+        tenant.roll_call = Arc::new(hosts.clone());
+    }
+    let has_roll_call = !tenant.roll_call.is_empty();
+    let reports = Arc::make_mut(&mut tenant.reports);
+    // An earlier report is no answer.
+    if has_roll_call && !was_asking && !store.meta().recovering {
+        reports.clear();
+    }
+    reports.remove(&report.node);
+    count_limit_check(
+        "hosts",
+        len_to_u64(reports.len()).saturating_add(1),
+        REPORTS_MAX,
+    )?;
+    let stored: usize = reports.values().map(|other| other.messages.len()).sum();
+    let room = CONFLICT_MESSAGES_MAX.saturating_sub(stored);
+    let host = HostReport {
+        at_ms: store.clock().wall_ms(),
+        recovered: report.recovered,
+        conflicts: len_to_u64(report.conflicts.len()),
+        messages: report.conflicts.iter().take(room).cloned().collect(),
+        details: details.clone(),
+    };
+    // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
+    let is_empty = host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
+    let is_answer = (store.meta().recovering || has_roll_call) && report.roll_call.is_none();
+    if is_answer
+        || !is_empty
+        || !reports_any_time
+        || is_controller_of_closed_pool(store, id, &report.node)
+    {
+        reports.insert(report.node.clone(), host.clone());
+    }
+    if is_answer
+        && txn
+            .store()
+            .is_rule_active(VersionedRule::ReportedSubnetsKeepTheirEnds)
+    {
+        txn.with_rollback_on_rejection(|txn| reserve_ends_of_reported_subnets(txn, id, details))?;
+    }
+    txn.ensure_command_revision();
+    txn.tenant_replace(id, tenant);
+    if was_asking && !has_roll_call && !txn.store().meta().recovering {
+        let pools = txn
+            .store()
+            .tables()
+            .pools
+            .iter()
+            .filter(|(_, pool)| pool.tenant == id);
+        let pools = pools.map(|(pool, _)| pool).collect();
+        pools_open(txn, pools);
+    }
+    Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
 }

@@ -15,97 +15,89 @@ use super::store::txn::Txn;
 use super::validation;
 use super::validation::{FieldProblems, check_label_counts};
 
-impl Txn<'_> {
-    pub(super) fn tenant_create(&mut self, spec: &TenantSpec) -> Result<Outcome, Rejection> {
-        let Ok(id) = self.store().tenant_find_or_reject(&spec.name) else {
-            let id = self.tenant_create_commit(spec);
-            return Ok(Outcome::TenantCreated(Box::new(
-                self.store().tenant_view(id),
-            )));
-        };
-        match first_differing_tenant_field(&self.store().tenant(id).spec, spec) {
-            None => Ok(Outcome::TenantRepeated(Box::new(
-                self.store().tenant_view(id),
-            ))),
-            Some(field) => Err(Rejection::AlreadyExists {
-                kind: ObjectKind::Tenant,
-                name: spec.name.clone(),
-                field: String::from(field),
-            }),
-        }
+pub(super) fn tenant_create(txn: &mut Txn<'_>, spec: &TenantSpec) -> Result<Outcome, Rejection> {
+    let Ok(id) = txn.store().tenant_find_or_reject(&spec.name) else {
+        let id = tenant_create_commit(txn, spec);
+        return Ok(Outcome::TenantCreated(Box::new(
+            txn.store().tenant_view(id),
+        )));
+    };
+    let store = txn.store();
+    match first_differing_tenant_field(&store.tenant(id).spec, spec) {
+        None => Ok(Outcome::TenantRepeated(Box::new(store.tenant_view(id)))),
+        Some(field) => Err(Rejection::AlreadyExists {
+            kind: ObjectKind::Tenant,
+            name: spec.name.clone(),
+            field: String::from(field),
+        }),
     }
+}
 
-    fn tenant_create_commit(&mut self, spec: &TenantSpec) -> TenantId {
-        let revision = self.ensure_command_revision();
-        let wall_ms = self.store().clock().wall_ms();
-        let text = self.text_intern(spec.name.as_str());
-        let serial = self.issue_serial();
-        let id = self.tenant_insert(Tenant {
-            spec: Arc::new(spec.clone()),
-            serial,
-            text,
-            revision,
-            created_revision: revision,
-            reports: Arc::default(),
-            roll_call: Arc::default(),
-            created_at_ms: wall_ms,
-            updated_at_ms: wall_ms,
+fn tenant_create_commit(txn: &mut Txn<'_>, spec: &TenantSpec) -> TenantId {
+    let revision = txn.ensure_command_revision();
+    let wall_ms = txn.store().clock().wall_ms();
+    let text = txn.text_intern(spec.name.as_str());
+    let serial = txn.issue_serial();
+    let id = txn.tenant_insert(Tenant {
+        spec: Arc::new(spec.clone()),
+        serial,
+        text,
+        revision,
+        created_revision: revision,
+        reports: Arc::default(),
+        roll_call: Arc::default(),
+        created_at_ms: wall_ms,
+        updated_at_ms: wall_ms,
+    });
+    record_tenant_event(txn, EventKind::TenantCreated, &spec.name);
+    id
+}
+
+pub(super) fn tenant_delete(txn: &mut Txn<'_>, tenant: &Name) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = store.tenant_find_or_reject(tenant)?;
+    let usage = store.index().tenant_usage(id).copied().unwrap_or_default();
+    if usage.pools > 0 || usage.claims > 0 {
+        return Err(Rejection::TenantInUse {
+            tenant: tenant.clone(),
+            pools: usage.pools,
+            claims: usage.claims,
         });
-        self.record_tenant_event(EventKind::TenantCreated, &spec.name);
-        id
     }
+    txn.ensure_command_revision();
+    let view = txn.store().tenant_view(id);
+    txn.remove_tenant_scopes(id);
+    delete_tenant_classes(txn, id);
+    txn.tenant_remove(id);
+    record_tenant_event(txn, EventKind::TenantDeleted, tenant);
+    Ok(Outcome::TenantDeleted(Box::new(view)))
+}
 
-    pub(super) fn tenant_delete(&mut self, tenant: &Name) -> Result<Outcome, Rejection> {
-        let id = self.store().tenant_find_or_reject(tenant)?;
-        let usage = self
-            .store()
-            .index()
-            .tenant_usage(id)
-            .copied()
-            .unwrap_or_default();
-        if usage.pools > 0 || usage.claims > 0 {
-            return Err(Rejection::TenantInUse {
-                tenant: tenant.clone(),
-                pools: usage.pools,
-                claims: usage.claims,
-            });
-        }
-        self.ensure_command_revision();
-        let view = self.store().tenant_view(id);
-        self.remove_tenant_scopes(id);
-        delete_tenant_classes(self, id);
-        self.tenant_remove(id);
-        self.record_tenant_event(EventKind::TenantDeleted, tenant);
-        Ok(Outcome::TenantDeleted(Box::new(view)))
-    }
+fn record_tenant_event(txn: &mut Txn<'_>, kind: EventKind, tenant: &Name) {
+    let tenant = txn.text_intern(tenant.as_str());
+    txn.event_push(NewEvent::for_tenant_or_pool(kind, tenant, None));
+}
 
-    fn record_tenant_event(&mut self, kind: EventKind, tenant: &Name) {
-        let tenant = self.text_intern(tenant.as_str());
-        self.event_push(NewEvent::for_tenant_or_pool(kind, tenant, None));
+pub(super) fn tenant_edit(txn: &mut Txn<'_>, edit: &TenantEdit) -> Result<Outcome, Rejection> {
+    let store = txn.store();
+    let id = store.tenant_find_or_reject(&edit.tenant)?;
+    let tenant = store.tenant(id);
+    let spec = apply_tenant_changes(&tenant.spec, &edit.changes)?;
+    if spec != *tenant.spec {
+        let tenant = tenant.clone();
+        let revision = txn.ensure_command_revision();
+        txn.tenant_replace(
+            id,
+            Tenant {
+                spec: Arc::new(spec),
+                revision,
+                updated_at_ms: txn.store().clock().wall_ms(),
+                ..tenant
+            },
+        );
+        record_tenant_event(txn, EventKind::TenantChanged, &edit.tenant);
     }
-
-    pub(crate) fn tenant_edit(&mut self, edit: &TenantEdit) -> Result<Outcome, Rejection> {
-        let id = self.store().tenant_find_or_reject(&edit.tenant)?;
-        let tenant = self.store().tenant(id);
-        let spec = apply_tenant_changes(&tenant.spec, &edit.changes)?;
-        if spec != *tenant.spec {
-            let tenant = tenant.clone();
-            let revision = self.ensure_command_revision();
-            self.tenant_replace(
-                id,
-                Tenant {
-                    spec: Arc::new(spec),
-                    revision,
-                    updated_at_ms: self.store().clock().wall_ms(),
-                    ..tenant
-                },
-            );
-            self.record_tenant_event(EventKind::TenantChanged, &edit.tenant);
-        }
-        Ok(Outcome::TenantEdited(Box::new(
-            self.store().tenant_view(id),
-        )))
-    }
+    Ok(Outcome::TenantEdited(Box::new(txn.store().tenant_view(id))))
 }
 
 /// The first field in which the existing tenant differs from the request.

@@ -12,111 +12,103 @@ use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
 
-impl Store {
-    /// The existing pools of a credential's grant at that index.
-    pub(in crate::state) fn granted_pools(
-        &self,
-        credential: &Credential,
-        grant: usize,
-    ) -> impl Iterator<Item = PoolId> {
-        let listed = credential.pools.get(grant).into_iter().flatten();
-        listed.filter(|it| self.exists(**it)).map(|it| it.id)
-    }
+/// The existing pools of a credential's grant at that index.
+pub(crate) fn granted_pools(
+    store: &Store,
+    credential: &Credential,
+    grant: usize,
+) -> impl Iterator<Item = PoolId> {
+    let listed = credential.pools.get(grant).into_iter().flatten();
+    listed.filter(|it| exists(store, **it)).map(|it| it.id)
+}
 
-    /// A grant with the current names of its pools. Without pools, it only reads.
-    pub(super) fn current_pool_grant(
-        &self,
-        grant: &PoolGrant,
-        pools: impl Iterator<Item = PoolId>,
-    ) -> Grant {
-        let names = pools.map(|id| self.pool(id).spec.name.clone());
-        let (tenant, pools): (_, BTreeSet<_>) = (grant.tenant.clone(), names.collect());
-        if pools.is_empty() {
-            return Grant::Role {
-                role: Role::Viewer,
-                tenant: Some(tenant),
-            };
-        }
-        Grant::Pools(Box::new(PoolGrant {
-            role: grant.role,
-            tenant,
-            pools,
-        }))
-    }
-
-    /// The request with the current names of its pools, so that it can be repeated after a rename or a split.
-    pub(super) fn with_current_pool_names(
-        &self,
-        spec: &CredentialSpec,
-    ) -> Result<CredentialSpec, Rejection> {
-        let mut spec = spec.clone();
-        for grant in &mut spec.grants {
-            if let Grant::Pools(asked) = grant {
-                *grant = self.current_pool_grant(asked, self.named_pools(asked)?.into_iter());
-            }
-        }
-        Ok(spec)
-    }
-
-    /// The value of [`Credential::pools`] for a request whose pools exist.
-    pub(super) fn resolve_granted_pools(&self, spec: &CredentialSpec) -> Vec<Vec<GrantedPool>> {
-        if !spec.has_pool_grant() {
-            return Vec::new();
-        }
-        let resolve = |grant: &Grant| {
-            let ids = grant.limited().and_then(|it| self.named_pools(it).ok());
-            let ids = ids.into_iter().flatten();
-            ids.map(|id| self.granted_pool(id)).collect()
+/// A grant with the current names of its pools. Without pools, it only reads.
+pub(super) fn current_pool_grant(
+    store: &Store,
+    grant: &PoolGrant,
+    pools: impl Iterator<Item = PoolId>,
+) -> Grant {
+    let names = pools.map(|id| store.pool(id).spec.name.clone());
+    let (tenant, pools): (_, BTreeSet<_>) = (grant.tenant.clone(), names.collect());
+    if pools.is_empty() {
+        return Grant::Role {
+            role: Role::Viewer,
+            tenant: Some(tenant),
         };
-        spec.grants.iter().map(resolve).collect()
+    }
+    Grant::Pools(Box::new(PoolGrant {
+        role: grant.role,
+        tenant,
+        pools,
+    }))
+}
+
+/// The request with the current names of its pools, so that it can be repeated after a rename or a split.
+pub(super) fn with_current_pool_names(
+    store: &Store,
+    spec: &CredentialSpec,
+) -> Result<CredentialSpec, Rejection> {
+    let mut spec = spec.clone();
+    for grant in &mut spec.grants {
+        if let Grant::Pools(asked) = grant {
+            *grant = current_pool_grant(store, asked, named_pools(store, asked)?.into_iter());
+        }
+    }
+    Ok(spec)
+}
+
+/// The value of [`Credential::pools`] for a request whose pools exist.
+pub(super) fn resolve_granted_pools(store: &Store, spec: &CredentialSpec) -> Vec<Vec<GrantedPool>> {
+    if !spec.has_pool_grant() {
+        return Vec::new();
+    }
+    let resolve = |grant: &Grant| {
+        let ids = grant.limited().and_then(|it| named_pools(store, it).ok());
+        let ids = ids.into_iter().flatten();
+        ids.map(|id| granted_pool(store, id)).collect()
+    };
+    spec.grants.iter().map(resolve).collect()
+}
+
+/// Gives the parts of a pool that was just split to the roles that listed it.
+pub(crate) fn grant_split_parts(txn: &mut Txn<'_>, whole: GrantedPool, parts: &[PoolId]) {
+    let store = txn.store();
+    let parts: Vec<GrantedPool> = parts.iter().map(|id| granted_pool(store, *id)).collect();
+    let affected = store.tables().credentials.iter();
+    let affected = affected.filter(|(_, it)| it.pools.iter().any(|it| it.contains(&whole)));
+    let affected: Vec<_> = affected.map(|(id, it)| (id, it.clone())).collect();
+    for (id, mut credential) in affected {
+        for pools in credential.pools.iter_mut().filter(|it| it.contains(&whole)) {
+            pools.retain(|it| exists(txn.store(), *it));
+            pools.extend(&parts);
+        }
+        txn.credential_replace(id, credential);
     }
 }
 
-impl Txn<'_> {
-    /// Gives the parts of a pool that was just split to the roles that listed it.
-    pub(in crate::state) fn grant_split_parts(&mut self, whole: GrantedPool, parts: &[PoolId]) {
-        let parts: Vec<GrantedPool> = parts
-            .iter()
-            .map(|id| self.store().granted_pool(*id))
-            .collect();
-        let affected = self.store().tables().credentials.iter();
-        let affected = affected.filter(|(_, it)| it.pools.iter().any(|it| it.contains(&whole)));
-        let affected: Vec<_> = affected.map(|(id, it)| (id, it.clone())).collect();
-        for (id, mut credential) in affected {
-            for pools in credential.pools.iter_mut().filter(|it| it.contains(&whole)) {
-                pools.retain(|it| self.store().exists(*it));
-                pools.extend(&parts);
-            }
-            self.credential_replace(id, credential);
-        }
+pub(crate) fn granted_pool(store: &Store, id: PoolId) -> GrantedPool {
+    let created_revision = store.pool(id).created_revision;
+    GrantedPool {
+        id,
+        created_revision,
     }
 }
 
-impl Store {
-    pub(in crate::state) fn granted_pool(&self, id: PoolId) -> GrantedPool {
-        let created_revision = self.pool(id).created_revision;
-        GrantedPool {
-            id,
-            created_revision,
-        }
-    }
+fn exists(store: &Store, granted: GrantedPool) -> bool {
+    let pool = store.tables().pools.get(granted.id);
+    pool.is_some_and(|it| it.created_revision == granted.created_revision)
+}
 
-    fn exists(&self, granted: GrantedPool) -> bool {
-        let pool = self.tables().pools.get(granted.id);
-        pool.is_some_and(|it| it.created_revision == granted.created_revision)
-    }
-
-    /// The pools that a request names. An alias must stand for whole pools, or the role would get further addresses.
-    fn named_pools(&self, grant: &PoolGrant) -> Result<BTreeSet<PoolId>, Rejection> {
-        let mut pools = BTreeSet::new();
-        for name in &grant.pools {
-            for id in self.pools_by_name_or_alias(&grant.tenant, name)? {
-                if !self.pool(id).has_name_or_full_alias(name) {
-                    self.pool_find_or_reject(&grant.tenant, name)?;
-                }
-                pools.insert(id);
+/// The pools that a request names. An alias must stand for whole pools, or the role would get further addresses.
+fn named_pools(store: &Store, grant: &PoolGrant) -> Result<BTreeSet<PoolId>, Rejection> {
+    let mut pools = BTreeSet::new();
+    for name in &grant.pools {
+        for id in store.pools_by_name_or_alias(&grant.tenant, name)? {
+            if !store.pool(id).has_name_or_full_alias(name) {
+                store.pool_find_or_reject(&grant.tenant, name)?;
             }
+            pools.insert(id);
         }
-        Ok(pools)
     }
+    Ok(pools)
 }

@@ -20,300 +20,298 @@ use crate::types::{
     PoolLimitCause, PoolPlace, PoolRef, PoolSource, PoolSpec, Rejection, Sharing, SliceWrite,
 };
 
-impl Store {
-    /// The pools in which these credentials have a permission; `None` if there are none.
-    pub(super) fn pool_limit_of<'s>(
-        &'s self,
-        credentials: impl Iterator<Item = &'s Credential>,
-        permission: Permission,
-        tenant: &Name,
-    ) -> Option<PoolLimit> {
-        let mut all = BTreeSet::new();
-        for credential in credentials {
-            for (index, grant) in credential.spec.grants.iter().enumerate() {
-                if grant.covers_in_pools(permission, Some(tenant)) {
-                    all.extend(self.granted_pools(credential, index));
-                }
+use super::pool_grants::granted_pools;
+
+/// The pools in which these credentials have a permission; `None` if there are none.
+pub(super) fn pool_limit_of<'s>(
+    store: &'s Store,
+    credentials: impl Iterator<Item = &'s Credential>,
+    permission: Permission,
+    tenant: &Name,
+) -> Option<PoolLimit> {
+    let mut all = BTreeSet::new();
+    for credential in credentials {
+        for (index, grant) in credential.spec.grants.iter().enumerate() {
+            if grant.covers_in_pools(permission, Some(tenant)) {
+                all.extend(granted_pools(store, credential, index));
             }
         }
-        let is_outermost = |id: &&PoolId| {
-            let mut above = lineage(**id, |id| self.tables().pools.get(id)).skip(1);
-            !above.any(|id| all.contains(&id))
+    }
+    let is_outermost = |id: &&PoolId| {
+        let mut above = lineage(**id, |id| store.tables().pools.get(id)).skip(1);
+        !above.any(|id| all.contains(&id))
+    };
+    let named = |id: &PoolId| (*id, store.pool(*id).spec.name.clone());
+    (!all.is_empty()).then(|| PoolLimit {
+        permission,
+        tenant: tenant.clone(),
+        listed: all.iter().filter(is_outermost).map(named).collect(),
+    })
+}
+
+/// Runs an operation of a batch within the current pool limit, if there is one.
+pub(crate) fn operation_within_pool_limit(
+    txn: &mut Txn<'_>,
+    operation: &Operation,
+    apply: impl FnOnce(&mut Txn<'_>) -> Result<Outcome, Rejection>,
+) -> Result<Outcome, Rejection> {
+    let Some(limit) = txn.pool_limit() else {
+        return apply(txn);
+    };
+    let store = txn.store();
+    match operation {
+        Operation::CreateClaim(spec) => check_claim_source(store, limit, spec)?,
+        Operation::ReleaseClaim(release) => {
+            check_named_claim(store, limit, &release.name)?;
+        }
+    }
+    with_writes_checked(txn, apply)
+}
+
+pub(crate) fn with_writes_checked(
+    txn: &mut Txn<'_>,
+    change: impl FnOnce(&mut Txn<'_>) -> Result<Outcome, Rejection>,
+) -> Result<Outcome, Rejection> {
+    let first = txn.journal().len();
+    txn.with_rollback_on_rejection(|txn| {
+        let outcome = change(txn)?;
+        let limit = txn.pool_limit().expect("a limit is in force");
+        check_writes(
+            txn.store(),
+            limit,
+            txn.journal().get(first..).unwrap_or_default(),
+        )?;
+        Ok(outcome)
+    })
+}
+
+/// Invariants 1 and 2.
+fn check_writes(store: &Store, limit: &PoolLimit, writes: &[UndoEntry]) -> Result<(), Rejection> {
+    let Some(WrittenPools { replaced, touched }) = written_pools(store, writes) else {
+        return Err(limit.refuse(PoolLimitCause::TenantWide));
+    };
+    let after = |id| store.tables().pools.get(id);
+    let before = |id| replaced.get(&id).copied().unwrap_or_else(|| after(id));
+    let removed = replaced.iter().filter(|(id, _)| after(**id).is_none());
+    let removed: Vec<&Pool> = removed.filter_map(|(_, it)| *it).collect();
+    for (id, was) in &replaced {
+        if let Some(name) = limit.listed.get(id)
+            && !was.zip(after(*id)).is_some_and(has_same_extent)
+        {
+            return Err(limit.refuse(PoolLimitCause::ListedPool(name.clone())));
+        }
+        let Some(pool) = after(*id) else { continue };
+        let shared = &pool.spec.shared_with;
+        let is_shared_as_before = match was {
+            Some(was) => was.spec.shared_with == *shared,
+            // The parts of a split pool are shared as it was.
+            None => {
+                *shared == Sharing::Private
+                    || removed.iter().any(|it| it.spec.shared_with == *shared)
+            }
         };
-        let named = |id: &PoolId| (*id, self.pool(*id).spec.name.clone());
-        (!all.is_empty()).then(|| PoolLimit {
-            permission,
-            tenant: tenant.clone(),
-            listed: all.iter().filter(is_outermost).map(named).collect(),
-        })
+        if !is_shared_as_before {
+            return Err(limit.refuse(PoolLimitCause::Sharing));
+        }
+    }
+    for id in touched {
+        let is_inside = (before(id).is_none() || limit.contains(id, before))
+            && (after(id).is_none() || limit.contains(id, after));
+        let pool = before(id).or(after(id));
+        if !is_inside || pool.is_none() {
+            return Err(limit.refuse_outside(pool));
+        }
+    }
+    Ok(())
+}
+
+/// The pools that these writes concern; `None` if one of them concerns no pool.
+fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<WrittenPools<'s>> {
+    let (mut replaced, mut touched) = (BTreeMap::new(), BTreeSet::new());
+    let current = |id| store.tables().allocations.get(id).map(|it| it.pool);
+    // The earliest write of a pool has the record from before the command.
+    for write in writes.iter().rev() {
+        match write {
+            UndoEntry::PoolInserted(id) => replaced.extend([(*id, None)]),
+            UndoEntry::PoolRemoved(id, was) | UndoEntry::PoolReplaced(id, was) => {
+                replaced.extend([(*id, Some(was))]);
+            }
+            UndoEntry::PoolContentSet(id, _) => touched.extend([*id]),
+            UndoEntry::AllocationInserted(id) => touched.extend(current(*id)),
+            UndoEntry::AllocationRemoved(_, was) | UndoEntry::AllocationReplaced(_, was) => {
+                touched.insert(was.pool);
+            }
+            UndoEntry::RecordsSwapped(swap) => {
+                replaced.extend(swap.pools.iter().map(|(id, was)| (*id, was.as_ref())));
+                for (id, was) in &swap.allocations {
+                    touched.extend(was.iter().map(|it| it.pool).chain(current(*id)));
+                }
+            }
+            // These follow from the other writes: the history, a released claim's suspect, and the roles of a split pool.
+            UndoEntry::TextRemoved(..)
+            | UndoEntry::EventPushed
+            | UndoEntry::EndedPushed
+            | UndoEntry::ReplacedPushed
+            | UndoEntry::Suspects(_)
+            | UndoEntry::CredentialReplaced(..) => {}
+            UndoEntry::TenantInserted(_)
+            | UndoEntry::TenantRemoved(..)
+            | UndoEntry::TenantReplaced(..)
+            | UndoEntry::CredentialInserted(_)
+            | UndoEntry::CredentialRemoved(..)
+            | UndoEntry::ClassInserted(_)
+            | UndoEntry::ClassRemoved(..) => return None,
+        }
+    }
+    touched.extend(replaced.keys());
+    Some(WrittenPools { replaced, touched })
+}
+
+/// Invariant 3. An object that does not exist passes, so that the command reports it.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(crate) fn check_command_targets(
+    store: &Store,
+    limit: &PoolLimit,
+    command: &Command,
+) -> Result<(), Rejection> {
+    let claim = |name| check_named_claim(store, limit, name);
+    let pool = |name: &Name| check_named_pool(store, limit, &own_pool(name));
+    let descendant = |name| match limit.listed.values().find(|it| *it == name) {
+        Some(name) => Err(limit.refuse(PoolLimitCause::ListedPool(name.clone()))),
+        None => pool(name),
+    };
+    let tenant_wide = || Err(limit.refuse(PoolLimitCause::TenantWide));
+    let place = |place: &PoolPlace| match place {
+        PoolPlace::Below(parent) => pool(parent),
+        PoolPlace::Top(_) => tenant_wide(),
+    };
+    match command {
+        Command::ClaimCreate(spec) => check_claim_source(store, limit, spec),
+        Command::ClaimEdit(edit)
+        | Command::IfRevision {
+            change: Conditional::ClaimEdit(edit),
+            ..
+        } => claim(&edit.name),
+        Command::ClaimRelease(release)
+        | Command::IfRevision {
+            change: Conditional::ClaimRelease(release),
+            ..
+        } => claim(&release.name),
+        Command::ClaimConfirm(confirm) => claim(&confirm.name),
+        Command::ClaimRenew(renew) => claim(&renew.name),
+        Command::ClaimGrow(grow) => claim(&grow.name),
+        Command::ClaimHandover(handover) => claim(&handover.name),
+        Command::ClaimRename(rename) => claim(&rename.name),
+        Command::ClaimMove(request) => claim(&request.name).and_then(|()| {
+            let mut target = request.pool.iter();
+            target.try_for_each(|it| check_named_pool(store, limit, it))
+        }),
+        Command::PoolCreate(spec) | Command::PoolRecover(spec) => {
+            check_pool_source(store, limit, spec)
+        }
+        Command::PoolEdit(edit) => pool(&edit.pool),
+        Command::PoolOpen { pool: name, .. } | Command::AliasDelete { alias: name, .. } => {
+            pool(name)
+        }
+        Command::PoolDelete { pool, .. } => descendant(pool),
+        Command::PoolCascade(cascade) => descendant(&cascade.pool),
+        Command::SliceWrite(write) => match &**write {
+            SliceWrite::Create(spec, _) => check_pool_source(store, limit, spec),
+            SliceWrite::Update(version, ..) => pool(&version.pool),
+            SliceWrite::Delete(version) => descendant(&version.pool),
+        },
+        Command::PlanChange(change) => match &change.action {
+            PlanAction::Insert { at, .. } => place(at),
+            PlanAction::Move { to, .. } => descendant(&change.pool).and_then(|()| place(to)),
+            PlanAction::Merge(_) | PlanAction::Rename(_) => pool(&change.pool),
+            PlanAction::Resize(_) | PlanAction::ResizeTo(_) | PlanAction::Split { .. } => {
+                descendant(&change.pool)
+            }
+        },
+        // A batch's operations are checked as they run, and a reclaim always writes.
+        Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
+        Command::OwnerRelease(_)
+        | Command::OwnersReconcile(_)
+        | Command::RecoveryReport(_)
+        | Command::ClassCreate(_)
+        | Command::ClassEdit(_)
+        | Command::ClassDelete { .. }
+        | Command::IfRevision { .. }
+        | Command::Tick
+        | Command::Form { .. }
+        | Command::ActivateVersion { .. }
+        | Command::TenantCreate(_)
+        | Command::TenantDelete { .. }
+        | Command::TenantEdit(_)
+        | Command::Expire { .. }
+        | Command::ClockAdvance { .. }
+        | Command::SettingsEdit(_)
+        | Command::CredentialCreate(_)
+        | Command::CredentialDelete { .. }
+        | Command::AccessBegin { .. }
+        | Command::AccessRecover { .. }
+        | Command::CredentialsUsed { .. }
+        | Command::RecoveryEnd
+        | Command::TimeCorrect
+        | Command::MemoryBudget { .. } => tenant_wide(),
     }
 }
 
-impl Txn<'_> {
-    /// Runs an operation of a batch within the current pool limit, if there is one.
-    pub(in crate::state) fn operation_within_pool_limit(
-        &mut self,
-        operation: &Operation,
-        apply: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
-    ) -> Result<Outcome, Rejection> {
-        let Some(limit) = self.pool_limit() else {
-            return apply(self);
-        };
-        match operation {
-            Operation::CreateClaim(spec) => self.store().check_claim_source(limit, spec)?,
-            Operation::ReleaseClaim(release) => {
-                self.store().check_named_claim(limit, &release.name)?;
-            }
-        }
-        self.with_writes_checked(apply)
-    }
-
-    pub(crate) fn with_writes_checked(
-        &mut self,
-        change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
-    ) -> Result<Outcome, Rejection> {
-        let first = self.journal().len();
-        self.with_rollback_on_rejection(|txn| {
-            let outcome = change(txn)?;
-            let limit = txn.pool_limit().expect("a limit is in force");
-            txn.store()
-                .check_writes(limit, txn.journal().get(first..).unwrap_or_default())?;
-            Ok(outcome)
-        })
+/// A repeated claim is judged by the pool that it is in. Another request under its name gets the usual conflict.
+fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
+    let may_repeat = |id: &AllocationId| {
+        spec.recovery
+            || spec.exported.is_some()
+            || first_differing_claim_field(store, *id, spec).is_none()
+    };
+    match (
+        &spec.from,
+        find_claim(store, limit, &spec.name).filter(may_repeat),
+    ) {
+        (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
+        (_, Some(id)) => check_any_inside(store, limit, &[store.allocation(id).pool]),
+        (ClaimFrom::Pool(pool), None) => check_named_pool(store, limit, pool),
+        // A selector skips the other pools.
+        (ClaimFrom::Selector(_), None) => Ok(()),
     }
 }
 
-impl Store {
-    /// Invariants 1 and 2.
-    fn check_writes(&self, limit: &PoolLimit, writes: &[UndoEntry]) -> Result<(), Rejection> {
-        let Some(WrittenPools { replaced, touched }) = self.written_pools(writes) else {
-            return Err(limit.refuse(PoolLimitCause::TenantWide));
-        };
-        let after = |id| self.tables().pools.get(id);
-        let before = |id| replaced.get(&id).copied().unwrap_or_else(|| after(id));
-        let removed = replaced.iter().filter(|(id, _)| after(**id).is_none());
-        let removed: Vec<&Pool> = removed.filter_map(|(_, it)| *it).collect();
-        for (id, was) in &replaced {
-            if let Some(name) = limit.listed.get(id)
-                && !was.zip(after(*id)).is_some_and(has_same_extent)
-            {
-                return Err(limit.refuse(PoolLimitCause::ListedPool(name.clone())));
-            }
-            let Some(pool) = after(*id) else { continue };
-            let shared = &pool.spec.shared_with;
-            let is_shared_as_before = match was {
-                Some(was) => was.spec.shared_with == *shared,
-                // The parts of a split pool are shared as it was.
-                None => {
-                    *shared == Sharing::Private
-                        || removed.iter().any(|it| it.spec.shared_with == *shared)
-                }
-            };
-            if !is_shared_as_before {
-                return Err(limit.refuse(PoolLimitCause::Sharing));
-            }
+/// A repeated request is judged by the pool that it has created.
+fn check_pool_source(store: &Store, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
+    let existing = store.pools_by_name_or_alias(&spec.tenant, &spec.name);
+    match (existing, &spec.source) {
+        (Ok(existing), _) => check_any_inside(store, limit, &existing),
+        (Err(_), PoolSource::Child { parent, .. }) => check_named_pool(store, limit, parent),
+        (Err(_), PoolSource::Root { .. }) => Err(limit.refuse(PoolLimitCause::TenantWide)),
+    }
+}
+
+fn check_named_claim(store: &Store, limit: &PoolLimit, name: &Name) -> Result<(), Rejection> {
+    let pool = find_claim(store, limit, name).map(|id| store.allocation(id).pool);
+    check_any_inside(store, limit, pool.as_slice())
+}
+
+fn check_named_pool(store: &Store, limit: &PoolLimit, pool: &PoolRef) -> Result<(), Rejection> {
+    let tenant = store.tenant_find_or_reject(&limit.tenant)?;
+    let pools = store.resolve_pool_or_alias((tenant, &limit.tenant), pool);
+    check_any_inside(store, limit, &pools.unwrap_or_default())
+}
+
+fn check_any_inside(store: &Store, limit: &PoolLimit, pools: &[PoolId]) -> Result<(), Rejection> {
+    match pools.first() {
+        Some(first)
+            if !pools
+                .iter()
+                .any(|id| is_within_pool_limit(store, Some(limit), *id)) =>
+        {
+            Err(limit.refuse_outside(Some(store.pool(*first))))
         }
-        for id in touched {
-            let is_inside = (before(id).is_none() || limit.contains(id, before))
-                && (after(id).is_none() || limit.contains(id, after));
-            let pool = before(id).or(after(id));
-            if !is_inside || pool.is_none() {
-                return Err(limit.refuse_outside(pool));
-            }
-        }
-        Ok(())
+        _ => Ok(()),
     }
+}
 
-    /// The pools that these writes concern; `None` if one of them concerns no pool.
-    fn written_pools<'s>(&'s self, writes: &'s [UndoEntry]) -> Option<WrittenPools<'s>> {
-        let (mut replaced, mut touched) = (BTreeMap::new(), BTreeSet::new());
-        let current = |id| self.tables().allocations.get(id).map(|it| it.pool);
-        // The earliest write of a pool has the record from before the command.
-        for write in writes.iter().rev() {
-            match write {
-                UndoEntry::PoolInserted(id) => replaced.extend([(*id, None)]),
-                UndoEntry::PoolRemoved(id, was) | UndoEntry::PoolReplaced(id, was) => {
-                    replaced.extend([(*id, Some(was))]);
-                }
-                UndoEntry::PoolContentSet(id, _) => touched.extend([*id]),
-                UndoEntry::AllocationInserted(id) => touched.extend(current(*id)),
-                UndoEntry::AllocationRemoved(_, was) | UndoEntry::AllocationReplaced(_, was) => {
-                    touched.insert(was.pool);
-                }
-                UndoEntry::RecordsSwapped(swap) => {
-                    replaced.extend(swap.pools.iter().map(|(id, was)| (*id, was.as_ref())));
-                    for (id, was) in &swap.allocations {
-                        touched.extend(was.iter().map(|it| it.pool).chain(current(*id)));
-                    }
-                }
-                // These follow from the other writes: the history, a released claim's suspect, and the roles of a split pool.
-                UndoEntry::TextRemoved(..)
-                | UndoEntry::EventPushed
-                | UndoEntry::EndedPushed
-                | UndoEntry::ReplacedPushed
-                | UndoEntry::Suspects(_)
-                | UndoEntry::CredentialReplaced(..) => {}
-                UndoEntry::TenantInserted(_)
-                | UndoEntry::TenantRemoved(..)
-                | UndoEntry::TenantReplaced(..)
-                | UndoEntry::CredentialInserted(_)
-                | UndoEntry::CredentialRemoved(..)
-                | UndoEntry::ClassInserted(_)
-                | UndoEntry::ClassRemoved(..) => return None,
-            }
-        }
-        touched.extend(replaced.keys());
-        Some(WrittenPools { replaced, touched })
-    }
-
-    /// Invariant 3. An object that does not exist passes, so that the command reports it.
-    #[deny(clippy::wildcard_enum_match_arm)]
-    pub(crate) fn check_command_targets(
-        &self,
-        limit: &PoolLimit,
-        command: &Command,
-    ) -> Result<(), Rejection> {
-        let claim = |name| self.check_named_claim(limit, name);
-        let pool = |name: &Name| self.check_named_pool(limit, &own_pool(name));
-        let descendant = |name| match limit.listed.values().find(|it| *it == name) {
-            Some(name) => Err(limit.refuse(PoolLimitCause::ListedPool(name.clone()))),
-            None => pool(name),
-        };
-        let tenant_wide = || Err(limit.refuse(PoolLimitCause::TenantWide));
-        let place = |place: &PoolPlace| match place {
-            PoolPlace::Below(parent) => pool(parent),
-            PoolPlace::Top(_) => tenant_wide(),
-        };
-        match command {
-            Command::ClaimCreate(spec) => self.check_claim_source(limit, spec),
-            Command::ClaimEdit(edit)
-            | Command::IfRevision {
-                change: Conditional::ClaimEdit(edit),
-                ..
-            } => claim(&edit.name),
-            Command::ClaimRelease(release)
-            | Command::IfRevision {
-                change: Conditional::ClaimRelease(release),
-                ..
-            } => claim(&release.name),
-            Command::ClaimConfirm(confirm) => claim(&confirm.name),
-            Command::ClaimRenew(renew) => claim(&renew.name),
-            Command::ClaimGrow(grow) => claim(&grow.name),
-            Command::ClaimHandover(handover) => claim(&handover.name),
-            Command::ClaimRename(rename) => claim(&rename.name),
-            Command::ClaimMove(request) => claim(&request.name).and_then(|()| {
-                let mut target = request.pool.iter();
-                target.try_for_each(|it| self.check_named_pool(limit, it))
-            }),
-            Command::PoolCreate(spec) | Command::PoolRecover(spec) => {
-                self.check_pool_source(limit, spec)
-            }
-            Command::PoolEdit(edit) => pool(&edit.pool),
-            Command::PoolOpen { pool: name, .. } | Command::AliasDelete { alias: name, .. } => {
-                pool(name)
-            }
-            Command::PoolDelete { pool, .. } => descendant(pool),
-            Command::PoolCascade(cascade) => descendant(&cascade.pool),
-            Command::SliceWrite(write) => match &**write {
-                SliceWrite::Create(spec, _) => self.check_pool_source(limit, spec),
-                SliceWrite::Update(version, ..) => pool(&version.pool),
-                SliceWrite::Delete(version) => descendant(&version.pool),
-            },
-            Command::PlanChange(change) => match &change.action {
-                PlanAction::Insert { at, .. } => place(at),
-                PlanAction::Move { to, .. } => descendant(&change.pool).and_then(|()| place(to)),
-                PlanAction::Merge(_) | PlanAction::Rename(_) => pool(&change.pool),
-                PlanAction::Resize(_) | PlanAction::ResizeTo(_) | PlanAction::Split { .. } => {
-                    descendant(&change.pool)
-                }
-            },
-            // A batch's operations are checked as they run, and a reclaim always writes.
-            Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
-            Command::OwnerRelease(_)
-            | Command::OwnersReconcile(_)
-            | Command::RecoveryReport(_)
-            | Command::ClassCreate(_)
-            | Command::ClassEdit(_)
-            | Command::ClassDelete { .. }
-            | Command::IfRevision { .. }
-            | Command::Tick
-            | Command::Form { .. }
-            | Command::ActivateVersion { .. }
-            | Command::TenantCreate(_)
-            | Command::TenantDelete { .. }
-            | Command::TenantEdit(_)
-            | Command::Expire { .. }
-            | Command::ClockAdvance { .. }
-            | Command::SettingsEdit(_)
-            | Command::CredentialCreate(_)
-            | Command::CredentialDelete { .. }
-            | Command::AccessBegin { .. }
-            | Command::AccessRecover { .. }
-            | Command::CredentialsUsed { .. }
-            | Command::RecoveryEnd
-            | Command::TimeCorrect
-            | Command::MemoryBudget { .. } => tenant_wide(),
-        }
-    }
-
-    /// A repeated claim is judged by the pool that it is in. Another request under its name gets the usual conflict.
-    fn check_claim_source(&self, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
-        let may_repeat = |id: &AllocationId| {
-            spec.recovery
-                || spec.exported.is_some()
-                || first_differing_claim_field(self, *id, spec).is_none()
-        };
-        match (
-            &spec.from,
-            self.find_claim(limit, &spec.name).filter(may_repeat),
-        ) {
-            (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
-            (_, Some(id)) => self.check_any_inside(limit, &[self.allocation(id).pool]),
-            (ClaimFrom::Pool(pool), None) => self.check_named_pool(limit, pool),
-            // A selector skips the other pools.
-            (ClaimFrom::Selector(_), None) => Ok(()),
-        }
-    }
-
-    /// A repeated request is judged by the pool that it has created.
-    fn check_pool_source(&self, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
-        let existing = self.pools_by_name_or_alias(&spec.tenant, &spec.name);
-        match (existing, &spec.source) {
-            (Ok(existing), _) => self.check_any_inside(limit, &existing),
-            (Err(_), PoolSource::Child { parent, .. }) => self.check_named_pool(limit, parent),
-            (Err(_), PoolSource::Root { .. }) => Err(limit.refuse(PoolLimitCause::TenantWide)),
-        }
-    }
-
-    fn check_named_claim(&self, limit: &PoolLimit, name: &Name) -> Result<(), Rejection> {
-        let pool = self
-            .find_claim(limit, name)
-            .map(|id| self.allocation(id).pool);
-        self.check_any_inside(limit, pool.as_slice())
-    }
-
-    fn check_named_pool(&self, limit: &PoolLimit, pool: &PoolRef) -> Result<(), Rejection> {
-        let tenant = self.tenant_find_or_reject(&limit.tenant)?;
-        let pools = self.resolve_pool_or_alias((tenant, &limit.tenant), pool);
-        self.check_any_inside(limit, &pools.unwrap_or_default())
-    }
-
-    fn check_any_inside(&self, limit: &PoolLimit, pools: &[PoolId]) -> Result<(), Rejection> {
-        match pools.first() {
-            Some(first)
-                if !pools
-                    .iter()
-                    .any(|id| is_within_pool_limit(self, Some(limit), *id)) =>
-            {
-                Err(limit.refuse_outside(Some(self.pool(*first))))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn find_claim(&self, limit: &PoolLimit, name: &Name) -> Option<AllocationId> {
-        self.claim_find(self.tenant_find_or_reject(&limit.tenant).ok()?, name)
-    }
+fn find_claim(store: &Store, limit: &PoolLimit, name: &Name) -> Option<AllocationId> {
+    store.claim_find(store.tenant_find_or_reject(&limit.tenant).ok()?, name)
 }
 
 /// The pools that a command has written.

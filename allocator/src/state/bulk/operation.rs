@@ -1,5 +1,6 @@
 //! Applies one operation of a batch, with the checks that a command of its own would get.
 
+use crate::state::access::pool_limit::operation_within_pool_limit;
 use crate::state::claim_sources::claim_create;
 use crate::state::claims::release::claim_release;
 use crate::state::memory::MemoryGrowthClass;
@@ -10,7 +11,7 @@ pub(super) fn apply_batch_operation(
     txn: &mut Txn<'_>,
     operation: &Operation,
 ) -> Result<Outcome, Rejection> {
-    txn.operation_within_pool_limit(operation, |txn| match operation {
+    operation_within_pool_limit(txn, operation, |txn| match operation {
         Operation::CreateClaim(spec) => txn
             .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |txn| {
                 claim_create(txn, spec)

@@ -33,6 +33,7 @@ use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_block_in_pool, check_family_matches_pool};
 use crate::state::pools::gateway_holders::has_foreign_gateway;
 use crate::state::pools::reserved::{check_exact_block_obtainable, unreserve_block};
+use crate::state::quota::claim_quota_check;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -89,7 +90,7 @@ pub(super) fn claim_import(
     check_exact_block_obtainable(store, pool, cidr, |id| {
         store.allocation(id).is_pool_reservation() && !is_foreign
     })?;
-    store.claim_quota_check(tenant, cidr)?;
+    claim_quota_check(store, tenant, cidr)?;
     let id = import_commit(txn, spec, status, tenant, (pool, cidr));
     Ok(Outcome::ClaimCreated(Box::new(
         txn.store().claim_view_by_id(id),

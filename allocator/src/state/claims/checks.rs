@@ -5,6 +5,7 @@ use alloc::string::String;
 
 use crate::legacy;
 use crate::record::PoolId;
+use crate::state::class_rules::claims::lifecycle_limits;
 use crate::state::managers::check_manager_agrees;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
@@ -59,7 +60,7 @@ pub(super) fn check_claim_against_pool(
     } else {
         resolve_pool_prefix_length(field, asked, pool)?
     };
-    let limits = store.lifecycle_limits(spec.class(), pool);
+    let limits = lifecycle_limits(store, spec.class(), pool);
     claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
     Ok(BlockRequest { length, spans })
 }

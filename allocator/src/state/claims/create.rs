@@ -11,6 +11,7 @@ use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
 use crate::state::pools::constraints::check_pool_not_draining;
 use crate::state::pools::reserved::unreserve_block;
 use crate::state::pools::strategy::choose_preferred_or_next_block;
+use crate::state::quota::claim_quota_check;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -175,10 +176,10 @@ fn claim_decide_new_block(
     }
     let block = if let Some(cidr) = spec.cidr {
         check_block_obtainable_with_placement(store, spec, id, cidr)?;
-        store.claim_quota_check(tenant, cidr)?;
+        claim_quota_check(store, tenant, cidr)?;
         cidr
     } else {
-        store.claim_quota_check(tenant, sample_block_for_quota(pool, wanted.length))?;
+        claim_quota_check(store, tenant, sample_block_for_quota(pool, wanted.length))?;
         let preferred = spec
             .preferred
             .filter(|it| pool.block_containing(*it).is_some());

@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
+use crate::state::class_rules::claims::lifecycle_limits;
+use crate::state::class_rules::lookup::class_of_claim;
 use crate::state::managers::{Metadata, MetadataChange};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
@@ -138,7 +140,7 @@ fn claim_fields_after_edit(
             ClaimChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
             ClaimChange::ReclaimPolicy(policy) => {
                 let class = spec.class().filter(|choice| !choice.range);
-                let of_class = || store.class_of_claim(pool.tenant, class?)?.reclaim_policy;
+                let of_class = || class_of_claim(store, pool.tenant, class?)?.reclaim_policy;
                 spec.lifecycle.reclaim_policy = policy.or_else(of_class);
             }
             // See `edit_claim_marks`.
@@ -219,7 +221,7 @@ fn check_edited_lifecycle(
         if allocation.is_range_claim() {
             check_range_claim_lifecycle(&spec.lifecycle)?;
         }
-        let limits = store.lifecycle_limits(spec.class(), pool);
+        let limits = lifecycle_limits(store, spec.class(), pool);
         claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
     }
     Ok(())

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::class_rules::claims::class_candidate_pools;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
 use crate::state::validation::invalid_field_rejection;
@@ -31,7 +32,7 @@ pub(crate) fn claim_candidate_pools(
             &spec.tenant,
             selector,
         )),
-        (ClaimFrom::Class(choice), _) => store.class_candidate_pools(spec, choice),
+        (ClaimFrom::Class(choice), _) => class_candidate_pools(store, spec, choice),
         (ClaimFrom::Pool(pool), None) => {
             let tenant = store.tenant_find_or_reject(&spec.tenant)?;
             let mut pools =

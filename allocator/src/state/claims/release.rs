@@ -11,6 +11,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, GracePeriod, Holder, Lifecycle,
     Pool, PoolId, seconds_to_ms,
 };
+use crate::state::class_rules::claims::{check_no_range_claim, retain_policy_seconds};
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::delete::{first_pool_holders, pool_delete_commit};
@@ -239,7 +240,7 @@ pub(super) fn grace_period_seconds(store: &Store, claim: &Claim, pool: &Pool) ->
         .reclaim_policy
         .unwrap_or_else(|| pool_lifecycle.policy())
     {
-        ReclaimPolicy::Retain => store.retain_policy_seconds(claim.class_choice(), pool),
+        ReclaimPolicy::Retain => retain_policy_seconds(store, claim.class_choice(), pool),
         ReclaimPolicy::Delete => Some(
             asked
                 .grace_seconds
@@ -256,7 +257,7 @@ fn range_claim_release(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Reject
     let mut next = 0_usize;
     while let Some(pool) = pools.get(next).copied() {
         if next > 0 {
-            store.check_no_range_claim(pool)?;
+            check_no_range_claim(store, pool)?;
         }
         pools.extend(carved_children_or_reject(store, pool)?);
         count_limit_check("pools", len_to_u64(pools.len()), CASCADE_POOLS_MAX.into())?;

@@ -16,6 +16,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lifecycle, PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
+use crate::state::class_rules::claims::retain_policy_seconds;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::Store;
@@ -289,7 +290,7 @@ fn release_block_after_move(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), R
     };
     let kept_for = match grace_period_seconds(store, claim, pool) {
         Some(0) if pool.spec.lifecycle.grace() > 0 => Some(pool.spec.lifecycle.grace()),
-        Some(0) => store.retain_policy_seconds(claim.class_choice(), pool),
+        Some(0) => retain_policy_seconds(store, claim.class_choice(), pool),
         kept_for => kept_for,
     };
     claim.extras = optional_fields_from_spec(&spec);

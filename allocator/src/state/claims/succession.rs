@@ -11,12 +11,14 @@ use core::iter;
 
 use crate::record::{Allocation, AllocationId, Claim, EndedAllocation, Holder, Lease, Lifecycle};
 use crate::rules::VersionedRule;
+use crate::state::class_rules::claims::check_class_allows_length;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{
     check_block_in_pool, check_pool_not_draining, ranges_cover_block, reservation_prefix_length,
     resolve_pool_prefix_length,
 };
 use crate::state::pools::controllers::check_controller_listed;
+use crate::state::quota::growth_quota_check;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
@@ -203,7 +205,7 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
         reservation_prefix_length("prefixLength", Some(length), pool)?;
     } else {
         resolve_pool_prefix_length("prefixLength", Some(length), pool)?;
-        store.check_class_allows_length(claim, length)?;
+        check_class_allows_length(store, claim, length)?;
         check_pool_not_draining(pool)?;
     }
     let tenant = store.tenant_name(claim.tenant);
@@ -235,7 +237,7 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
         let held = Box::new(store.allocation_view(other));
         return Err(Rejection::AddressTaken { cidr: block, held });
     }
-    store.growth_quota_check(claim.tenant, now, block)?;
+    growth_quota_check(store, claim.tenant, now, block)?;
     Ok(block)
 }
 

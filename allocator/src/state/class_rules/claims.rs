@@ -10,106 +10,109 @@ use crate::types::{
     ClaimSpec, ClassChoice, ClassRefusal, ClassSpec, PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
-impl Store {
-    /// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
-    pub(crate) fn class_candidate_pools(
-        &self,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        if let Some(pool) = &choice.pool {
-            return Ok(Vec::from([self.pool_find_or_reject(&spec.tenant, pool)?]));
-        }
-        let tenant = self.tenant_find_or_reject(&spec.tenant)?;
-        let class = self.resolve_claim_class(tenant, spec, choice)?;
-        match self.ancestor_classes(tenant, class).next() {
-            None => self.pools_offering_class(tenant, &class.name, &choice.scope, spec.cidr),
-            Some(parent) => {
-                let pool = self.find_carved_pool(tenant, parent, &choice.scope);
-                Ok(pool.into_iter().collect())
-            }
-        }
-    }
+use super::lookup::{
+    ancestor_classes, class_find_or_reject, class_named, class_of_claim, find_carved_pool,
+};
+use super::offers::pools_offering_class;
 
-    /// The class that the claim names, or else the default class of its family.
-    pub(crate) fn resolve_claim_class(
-        &self,
-        tenant: TenantId,
-        spec: &ClaimSpec,
-        choice: &ClassChoice,
-    ) -> Result<&ClassSpec, Rejection> {
-        let id = match (&choice.name, spec.family) {
-            (Some(name), _) => self.class_find_or_reject(tenant, name)?,
-            (None, Some(family)) => {
-                let id = self.index().classes.default_class(tenant, family);
-                id.ok_or_else(|| ClassRefusal::NoDefault {
-                    tenant: spec.tenant.clone(),
-                    family,
-                })?
-            }
-            (None, None) => {
-                let allowed = String::from("a class, or a family for its default class");
-                return Err(invalid_field_rejection("class", "is missing", allowed));
-            }
-        };
-        Ok(&self.tables().class(id).spec)
+/// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
+pub(crate) fn class_candidate_pools(
+    store: &Store,
+    spec: &ClaimSpec,
+    choice: &ClassChoice,
+) -> Result<Vec<PoolId>, Rejection> {
+    if let Some(pool) = &choice.pool {
+        return Ok(Vec::from([store.pool_find_or_reject(&spec.tenant, pool)?]));
     }
-
-    /// Checks that the class of a claim, if it has one, allows a block of this length.
-    pub(crate) fn check_class_allows_length(
-        &self,
-        claim: &Claim,
-        length: u8,
-    ) -> Result<(), Rejection> {
-        let name = claim.class_choice().and_then(|choice| choice.name.as_ref());
-        match name.and_then(|name| self.class_named(claim.tenant, name)) {
-            Some(class) => resolve_class_prefix_length(class, Some(length)).map(drop),
-            None => Ok(()),
+    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let class = resolve_claim_class(store, tenant, spec, choice)?;
+    match ancestor_classes(store, tenant, class).next() {
+        None => pools_offering_class(store, tenant, &class.name, &choice.scope, spec.cidr),
+        Some(parent) => {
+            let pool = find_carved_pool(store, tenant, parent, &choice.scope);
+            Ok(pool.into_iter().collect())
         }
     }
+}
 
-    /// How long a claim's block is kept under `Retain`: the shorter of the class's retention and the pool's
-    /// `maxRetentionSeconds`. `None` if neither is set.
-    pub(crate) fn retain_policy_seconds(
-        &self,
-        choice: Option<&ClassChoice>,
-        pool: &Pool,
-    ) -> Option<u32> {
-        let class = choice.and_then(|choice| self.class_of_claim(pool.tenant, choice));
-        let of_class = class.and_then(|class| class.retention_seconds);
-        let of_pool = pool.spec.max_retention_seconds;
-        of_class.into_iter().chain(of_pool).min()
-    }
-
-    /// The pool's limits for a claim. Unless the pool decides, a claim of a class may also request `Retain` if that is
-    /// the class's policy or the retention ends.
-    pub(crate) fn lifecycle_limits(
-        &self,
-        choice: Option<&ClassChoice>,
-        pool: &Pool,
-    ) -> PoolLifecycle {
-        let mut limits = pool.spec.lifecycle;
-        if let Some(choice) = choice {
-            let class = self.class_of_claim(pool.tenant, choice);
-            if class.is_some_and(|class| class.reclaim_policy == Some(ReclaimPolicy::Retain))
-                || self.retain_policy_seconds(Some(choice), pool).is_some()
-            {
-                limits.allow_retain.get_or_insert(true);
-            }
+/// The class that the claim names, or else the default class of its family.
+pub(crate) fn resolve_claim_class<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    spec: &ClaimSpec,
+    choice: &ClassChoice,
+) -> Result<&'s ClassSpec, Rejection> {
+    let id = match (&choice.name, spec.family) {
+        (Some(name), _) => class_find_or_reject(store, tenant, name)?,
+        (None, Some(family)) => {
+            let id = store.index().classes.default_class(tenant, family);
+            id.ok_or_else(|| ClassRefusal::NoDefault {
+                tenant: spec.tenant.clone(),
+                family,
+            })?
         }
-        limits
-    }
-
-    /// Checks that no range claim holds the pool.
-    pub(crate) fn check_no_range_claim(&self, pool: PoolId) -> Result<(), Rejection> {
-        let range = self.index().classes.range_claim_of_pool(pool);
-        match range.and_then(|id| self.allocation(id).claim()) {
-            None => Ok(()),
-            Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
-                pool: self.pool(pool).spec.name.clone(),
-                claim: claim.name.clone(),
-            })),
+        (None, None) => {
+            let allowed = String::from("a class, or a family for its default class");
+            return Err(invalid_field_rejection("class", "is missing", allowed));
         }
+    };
+    Ok(&store.tables().class(id).spec)
+}
+
+/// Checks that the class of a claim, if it has one, allows a block of this length.
+pub(crate) fn check_class_allows_length(
+    store: &Store,
+    claim: &Claim,
+    length: u8,
+) -> Result<(), Rejection> {
+    let name = claim.class_choice().and_then(|choice| choice.name.as_ref());
+    match name.and_then(|name| class_named(store, claim.tenant, name)) {
+        Some(class) => resolve_class_prefix_length(class, Some(length)).map(drop),
+        None => Ok(()),
+    }
+}
+
+/// How long a claim's block is kept under `Retain`: the shorter of the class's retention and the pool's
+/// `maxRetentionSeconds`. `None` if neither is set.
+pub(crate) fn retain_policy_seconds(
+    store: &Store,
+    choice: Option<&ClassChoice>,
+    pool: &Pool,
+) -> Option<u32> {
+    let class = choice.and_then(|choice| class_of_claim(store, pool.tenant, choice));
+    let of_class = class.and_then(|class| class.retention_seconds);
+    let of_pool = pool.spec.max_retention_seconds;
+    of_class.into_iter().chain(of_pool).min()
+}
+
+/// The pool's limits for a claim. Unless the pool decides, a claim of a class may also request `Retain` if that is
+/// the class's policy or the retention ends.
+pub(crate) fn lifecycle_limits(
+    store: &Store,
+    choice: Option<&ClassChoice>,
+    pool: &Pool,
+) -> PoolLifecycle {
+    let mut limits = pool.spec.lifecycle;
+    if let Some(choice) = choice {
+        let class = class_of_claim(store, pool.tenant, choice);
+        if class.is_some_and(|class| class.reclaim_policy == Some(ReclaimPolicy::Retain))
+            || retain_policy_seconds(store, Some(choice), pool).is_some()
+        {
+            limits.allow_retain.get_or_insert(true);
+        }
+    }
+    limits
+}
+
+/// Checks that no range claim holds the pool.
+pub(crate) fn check_no_range_claim(store: &Store, pool: PoolId) -> Result<(), Rejection> {
+    let range = store.index().classes.range_claim_of_pool(pool);
+    match range.and_then(|id| store.allocation(id).claim()) {
+        None => Ok(()),
+        Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
+            pool: store.pool(pool).spec.name.clone(),
+            claim: claim.name.clone(),
+        })),
     }
 }
 

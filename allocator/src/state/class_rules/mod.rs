@@ -1,6 +1,6 @@
 //! The rules that classes impose on pools and claims. The commands on classes are in `classes`.
 
 pub(super) mod claims;
-mod lookup;
+pub(super) mod lookup;
 pub(super) mod names;
 pub(super) mod offers;

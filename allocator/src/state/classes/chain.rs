@@ -9,6 +9,10 @@ use crate::digest::RecordHasher;
 use crate::record::{PoolBlock, PoolId, TenantId, table};
 use crate::state::claims::expiry::with_expiry_sweep;
 use crate::state::claims::recover::pool_recover;
+use crate::state::class_rules::lookup::{
+    carved_pool_scope, child_classes, class_find_or_reject, find_carved_pool,
+};
+use crate::state::class_rules::offers::pools_offering_class;
 use crate::state::pools::aliases::check_name_not_alias;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::create::pool_create;
@@ -44,18 +48,21 @@ pub(super) fn find_or_carve_pool_chain(
     let class = Arc::clone(
         &store
             .tables()
-            .class(store.class_find_or_reject(place.tenant, class)?)
+            .class(class_find_or_reject(store, place.tenant, class)?)
             .spec,
     );
-    if let Some(id) = store.find_carved_pool(place.tenant, &class, place.scope) {
+    if let Some(id) = find_carved_pool(store, place.tenant, &class, place.scope) {
         return Ok(id);
     }
     let parents = match &class.parent {
         Some(parent) => vec![find_or_carve_pool_chain(txn, parent, place)?],
-        None => {
-            txn.store()
-                .pools_offering_class(place.tenant, &class.name, place.scope, place.cidr)?
-        }
+        None => pools_offering_class(
+            txn.store(),
+            place.tenant,
+            &class.name,
+            place.scope,
+            place.cidr,
+        )?,
     };
     if !place.recovery {
         // A closed pool is not skipped: the scope may have got its pool there after the backup.
@@ -107,9 +114,9 @@ fn new_carved_pool_spec(
         block,
     };
     // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
-    let children = store.child_classes(place.tenant, &class.name);
+    let children = child_classes(store, place.tenant, &class.name);
     let below = children.map(|child| child.length().unwrap_or(bits)).max();
-    let scope = store.carved_pool_scope(place.tenant, class, place.scope);
+    let scope = carved_pool_scope(store, place.tenant, class, place.scope);
     let name = new_carved_pool_name(store, place.tenant, &class.name, &scope);
     Ok(PoolSpec {
         default_prefix_length: below,

@@ -13,7 +13,12 @@ use crate::state::claims::recover::{
     claim_create_or_recover, is_unrecovered_backup_claim, missing_cidr_rejection,
 };
 use crate::state::claims::release::allocation_free_commit;
-use crate::state::class_rules::claims::resolve_class_prefix_length;
+use crate::state::class_rules::claims::{
+    class_candidate_pools, resolve_claim_class, resolve_class_prefix_length,
+};
+use crate::state::class_rules::lookup::{
+    carved_pool_scope_roles, class_find_or_reject, required_claim_scope_roles,
+};
 use crate::state::class_rules::names::check_scope_roles;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
@@ -48,7 +53,7 @@ pub(crate) fn claim_create_from_class(
             allocation_free_commit(txn, id, EventKind::Released);
         }
         let store = txn.store();
-        let class = store.resolve_claim_class(tenant, spec, choice)?;
+        let class = resolve_claim_class(store, tenant, spec, choice)?;
         let resolved = claim_with_class_defaults(store, tenant, spec, choice, class)?;
         let (name, parent) = (class.name.clone(), class.parent.clone());
         if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
@@ -89,9 +94,7 @@ pub(crate) fn imported_class_check(
     validate_class_choice(spec, choice)?;
     let missing =
         || invalid_field_rejection("class", "is missing", String::from("the name of a class"));
-    store
-        .class_find_or_reject(tenant, choice.name.as_ref().ok_or_else(missing)?)
-        .map(drop)
+    class_find_or_reject(store, tenant, choice.name.as_ref().ok_or_else(missing)?).map(drop)
 }
 
 /// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
@@ -112,8 +115,8 @@ fn claim_with_class_defaults(
         }));
     }
     let mut roles = match (choice.range, class.pool_per.is_empty()) {
-        (false, _) => store.required_claim_scope_roles(tenant, class),
-        (true, false) => store.carved_pool_scope_roles(tenant, class),
+        (false, _) => required_claim_scope_roles(store, tenant, class),
+        (true, false) => carved_pool_scope_roles(store, tenant, class),
         (true, true) => {
             let allowed = String::from("Block, or a class with poolPer");
             return Err(invalid_field_rejection(
@@ -175,11 +178,8 @@ fn find_class_retained_allocation<'s>(
     else {
         return Ok(None);
     };
-    let is_in_reach = || {
-        store
-            .class_candidate_pools(spec, asked)
-            .is_ok_and(|it| it.contains(&kept.pool))
-    };
+    let is_in_reach =
+        || class_candidate_pools(store, spec, asked).is_ok_and(|it| it.contains(&kept.pool));
     let field = first_differing_field([
         ("class", existing.name == asked.name),
         ("target", !asked.range),

@@ -6,6 +6,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Class, ClassId, TenantId};
+use crate::state::class_rules::lookup::{
+    ancestor_classes, carved_pool_scope_roles, child_classes, class_find_or_reject,
+};
 use crate::state::class_rules::offers::class_offer_problem;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
@@ -52,7 +55,11 @@ pub(crate) fn class_create(txn: &mut Txn<'_>, spec: &ClassSpec) -> Result<Outcom
 
 pub(crate) fn class_edit(txn: &mut Txn<'_>, edit: &ClassEdit) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.class_find_or_reject(store.tenant_find_or_reject(&edit.tenant)?, &edit.class)?;
+    let id = class_find_or_reject(
+        store,
+        store.tenant_find_or_reject(&edit.tenant)?,
+        &edit.class,
+    )?;
     let before = store.tables().class(id).clone();
     check_expected_revision(edit.if_revision, before.revision)?;
     let spec = class_spec_after_edit(&before.spec, &edit.changes)?;
@@ -80,10 +87,10 @@ pub(crate) fn class_delete(
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
     let tenant = store.tenant_find_or_reject(tenant)?;
-    let id = store.class_find_or_reject(tenant, class)?;
+    let id = class_find_or_reject(store, tenant, class)?;
     let view = class_view(store, id);
     check_expected_revision(if_revision, view.revision)?;
-    let classes = len_to_u64(store.child_classes(tenant, class).count());
+    let classes = len_to_u64(child_classes(store, tenant, class).count());
     if (classes, view.carved_pools, view.claims) != (0, 0, 0) {
         return Err(Rejection::from(ClassRefusal::InUse {
             class: class.clone(),
@@ -131,7 +138,7 @@ fn check_class_relations(
     if let Some(name) = &spec.parent {
         let parent = &store
             .tables()
-            .class(store.class_find_or_reject(tenant, name)?)
+            .class(class_find_or_reject(store, tenant, name)?)
             .spec;
         if parent.pool_per.is_empty() {
             let allowed = "a class with poolPer";
@@ -146,19 +153,19 @@ fn check_class_relations(
             let problem = "asks for blocks that are larger than the parent's pools";
             problems.add(&"defaultPrefixLength", problem, &allowed);
         }
-        if store.ancestor_classes(tenant, spec).count() > CLASS_ANCESTORS_MAX {
+        if ancestor_classes(store, tenant, spec).count() > CLASS_ANCESTORS_MAX {
             let allowed = format_args!("at most {CLASS_ANCESTORS_MAX} classes above a class");
             problems.add(&"parent", "makes the chain too long", &allowed);
         }
     }
-    for child in store.child_classes(tenant, &spec.name) {
+    for child in child_classes(store, tenant, &spec.name) {
         if spec.length() > Some(prefix_length_needed_in_parent(child)) {
             let problem = format!("makes the pools too small for the class {}", child.name);
             let allowed = format_args!("at most {}", prefix_length_needed_in_parent(child));
             problems.add(&"defaultPrefixLength", &problem, &allowed);
         }
     }
-    let roles = store.carved_pool_scope_roles(tenant, spec);
+    let roles = carved_pool_scope_roles(store, tenant, spec);
     if roles.len() > ROLES_MAX {
         let allowed = format_args!("at most {ROLES_MAX}, with those of the classes above");
         problems.add(&"poolPer", "has too many roles", &allowed);

@@ -10,6 +10,7 @@ use crate::record::{Allocation, Claim, Holder, PoolId};
 use crate::state::claims::record::build_claim_record;
 use crate::state::claims::recover::is_unrecovered_backup_claim;
 use crate::state::claims::release::allocation_free_commit;
+use crate::state::class_rules::claims::check_no_range_claim;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
@@ -65,7 +66,7 @@ pub(super) fn range_claim_create(
         allocation_free_commit(txn, replaced, EventKind::Released);
     }
     let store = txn.store();
-    store.check_no_range_claim(id)?;
+    check_no_range_claim(store, id)?;
     let claim = Claim {
         // The pool's lease applies to the blocks in it.
         lifecycle: None,

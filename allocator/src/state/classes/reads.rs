@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::record::ClassId;
+use crate::state::class_rules::lookup::{ancestor_classes, required_claim_scope_roles};
 use crate::state::store::Store;
 use crate::types::{ClassView, LabelSelector, Name, Page, Rejection, len_to_u64};
 
@@ -31,14 +32,14 @@ pub(crate) fn classes_list(
 pub(crate) fn class_view(store: &Store, id: ClassId) -> ClassView {
     let class = store.tables().class(id);
     let (tenant, spec) = (class.tenant, &*class.spec);
-    let top = store.ancestor_classes(tenant, spec).last().unwrap_or(spec);
+    let top = ancestor_classes(store, tenant, spec).last().unwrap_or(spec);
     let (carved_pools, claims) = store
         .index()
         .classes
         .pool_and_claim_counts(tenant, &spec.name);
     ClassView {
         spec: spec.clone(),
-        required_roles: store.required_claim_scope_roles(tenant, spec),
+        required_roles: required_claim_scope_roles(store, tenant, spec),
         offering_pools: len_to_u64(
             store
                 .index()

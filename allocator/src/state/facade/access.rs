@@ -1,6 +1,8 @@
 //! The queries of credentials and their roles.
 
-use crate::state::access::Held;
+use crate::state::access::{
+    Held, credential_of, credential_sees_from, credentials_list, node_holds, node_lists,
+};
 use crate::types::{Bearer, CredentialKind, CredentialView, Name, NodeGrant, Page};
 
 use super::State;
@@ -13,7 +15,7 @@ impl State {
 
     /// The credential of a bearer.
     pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
-        self.store.credential_of(bearer)
+        credential_of(&self.store, bearer)
     }
 
     /// A counter that increases whenever a privilege is lost. While it is unchanged, earlier authorizations stay valid.
@@ -29,7 +31,7 @@ impl State {
     /// The first revision of a tenant, or of all tenants, that a credential may see. A role in one tenant does not
     /// extend to an earlier or later tenant of the same name. `None` if the credential is revoked or has no role there.
     pub fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
-        self.store.credential_sees_from(id, tenant)
+        credential_sees_from(&self.store, id, tenant)
     }
 
     /// Lists the credentials of one kind, by name.
@@ -39,16 +41,16 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Page<CredentialView, Name> {
-        self.store.credentials_list(kind, after, limit)
+        credentials_list(&self.store, kind, after, limit)
     }
 
     /// Whether a grant is for all pools, or lists this name or an alias of the whole pool.
     pub fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
-        self.store.node_lists(grant, pool)
+        node_lists(&self.store, grant, pool)
     }
 
     /// Whether the claim belongs to the host, or does not exist.
     pub fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
-        self.store.node_holds(tenant, node, claim)
+        node_holds(&self.store, tenant, node, claim)
     }
 }

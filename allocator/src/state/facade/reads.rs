@@ -9,6 +9,7 @@ use crate::state::bulk::batch::batch_answer_bytes;
 use crate::state::bulk::slice::slice_record;
 use crate::state::claims::expiry::{coming_free, next_due_ms};
 use crate::state::claims::pool_selection::pools_selected;
+use crate::state::class_rules::lookup::class_find_or_reject;
 use crate::state::classes::reads::{class_view, classes_list};
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
@@ -76,8 +77,11 @@ impl State {
     pub fn class(&self, tenant: &Name, class: &Name) -> Result<ClassView, Rejection> {
         Ok(class_view(
             &self.store,
-            self.store
-                .class_find_or_reject(self.store.tenant_find_or_reject(tenant)?, class)?,
+            class_find_or_reject(
+                &self.store,
+                self.store.tenant_find_or_reject(tenant)?,
+                class,
+            )?,
         ))
     }
 

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::rules;
+use crate::state::host_reports::{awaited_hosts, host_conflict_count, host_reports_list};
 use crate::state::restore::{RestoreOptions, Restored};
 use crate::types::{
     Completeness, HostReport, Name, PresentedCredential, RecoveryView, Restore, RestoredTail,
@@ -18,17 +19,17 @@ impl State {
         tenant: &Name,
         caller: Option<&PresentedCredential>,
     ) -> Vec<(Name, HostReport)> {
-        self.store.host_reports_list(tenant, caller)
+        host_reports_list(&self.store, tenant, caller)
     }
 
     /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
     pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
-        self.store.awaited_hosts(tenant, caller)
+        awaited_hosts(&self.store, tenant, caller)
     }
 
     /// How many addresses of running pods the hosts of all tenants could not recover.
     pub fn host_conflict_count(&self) -> u64 {
-        self.store.host_conflict_count()
+        host_conflict_count(&self.store)
     }
 
     /// The recovery state. Walks through all pools while a recovery is active.

@@ -6,6 +6,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
+use crate::state::access::effective_grants;
+use crate::state::access::pool_grants::granted_pools;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::lineage;
@@ -121,7 +123,7 @@ fn plan_pool_grants_check(store: &Store, plan: &ValidatedPlan) -> Result<Vec<Str
                 let is_valid = credential.spec.ends_at_ms.is_none_or(|end| end > wall_ms);
                 for grant in (0..credential.pools.len()).filter(|_| is_valid) {
                     let has = |pools: &[PoolId]| {
-                        let mut granted = store.granted_pools(credential, grant);
+                        let mut granted = granted_pools(store, credential, grant);
                         granted.any(|id| pools.contains(&id))
                     };
                     match (has(&was), has(&is)) {
@@ -165,9 +167,7 @@ fn plan_token_grants_check<'a>(
         if !credential.spec.grants.iter().any(lists) {
             continue;
         }
-        let grants = store
-            .effective_grants(credential)
-            .filter(|grant| lists(grant));
+        let grants = effective_grants(store, credential).filter(|grant| lists(grant));
         let names = grants.flat_map(|grant| match grant {
             Grant::Node(node) => &*node.pools,
             Grant::Role { .. } | Grant::Pools(_) => &[],

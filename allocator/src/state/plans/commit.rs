@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::access::pool_grants::{grant_split_parts, granted_pool};
 use crate::state::pools::carved::{
     build_child_pool_allocation, record_child_block_added, record_child_block_removed,
     upcoming_generations,
@@ -63,7 +64,7 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     }
     let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
     let store = txn.store();
-    let split = split.map(|(id, parts)| (store.granted_pool(*id), parts));
+    let split = split.map(|(id, parts)| (granted_pool(store, *id), parts));
     let mut swap = RecordSwap::default();
     for (id, new_pool) in claims {
         let has_taken_in = pools
@@ -105,7 +106,7 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
         record_child_block_added(txn, allocation);
     }
     if let Some((whole, parts)) = split {
-        txn.grant_split_parts(whole, parts);
+        grant_split_parts(txn, whole, parts);
     }
     // Outside a pool limit nothing has changed, or the command is refused anyway.
     touched.retain(|id| is_within_pool_limit(txn.store(), txn.pool_limit(), *id));

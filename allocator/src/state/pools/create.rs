@@ -12,8 +12,10 @@ use crate::free::AddressSpan;
 use crate::legacy;
 use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
+use crate::state::class_rules::offers::pool_classes_check;
 use crate::state::layout::ReservedBlocks;
 use crate::state::managers::check_manager_agrees;
+use crate::state::quota::pool_quota_check;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::pool_limit::PoolLimit;
@@ -172,7 +174,7 @@ fn pool_create_decide(
             for block in &fields.blocks {
                 check_no_root_overlap(store, tenant, &fields.space, block.cidr)?;
             }
-            store.pool_quota_check(tenant)?;
+            pool_quota_check(store, tenant)?;
             ValidatedNewPool {
                 tenant,
                 fields,
@@ -185,7 +187,7 @@ fn pool_create_decide(
         }
     };
     check_new_pool_aliases(store, tenant, spec, &make.cidrs())?;
-    store.pool_classes_check(tenant, spec, make.fields.family, None)?;
+    pool_classes_check(store, tenant, spec, make.fields.family, None)?;
     let mut record = Pool {
         former_dhcp_ranges,
         ..make.to_record(spec.clone())
@@ -330,7 +332,7 @@ fn child_pool_decide(
                 if let Some(block) = find_block_ignoring_gateways(store, parent_id, length, named) {
                     return Ok(block);
                 }
-                store.pool_quota_check(tenant)?;
+                pool_quota_check(store, tenant)?;
                 Err(full)
             })?
         }
@@ -358,7 +360,7 @@ fn child_pool_decide(
         })?;
         check_siblings_reserve_gateway(store, parent_id, block)?;
     }
-    store.pool_quota_check(tenant)?;
+    pool_quota_check(store, tenant)?;
     Ok(ValidatedNewPool {
         tenant,
         fields,

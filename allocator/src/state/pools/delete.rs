@@ -6,6 +6,7 @@ use core::ops::ControlFlow;
 
 use crate::free::CidrTrie;
 use crate::record::{AllocationId, PoolId};
+use crate::state::class_rules::claims::check_no_range_claim;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -39,7 +40,7 @@ fn pool_delete_check(
 ) -> Result<PoolId, Rejection> {
     let id = store.pool_find_or_reject(tenant, pool)?;
     check_expected_revision(if_revision, store.pool(id).revision)?;
-    store.check_no_range_claim(id)?;
+    check_no_range_claim(store, id)?;
     let index = store.pool_index(id);
     let claims = index
         .usage

@@ -9,6 +9,7 @@ use core::ops::ControlFlow;
 
 use crate::record::{AllocationId, FormerDhcpRange, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
+use crate::state::class_rules::offers::pool_classes_check;
 use crate::state::layout::{
     ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
@@ -158,7 +159,7 @@ fn pool_edit_decide(
     check_gateway_reservation_access(store, &[id], &after)?;
     check_derived_gateways(store, Some(pool), &after)?;
     check_network_config(&spec.network_config, fields.family)?;
-    store.pool_classes_check(pool.tenant, spec, pool.family, Some(&pool.spec))?;
+    pool_classes_check(store, pool.tenant, spec, pool.family, Some(&pool.spec))?;
     let mut excluded_blocks = validate_blocks_to_reserve(store, spec, &fields, &after.gateways)?;
     dhcp::reserve_dhcp_ranges(&after, &mut excluded_blocks)?;
     check_dhcp_ranges_avoid_children(store, id, &after)?;

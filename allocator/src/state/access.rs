@@ -22,6 +22,7 @@ use crate::types::{
 };
 
 use super::pools::create::pools_that_must_reserve_gateways;
+use super::recovery::awaits_first_token;
 use super::store::Store;
 use super::store::journal::NewEvent;
 use super::store::pool_limit::PoolLimit;
@@ -281,7 +282,7 @@ fn record_credential_event(txn: &mut Txn<'_>, kind: EventKind, name: &Name) {
 
 /// Enables access control and creates the first admin token. This happens only once.
 pub(super) fn access_control_enable(txn: &mut Txn<'_>, hash: TokenHash) -> Outcome {
-    if txn.store().meta().access_since.is_none() || txn.store().awaits_first_token() {
+    if txn.store().meta().access_since.is_none() || awaits_first_token(txn.store()) {
         let revision = txn.ensure_command_revision();
         txn.set_access_since(Some(revision));
         admin_token_create(txn, BOOTSTRAP_TOKEN_NAME, hash);
@@ -293,7 +294,7 @@ pub(super) fn access_control_enable(txn: &mut Txn<'_>, hash: TokenHash) -> Outco
 pub(super) fn admin_access_recover(txn: &mut Txn<'_>, hash: TokenHash) -> Outcome {
     let is_new = !txn.store().is_rule_active(VersionedRule::RecoveryTokenOnce)
         || consume_recovery_token(txn, hash);
-    if txn.store().awaits_first_token() {
+    if awaits_first_token(txn.store()) {
         return access_control_enable(txn, hash);
     }
     if !is_new {

@@ -16,90 +16,84 @@ use super::pools::skipped::refresh_exhaustion_below;
 use super::pools::taken_from::annotated_taken_from;
 use super::store::txn::Txn;
 
-impl Txn<'_> {
-    /// Converts the records of the version `from` to the active version.
-    pub(super) fn convert_records(&mut self, from: u32) {
-        let active = self.store().meta().version;
-        let is_new = |rule: VersionedRule| !rule.is_active_in(from) && rule.is_active_in(active);
+/// Converts the records of the version `from` to the active version.
+pub(super) fn convert_records(txn: &mut Txn<'_>, from: u32) {
+    let active = txn.store().meta().version;
+    let is_new = |rule: VersionedRule| !rule.is_active_in(from) && rule.is_active_in(active);
 
-        if is_new(VersionedRule::MarksAreTyped) {
-            let mut pools: Vec<PoolId> = self
-                .store()
-                .tables()
-                .pools
-                .iter()
-                .map(|(id, _)| id)
-                .collect();
-            // A pool inherits names from its converted ancestors.
-            pools.sort_by_key(|id| self.store().pool(*id).depth);
-            for id in pools {
-                self.convert_pool_marks(id);
-            }
-            let allocations: Vec<AllocationId> = self
-                .store()
-                .tables()
-                .allocations
-                .iter()
-                .map(|(id, _)| id)
-                .collect();
-            for id in allocations {
-                self.convert_claim_marks(id);
-            }
+    if is_new(VersionedRule::MarksAreTyped) {
+        let store = txn.store();
+        let mut pools: Vec<PoolId> = store.tables().pools.iter().map(|(id, _)| id).collect();
+        // A pool inherits names from its converted ancestors.
+        pools.sort_by_key(|id| store.pool(*id).depth);
+        for id in pools {
+            convert_pool_marks(txn, id);
         }
-        if is_new(VersionedRule::GatewaysAreReserved) || is_new(VersionedRule::NextHopsAreGateways)
-        {
-            activate_gateway_rules(self);
-        }
-        if is_new(VersionedRule::NameServersAreSkipped) {
-            let with_dns = self
-                .store()
-                .tables()
-                .pools
-                .iter()
-                .filter(|(_, it)| it.spec.network_config.dns.is_some());
-            refresh_exhaustion_below(self, with_dns.map(|(id, _)| id).collect());
-        }
-        if is_new(VersionedRule::ReplacedValuesAreKept) {
-            self.start_keeping_replaced_records();
+        let allocations: Vec<AllocationId> = txn
+            .store()
+            .tables()
+            .allocations
+            .iter()
+            .map(|(id, _)| id)
+            .collect();
+        for id in allocations {
+            convert_claim_marks(txn, id);
         }
     }
-
-    fn convert_pool_marks(&mut self, id: PoolId) {
-        let before = self.store().pool(id);
-        let mut pool = before.clone();
-        pool.next_hops = effective_next_hops(self.store(), before);
-        let spec = Arc::make_mut(&mut pool.spec);
-        spec.manager = legacy::pool_manager(spec);
-        spec.taken_from = annotated_taken_from(self.store(), before);
-        type_exclusions_by_reason(&mut spec.exclude);
-        if pool != *before {
-            self.pool_replace(id, pool);
-        }
+    if is_new(VersionedRule::GatewaysAreReserved) || is_new(VersionedRule::NextHopsAreGateways) {
+        activate_gateway_rules(txn);
     }
-
-    fn convert_claim_marks(&mut self, id: AllocationId) {
-        let before = self.store().allocation(id);
-        let Some(claim) = before.claim() else {
-            return;
-        };
-        let marks = ClaimMarks {
-            manager: claim.declared_manager(),
-            // Nothing says which of the pool's claims came later.
-            taken_in: !self.store().pool(before.pool).spec.taken_from.is_empty(),
-            ..claim.asked.marks
-        };
-        let (key, value) = legacy::MOVED_ANNOTATION;
-        let moved = before.grace_period().is_some() && claim.annotation(key) == Some(value);
-        if marks == claim.asked.marks && !moved {
-            return;
-        }
-        let mut after = before.clone();
-        if let Holder::Claim(claim) = &mut after.holder {
-            claim.asked.marks = marks;
-        }
-        if moved {
-            after.mark_as_moved();
-        }
-        self.allocation_replace(id, after);
+    if is_new(VersionedRule::NameServersAreSkipped) {
+        let with_dns = txn
+            .store()
+            .tables()
+            .pools
+            .iter()
+            .filter(|(_, it)| it.spec.network_config.dns.is_some());
+        refresh_exhaustion_below(txn, with_dns.map(|(id, _)| id).collect());
     }
+    if is_new(VersionedRule::ReplacedValuesAreKept) {
+        txn.start_keeping_replaced_records();
+    }
+}
+
+fn convert_pool_marks(txn: &mut Txn<'_>, id: PoolId) {
+    let store = txn.store();
+    let before = store.pool(id);
+    let mut pool = before.clone();
+    pool.next_hops = effective_next_hops(store, before);
+    let spec = Arc::make_mut(&mut pool.spec);
+    spec.manager = legacy::pool_manager(spec);
+    spec.taken_from = annotated_taken_from(store, before);
+    type_exclusions_by_reason(&mut spec.exclude);
+    if pool != *before {
+        txn.pool_replace(id, pool);
+    }
+}
+
+fn convert_claim_marks(txn: &mut Txn<'_>, id: AllocationId) {
+    let store = txn.store();
+    let before = store.allocation(id);
+    let Some(claim) = before.claim() else {
+        return;
+    };
+    let marks = ClaimMarks {
+        manager: claim.declared_manager(),
+        // Nothing says which of the pool's claims came later.
+        taken_in: !store.pool(before.pool).spec.taken_from.is_empty(),
+        ..claim.asked.marks
+    };
+    let (key, value) = legacy::MOVED_ANNOTATION;
+    let moved = before.grace_period().is_some() && claim.annotation(key) == Some(value);
+    if marks == claim.asked.marks && !moved {
+        return;
+    }
+    let mut after = before.clone();
+    if let Holder::Claim(claim) = &mut after.holder {
+        claim.asked.marks = marks;
+    }
+    if moved {
+        after.mark_as_moved();
+    }
+    txn.allocation_replace(id, after);
 }

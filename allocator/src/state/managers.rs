@@ -70,48 +70,46 @@ impl<'a> Metadata<'a> {
     }
 }
 
-impl Store {
-    /// The manager of a new claim. None is stored before state version 6.
-    pub(super) fn manager_to_store(&self, spec: &ClaimSpec) -> Option<Manager> {
-        legacy::claim_manager(spec).filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
-    }
+/// The manager of a new claim. None is stored before state version 6.
+pub(super) fn manager_to_store(store: &Store, spec: &ClaimSpec) -> Option<Manager> {
+    legacy::claim_manager(spec).filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
+}
 
-    /// Applies the changes of one edit.
-    pub(super) fn edit_metadata(
-        &self,
-        object: &mut Metadata<'_>,
-        changes: &[MetadataChange<'_>],
-    ) -> Result<(), Rejection> {
-        let is_typed = self.is_rule_active(VersionedRule::MarksAreTyped);
-        let keys = if is_typed {
-            object.keys
-        } else {
-            LegacyKeys {
-                labels: &[],
-                annotations: &[],
-            }
-        };
-        let was_declared = object.declared_manager().is_some();
-        let stated = changes.iter().rev().find_map(|change| match change {
-            MetadataChange::Manager(manager) => Some(*manager),
-            MetadataChange::Labels(_) | MetadataChange::Annotations(_) => None,
-        });
+/// Applies the changes of one edit.
+pub(super) fn edit_metadata(
+    store: &Store,
+    object: &mut Metadata<'_>,
+    changes: &[MetadataChange<'_>],
+) -> Result<(), Rejection> {
+    let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
+    let keys = if is_typed {
+        object.keys
+    } else {
+        LegacyKeys {
+            labels: &[],
+            annotations: &[],
+        }
+    };
+    let was_declared = object.declared_manager().is_some();
+    let stated = changes.iter().rev().find_map(|change| match change {
+        MetadataChange::Manager(manager) => Some(*manager),
+        MetadataChange::Labels(_) | MetadataChange::Annotations(_) => None,
+    });
+    object.apply(changes, keys);
+    if let Some(manager) = stated.filter(|it| *it != object.declared_manager()) {
+        remove_other_managers_keys(object.labels, keys.labels, manager);
+        remove_other_managers_keys(object.annotations, keys.annotations, manager);
+        // A key that the edit itself sets comes back, and contradicts the manager.
         object.apply(changes, keys);
-        if let Some(manager) = stated.filter(|it| *it != object.declared_manager()) {
-            remove_other_managers_keys(object.labels, keys.labels, manager);
-            remove_other_managers_keys(object.annotations, keys.annotations, manager);
-            // A key that the edit itself sets comes back, and contradicts the manager.
-            object.apply(changes, keys);
-        }
-        let declared = object.declared_manager();
-        if let Some(manager) = stated {
-            check_manager_agrees(manager, declared)?;
-            *object.manager = manager;
-        } else if is_typed && (was_declared || declared.is_some()) {
-            *object.manager = declared;
-        }
-        Ok(())
     }
+    let declared = object.declared_manager();
+    if let Some(manager) = stated {
+        check_manager_agrees(manager, declared)?;
+        *object.manager = manager;
+    } else if is_typed && (was_declared || declared.is_some()) {
+        *object.manager = declared;
+    }
+    Ok(())
 }
 
 /// Checks that the manager which a request states is the one that the object declares, if it declares any.

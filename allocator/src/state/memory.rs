@@ -11,6 +11,7 @@
 use crate::rules::VersionedRule;
 use crate::types::{ClaimSpec, Command, Conditional, Outcome, Rejection, SliceWrite};
 
+use super::recovery::is_recovering;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::Txn;
@@ -26,122 +27,116 @@ pub(crate) enum MemoryGrowthClass {
     BlockedByAlarm,
 }
 
-impl Store {
-    pub(super) fn active_memory_alarm(&self) -> Option<MemoryAlarm> {
-        let (budget, used) = (self.memory_budget()?, self.memory_use());
-        budget.is_full(used).then(|| MemoryAlarm {
-            used_bytes: used.objects_bytes,
-            limit_bytes: budget.objects_bytes_max(),
-        })
-    }
+pub(super) fn active_memory_alarm(store: &Store) -> Option<MemoryAlarm> {
+    let (budget, used) = (store.memory_budget()?, store.memory_use());
+    budget.is_full(used).then(|| MemoryAlarm {
+        used_bytes: used.objects_bytes,
+        limit_bytes: budget.objects_bytes_max(),
+    })
 }
 
-impl Txn<'_> {
-    /// Makes a change, unless it grows the objects during the alarm.
-    pub(crate) fn with_memory_alarm_check(
-        &mut self,
-        growth: MemoryGrowthClass,
-        change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
-    ) -> Result<Outcome, Rejection> {
-        let Some(alarm) = self
-            .memory_alarm()
-            .filter(|alarm| growth.is_rejected_by(*alarm))
-        else {
-            return change(self);
-        };
-        let before = self.store().memory_counts().objects_bytes;
-        let savepoint = self.savepoint();
-        let result = change(self);
-        if self.store().memory_counts().objects_bytes <= before {
-            self.savepoint_commit(&savepoint);
-            return result;
-        }
-        self.savepoint_rollback(&savepoint);
-        Err(Rejection::MemoryFull {
-            used_bytes: alarm.used_bytes,
-            limit_bytes: alarm.limit_bytes,
-        })
+/// Makes a change, unless it grows the objects during the alarm.
+pub(super) fn with_memory_alarm_check(
+    txn: &mut Txn<'_>,
+    growth: MemoryGrowthClass,
+    change: impl FnOnce(&mut Txn<'_>) -> Result<Outcome, Rejection>,
+) -> Result<Outcome, Rejection> {
+    let Some(alarm) = txn
+        .memory_alarm()
+        .filter(|alarm| growth.is_rejected_by(*alarm))
+    else {
+        return change(txn);
+    };
+    let before = txn.store().memory_counts().objects_bytes;
+    let savepoint = txn.savepoint();
+    let result = change(txn);
+    if txn.store().memory_counts().objects_bytes <= before {
+        txn.savepoint_commit(&savepoint);
+        return result;
     }
+    txn.savepoint_rollback(&savepoint);
+    Err(Rejection::MemoryFull {
+        used_bytes: alarm.used_bytes,
+        limit_bytes: alarm.limit_bytes,
+    })
 }
 
-impl Store {
-    /// Drops events that are past a bound until the state takes no more than it did before the command. A large claim
-    /// displaces hundreds of small events.
-    pub(super) fn drop_events_to_offset_growth(&mut self, total_bytes_before: u64) {
-        if !self.is_rule_active(VersionedRule::HistoryCountsMemory) {
+/// Drops events that are past a bound until the state takes no more than it did before the command. A large claim
+/// displaces hundreds of small events.
+pub(super) fn drop_events_to_offset_growth(store: &mut Store, total_bytes_before: u64) {
+    if !store.is_rule_active(VersionedRule::HistoryCountsMemory) {
+        return;
+    }
+    while store.memory_use().total_bytes() > total_bytes_before {
+        let events = store.tables().events.len();
+        store.drop_expired_events(1);
+        if store.tables().events.len() == events {
             return;
         }
-        while self.memory_use().total_bytes() > total_bytes_before {
-            let events = self.tables().events.len();
-            self.drop_expired_events(1);
-            if self.tables().events.len() == events {
-                return;
-            }
-        }
     }
+}
 
-    /// The growth class of a command. A batch is checked per operation.
-    #[deny(clippy::wildcard_enum_match_arm)]
-    pub(super) fn command_growth_class(&self, command: &Command) -> MemoryGrowthClass {
-        match command {
-            Command::ClaimCreate(spec) => MemoryGrowthClass::growth_class_of_claim(spec),
-            Command::SliceWrite(write) => MemoryGrowthClass::growth_class_of_slice_write(write),
-            // A recovery creates the tenants and pools that the backup lacks.
-            Command::TenantCreate(_) | Command::PoolCreate(_) | Command::ClassCreate(_)
-                if self.is_recovering() =>
-            {
-                MemoryGrowthClass::MayUseReserve
-            }
-            Command::OwnersReconcile(_) | Command::PoolRecover(_) | Command::RecoveryReport(_) => {
-                MemoryGrowthClass::MayUseReserve
-            }
-            Command::TenantCreate(_)
-            | Command::TenantEdit(_)
-            | Command::PoolCreate(_)
-            | Command::PoolEdit(_)
-            | Command::PlanChange(_)
-            | Command::ClaimGrow(_)
-            | Command::ClaimHandover(_)
-            | Command::ClaimRename(_)
-            | Command::ClaimMove(_)
-            | Command::ClaimEdit(_)
-            | Command::CredentialCreate(_)
-            | Command::ClassCreate(_)
-            | Command::ClassEdit(_)
-            | Command::IfRevision {
-                change: Conditional::TenantEdit(_) | Conditional::ClaimEdit(_),
-                ..
-            } => MemoryGrowthClass::BlockedByAlarm,
-            Command::Tick
-            | Command::Form { .. }
-            | Command::ActivateVersion { .. }
-            | Command::TenantDelete { .. }
-            | Command::PoolDelete { .. }
-            | Command::PoolCascade(_)
-            | Command::ClaimRelease(_)
-            | Command::ClaimConfirm(_)
-            | Command::ClaimRenew(_)
-            | Command::AliasDelete { .. }
-            | Command::AllocationReclaim(_)
-            | Command::OwnerRelease(_)
-            | Command::Expire { .. }
-            | Command::ClockAdvance { .. }
-            | Command::SettingsEdit(_)
-            | Command::Batch { .. }
-            | Command::IfRevision {
-                change: Conditional::TenantDelete(_) | Conditional::ClaimRelease(_),
-                ..
-            }
-            | Command::CredentialDelete { .. }
-            | Command::AccessBegin { .. }
-            | Command::AccessRecover { .. }
-            | Command::CredentialsUsed { .. }
-            | Command::PoolOpen { .. }
-            | Command::ClassDelete { .. }
-            | Command::RecoveryEnd
-            | Command::TimeCorrect
-            | Command::MemoryBudget { .. } => MemoryGrowthClass::AlwaysAllowed,
+/// The growth class of a command. A batch is checked per operation.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(super) fn command_growth_class(store: &Store, command: &Command) -> MemoryGrowthClass {
+    match command {
+        Command::ClaimCreate(spec) => MemoryGrowthClass::growth_class_of_claim(spec),
+        Command::SliceWrite(write) => MemoryGrowthClass::growth_class_of_slice_write(write),
+        // A recovery creates the tenants and pools that the backup lacks.
+        Command::TenantCreate(_) | Command::PoolCreate(_) | Command::ClassCreate(_)
+            if is_recovering(store) =>
+        {
+            MemoryGrowthClass::MayUseReserve
         }
+        Command::OwnersReconcile(_) | Command::PoolRecover(_) | Command::RecoveryReport(_) => {
+            MemoryGrowthClass::MayUseReserve
+        }
+        Command::TenantCreate(_)
+        | Command::TenantEdit(_)
+        | Command::PoolCreate(_)
+        | Command::PoolEdit(_)
+        | Command::PlanChange(_)
+        | Command::ClaimGrow(_)
+        | Command::ClaimHandover(_)
+        | Command::ClaimRename(_)
+        | Command::ClaimMove(_)
+        | Command::ClaimEdit(_)
+        | Command::CredentialCreate(_)
+        | Command::ClassCreate(_)
+        | Command::ClassEdit(_)
+        | Command::IfRevision {
+            change: Conditional::TenantEdit(_) | Conditional::ClaimEdit(_),
+            ..
+        } => MemoryGrowthClass::BlockedByAlarm,
+        Command::Tick
+        | Command::Form { .. }
+        | Command::ActivateVersion { .. }
+        | Command::TenantDelete { .. }
+        | Command::PoolDelete { .. }
+        | Command::PoolCascade(_)
+        | Command::ClaimRelease(_)
+        | Command::ClaimConfirm(_)
+        | Command::ClaimRenew(_)
+        | Command::AliasDelete { .. }
+        | Command::AllocationReclaim(_)
+        | Command::OwnerRelease(_)
+        | Command::Expire { .. }
+        | Command::ClockAdvance { .. }
+        | Command::SettingsEdit(_)
+        | Command::Batch { .. }
+        | Command::IfRevision {
+            change: Conditional::TenantDelete(_) | Conditional::ClaimRelease(_),
+            ..
+        }
+        | Command::CredentialDelete { .. }
+        | Command::AccessBegin { .. }
+        | Command::AccessRecover { .. }
+        | Command::CredentialsUsed { .. }
+        | Command::PoolOpen { .. }
+        | Command::ClassDelete { .. }
+        | Command::RecoveryEnd
+        | Command::TimeCorrect
+        | Command::MemoryBudget { .. } => MemoryGrowthClass::AlwaysAllowed,
     }
 }
 

@@ -17,68 +17,66 @@ const MEMBER_REVISION_LAG_MAX: u64 = 1 << 32_u32;
 /// The value of `access_since` while access control is on and there is no token yet.
 pub(super) const ACCESS_SINCE_NO_TOKEN_YET: u64 = 0;
 
-impl Store {
-    /// Implements [`State::recovery`](crate::State::recovery).
-    pub(crate) fn recovery_status(&self) -> RecoveryView {
-        let pools = self
-            .tables()
-            .pools
-            .iter()
-            .take_while(|_| self.is_recovering());
-        RecoveryView {
-            active: self.is_recovering(),
-            restores: self.meta().restores.clone(),
-            closed_pools: len_to_u64(pools.filter(|(_, pool)| pool.is_closed()).count()),
-        }
+/// Implements [`State::recovery`](crate::State::recovery).
+pub(super) fn recovery_status(store: &Store) -> RecoveryView {
+    let pools = store
+        .tables()
+        .pools
+        .iter()
+        .take_while(|_| is_recovering(store));
+    RecoveryView {
+        active: is_recovering(store),
+        restores: store.meta().restores.clone(),
+        closed_pools: len_to_u64(pools.filter(|(_, pool)| pool.is_closed()).count()),
     }
+}
 
-    /// Implements [`State::is_recovering`](crate::State::is_recovering).
-    pub(crate) fn is_recovering(&self) -> bool {
-        self.meta().recovering
-    }
+/// Implements [`State::is_recovering`](crate::State::is_recovering).
+pub(super) fn is_recovering(store: &Store) -> bool {
+    store.meta().recovering
+}
 
-    /// Implements [`State::has_roll_call`](crate::State::has_roll_call).
-    pub(crate) fn has_roll_call(&self, tenant: &Name) -> bool {
-        let id = self.tenant_find_or_reject(tenant);
-        id.is_ok_and(|id| !self.tenant(id).roll_call.is_empty())
-    }
+/// Implements [`State::has_roll_call`](crate::State::has_roll_call).
+pub(super) fn has_roll_call(store: &Store, tenant: &Name) -> bool {
+    let id = store.tenant_find_or_reject(tenant);
+    id.is_ok_and(|id| !store.tenant(id).roll_call.is_empty())
+}
 
-    /// Implements [`State::restore_that_lost`](crate::State::restore_that_lost).
-    pub(crate) fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
-        let restores = &self.meta().restores;
-        if revision.saturating_sub(self.meta().revision) > MEMBER_REVISION_LAG_MAX {
-            return restores.last();
-        }
-        // A cursor just before the first revision after a restore is valid: clients resume there.
-        restores.iter().find(|restore| {
-            restore.backup_revision < revision && revision.saturating_add(1) < restore.revision
-        })
+/// Implements [`State::restore_that_lost`](crate::State::restore_that_lost).
+pub(super) fn restore_that_lost(store: &Store, revision: u64) -> Option<&Restore> {
+    let restores = &store.meta().restores;
+    if revision.saturating_sub(store.meta().revision) > MEMBER_REVISION_LAG_MAX {
+        return restores.last();
     }
+    // A cursor just before the first revision after a restore is valid: clients resume there.
+    restores.iter().find(|restore| {
+        restore.backup_revision < revision && revision.saturating_add(1) < restore.revision
+    })
+}
 
-    /// The restore that lost this wall time: it lies between a backup and its restore.
-    pub(super) fn restore_that_lost_time(&self, at_ms: u64) -> Option<&Restore> {
-        let mut restores = self.meta().restores.iter();
-        restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
-    }
+/// The restore that lost this wall time: it lies between a backup and its restore.
+pub(super) fn restore_that_lost_time(store: &Store, at_ms: u64) -> Option<&Restore> {
+    let mut restores = store.meta().restores.iter();
+    restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
+}
 
-    /// The history that a restore lost, as an error that names the revision to resume from.
-    pub(super) fn lost_history_error(&self, restore: &Restore) -> Compacted {
-        let kept = self.meta().dropped.map(|id| id.revision.saturating_add(1));
-        Compacted {
-            oldest: restore.revision.max(kept.unwrap_or(0)),
-        }
+/// The history that a restore lost, as an error that names the revision to resume from.
+pub(super) fn lost_history_error(store: &Store, restore: &Restore) -> Compacted {
+    let kept = store.meta().dropped.map(|id| id.revision.saturating_add(1));
+    Compacted {
+        oldest: restore.revision.max(kept.unwrap_or(0)),
     }
+}
 
-    /// Whether the holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a
-    /// live allocation.
-    pub(super) fn is_confirmed_since_restore(&self, allocation: &Allocation) -> bool {
-        let restore = self.meta().restores.last();
-        allocation.grace_period().is_none()
-            && restore.is_none_or(|restore| allocation.revision >= restore.revision)
-    }
+/// Whether the holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a
+/// live allocation.
+pub(super) fn is_confirmed_since_restore(store: &Store, allocation: &Allocation) -> bool {
+    let restore = store.meta().restores.last();
+    allocation.grace_period().is_none()
+        && restore.is_none_or(|restore| allocation.revision >= restore.revision)
+}
 
-    /// Implements [`State::awaits_first_token`](crate::State::awaits_first_token).
-    pub(crate) fn awaits_first_token(&self) -> bool {
-        self.meta().access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
-    }
+/// Implements [`State::awaits_first_token`](crate::State::awaits_first_token).
+pub(super) fn awaits_first_token(store: &Store) -> bool {
+    store.meta().access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)
 }

@@ -16,6 +16,8 @@ use crate::types::{
     Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, RestoredTail,
 };
 
+use super::activation::convert_records;
+use super::commands::command_apply;
 use super::pools::closing::pool_closed_state_set;
 use super::recovery::ACCESS_SINCE_NO_TOKEN_YET;
 use super::store::Store;
@@ -59,180 +61,190 @@ pub struct Restored {
     pub bindings: Vec<Name>,
 }
 
-impl Store {
-    /// Implements [`State::restore_to_version`](crate::State::restore_to_version).
-    pub(crate) fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
-        self.restore_with_tail(options, version, None)
-    }
+/// Implements [`State::restore_to_version`](crate::State::restore_to_version).
+pub(super) fn restore_to_version(
+    store: &mut Store,
+    options: RestoreOptions,
+    version: u32,
+) -> Restored {
+    restore_with_tail(store, options, version, None)
+}
 
-    /// Implements [`State::restore_replayed`](crate::State::restore_replayed).
-    pub(crate) fn restore_replayed(
-        &mut self,
-        options: RestoreOptions,
-        completeness: Completeness,
-    ) -> Restored {
-        self.restore_with_tail(options, rules::NEWEST, Some(completeness))
-    }
+/// Implements [`State::restore_replayed`](crate::State::restore_replayed).
+pub(super) fn restore_replayed(
+    store: &mut Store,
+    options: RestoreOptions,
+    completeness: Completeness,
+) -> Restored {
+    restore_with_tail(store, options, rules::NEWEST, Some(completeness))
+}
 
-    fn restore_with_tail(
-        &mut self,
-        options: RestoreOptions,
-        version: u32,
-        completeness: Option<Completeness>,
-    ) -> Restored {
-        let (secured_since, backup_version) = (self.meta().access_since, self.meta().version);
-        let tail = (version >= RESTORED_TAIL_VERSION).then(|| self.describe_tail(completeness));
-        let skip = self.counter_jump(options.random);
-        let mut txn = Txn::begin(self, RESTORE_ACTOR, None);
-        txn.begin_recovery(tail, skip, version, options.wall_ms);
-        // The following commands need no credential.
-        txn.set_access_since(None);
-        txn.finish();
+fn restore_with_tail(
+    store: &mut Store,
+    options: RestoreOptions,
+    version: u32,
+    completeness: Option<Completeness>,
+) -> Restored {
+    let (secured_since, backup_version) = (store.meta().access_since, store.meta().version);
+    let tail = (version >= RESTORED_TAIL_VERSION).then(|| describe_tail(store, completeness));
+    let skip = counter_jump(store, options.random);
+    let mut txn = Txn::begin(store, RESTORE_ACTOR, None);
+    txn.begin_recovery(tail, skip, version, options.wall_ms);
+    // The following commands need no credential.
+    txn.set_access_since(None);
+    txn.finish();
 
-        let tokens_dropped = if options.keep_tokens {
-            0
-        } else {
-            self.delete_all_tokens()
-        };
-        let mut txn = Txn::begin(self, RESTORE_ACTOR, None);
-        txn.recovery_reports_drop();
-        // 0.4.0 repeated the activation of its version in every restore, which can take a revision.
-        txn.convert_records(if version == 5 {
+    let tokens_dropped = if options.keep_tokens {
+        0
+    } else {
+        delete_all_tokens(store)
+    };
+    let mut txn = Txn::begin(store, RESTORE_ACTOR, None);
+    recovery_reports_drop(&mut txn);
+    // 0.4.0 repeated the activation of its version in every restore, which can take a revision.
+    convert_records(
+        &mut txn,
+        if version == 5 {
             backup_version.min(4)
         } else {
             backup_version
-        });
-        let closed = txn.close_all_pools(options.wall_ms);
-        txn.set_access_since(if options.keep_tokens {
-            secured_since
-        } else {
-            secured_since.map(|_| ACCESS_SINCE_NO_TOKEN_YET)
-        });
-        txn.finish();
-        let names = self.index().credentials.names.keys();
-        let bindings = names.filter(|(kind, _)| *kind == CredentialKind::Binding);
-        Restored {
-            closed,
-            tokens_dropped,
-            bindings: bindings.map(|(_, name)| name.clone()).collect(),
-        }
-    }
-
-    /// Implements [`State::restorable_completeness`](crate::State::restorable_completeness).
-    pub(crate) fn restorable_completeness(
-        &self,
-        backup: Option<Completeness>,
-    ) -> Option<Completeness> {
-        let Some(restore) = self
-            .meta()
-            .restores
-            .last()
-            .filter(|_| self.meta().recovering)
-        else {
-            return backup;
-        };
-        let previous = self
-            .meta()
-            .restored_tail
-            .as_ref()
-            .and_then(|it| it.completeness);
-        Some(Completeness {
-            until_ms: previous.map_or(restore.backup_at_ms, |it| it.until_ms),
-            omits_entries: previous.iter().chain(&backup).any(|it| it.omits_entries),
-        })
-    }
-
-    fn describe_tail(&self, completeness: Option<Completeness>) -> RestoredTail {
-        let end_ms = completeness.map_or(self.clock().wall_ms(), |it| it.until_ms);
-        let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
-        // Before state version 6, only the history dates a pool's last allocation.
-        let events = &self.tables().events;
-        let first = events.get(events.partition_point(|event| event.at_ms < since_ms));
-        let written = self.tables().pools.iter().filter(|(id, pool)| {
-            pool.updated_at_ms >= since_ms
-                || self.tables().pool_statuses.get(*id).is_some_and(|content| {
-                    content.changed_at_ms >= Some(since_ms)
-                        || first.is_some_and(|event| content.revision >= event.id().revision)
-                })
-        });
-        let specs = written.map(|(_, pool)| match pool.parent {
-            Some((parent, _)) if pool.is_host_block() => &self.pool(parent).spec,
-            _ => &pool.spec,
-        });
-        let names: BTreeSet<_> = specs
-            .map(|it| (it.tenant.clone(), it.name.clone()))
-            .collect();
-        RestoredTail {
-            completeness: self.restorable_completeness(completeness),
-            recent_pool_count: crate::types::len_to_u64(names.len()),
-            recent_pools: names.into_iter().take(RECENT_POOLS_MAX).collect(),
-        }
-    }
-
-    /// How far the revision, generation and serial number jump ahead.
-    fn counter_jump(&self, random: u64) -> u64 {
-        let meta = self.meta();
-        let used = meta.revision.max(meta.generation).max(meta.serial);
-        let range = JSON_SAFE_COUNTER_LIMIT
-            .saturating_sub(used)
-            .checked_div(COUNTER_JUMP_RANGE_DIVISOR);
-        let random = range.and_then(|range| random.checked_rem(range));
-        COUNTER_JUMP_MIN.saturating_add(random.unwrap_or(0))
-    }
-
-    fn delete_all_tokens(&mut self) -> u64 {
-        let names = self.index().credentials.names.keys();
-        let tokens = names.filter(|(kind, _)| *kind == CredentialKind::Token);
-        let tokens: Vec<Name> = tokens.map(|(_, name)| name.clone()).collect();
-        let mut dropped = 0_u64;
-        for name in tokens {
-            let kind = CredentialKind::Token;
-            let answer = self.command_apply(&Envelope {
-                actor: Box::from(RESTORE_ACTOR.actor),
-                ..Envelope::of_node(Command::CredentialDelete { kind, name })
-            });
-            assert!(answer.result.is_ok(), "an existing token can be revoked");
-            dropped = dropped.saturating_add(1);
-        }
-        dropped
+        },
+    );
+    let closed = close_all_pools(&mut txn, options.wall_ms);
+    txn.set_access_since(if options.keep_tokens {
+        secured_since
+    } else {
+        secured_since.map(|_| ACCESS_SINCE_NO_TOKEN_YET)
+    });
+    txn.finish();
+    let names = store.index().credentials.names.keys();
+    let bindings = names.filter(|(kind, _)| *kind == CredentialKind::Binding);
+    Restored {
+        closed,
+        tokens_dropped,
+        bindings: bindings.map(|(_, name)| name.clone()).collect(),
     }
 }
 
-impl Txn<'_> {
-    /// Drops the hosts' reports about the previous restore, and any roll call.
-    fn recovery_reports_drop(&mut self) {
-        let tenants = self.store().tables().tenants.iter();
-        let reported = tenants
-            .filter(|(_, tenant)| !tenant.reports.is_empty() || !tenant.roll_call.is_empty());
-        let reported: Vec<_> = reported.map(|(id, tenant)| (id, tenant.clone())).collect();
-        for (id, tenant) in reported {
-            let (reports, roll_call) = (Arc::default(), Arc::default());
-            self.tenant_replace(
-                id,
-                Tenant {
-                    reports,
-                    roll_call,
-                    ..tenant
-                },
-            );
-        }
-    }
+/// Implements [`State::restorable_completeness`](crate::State::restorable_completeness).
+pub(super) fn restorable_completeness(
+    store: &Store,
+    backup: Option<Completeness>,
+) -> Option<Completeness> {
+    let Some(restore) = store
+        .meta()
+        .restores
+        .last()
+        .filter(|_| store.meta().recovering)
+    else {
+        return backup;
+    };
+    let previous = store
+        .meta()
+        .restored_tail
+        .as_ref()
+        .and_then(|it| it.completeness);
+    Some(Completeness {
+        until_ms: previous.map_or(restore.backup_at_ms, |it| it.until_ms),
+        omits_entries: previous.iter().chain(&backup).any(|it| it.omits_entries),
+    })
+}
 
-    fn close_all_pools(&mut self, since_ms: u64) -> u64 {
-        if planted(Bug::RestoredPoolOpen) {
-            return 0;
-        }
-        let pools: Vec<_> = self
-            .store()
-            .tables()
-            .pools
-            .iter()
-            .map(|(id, _)| id)
-            .collect();
-        for id in &pools {
-            self.start_separate_change();
-            pool_closed_state_set(self, *id, Closure::Closed { since_ms });
-        }
-        crate::types::len_to_u64(pools.len())
+fn describe_tail(store: &Store, completeness: Option<Completeness>) -> RestoredTail {
+    let end_ms = completeness.map_or(store.clock().wall_ms(), |it| it.until_ms);
+    let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
+    // Before state version 6, only the history dates a pool's last allocation.
+    let events = &store.tables().events;
+    let first = events.get(events.partition_point(|event| event.at_ms < since_ms));
+    let written = store.tables().pools.iter().filter(|(id, pool)| {
+        pool.updated_at_ms >= since_ms
+            || store
+                .tables()
+                .pool_statuses
+                .get(*id)
+                .is_some_and(|content| {
+                    content.changed_at_ms >= Some(since_ms)
+                        || first.is_some_and(|event| content.revision >= event.id().revision)
+                })
+    });
+    let specs = written.map(|(_, pool)| match pool.parent {
+        Some((parent, _)) if pool.is_host_block() => &store.pool(parent).spec,
+        _ => &pool.spec,
+    });
+    let names: BTreeSet<_> = specs
+        .map(|it| (it.tenant.clone(), it.name.clone()))
+        .collect();
+    RestoredTail {
+        completeness: restorable_completeness(store, completeness),
+        recent_pool_count: crate::types::len_to_u64(names.len()),
+        recent_pools: names.into_iter().take(RECENT_POOLS_MAX).collect(),
     }
+}
+
+/// How far the revision, generation and serial number jump ahead.
+fn counter_jump(store: &Store, random: u64) -> u64 {
+    let meta = store.meta();
+    let used = meta.revision.max(meta.generation).max(meta.serial);
+    let range = JSON_SAFE_COUNTER_LIMIT
+        .saturating_sub(used)
+        .checked_div(COUNTER_JUMP_RANGE_DIVISOR);
+    let random = range.and_then(|range| random.checked_rem(range));
+    COUNTER_JUMP_MIN.saturating_add(random.unwrap_or(0))
+}
+
+fn delete_all_tokens(store: &mut Store) -> u64 {
+    let names = store.index().credentials.names.keys();
+    let tokens = names.filter(|(kind, _)| *kind == CredentialKind::Token);
+    let tokens: Vec<Name> = tokens.map(|(_, name)| name.clone()).collect();
+    let mut dropped = 0_u64;
+    for name in tokens {
+        let kind = CredentialKind::Token;
+        let answer = command_apply(
+            store,
+            &Envelope {
+                actor: Box::from(RESTORE_ACTOR.actor),
+                ..Envelope::of_node(Command::CredentialDelete { kind, name })
+            },
+        );
+        assert!(answer.result.is_ok(), "an existing token can be revoked");
+        dropped = dropped.saturating_add(1);
+    }
+    dropped
+}
+
+/// Drops the hosts' reports about the previous restore, and any roll call.
+fn recovery_reports_drop(txn: &mut Txn<'_>) {
+    let tenants = txn.store().tables().tenants.iter();
+    let reported =
+        tenants.filter(|(_, tenant)| !tenant.reports.is_empty() || !tenant.roll_call.is_empty());
+    let reported: Vec<_> = reported.map(|(id, tenant)| (id, tenant.clone())).collect();
+    for (id, tenant) in reported {
+        let (reports, roll_call) = (Arc::default(), Arc::default());
+        txn.tenant_replace(
+            id,
+            Tenant {
+                reports,
+                roll_call,
+                ..tenant
+            },
+        );
+    }
+}
+
+fn close_all_pools(txn: &mut Txn<'_>, since_ms: u64) -> u64 {
+    if planted(Bug::RestoredPoolOpen) {
+        return 0;
+    }
+    let pools: Vec<_> = txn
+        .store()
+        .tables()
+        .pools
+        .iter()
+        .map(|(id, _)| id)
+        .collect();
+    for id in &pools {
+        txn.start_separate_change();
+        pool_closed_state_set(txn, *id, Closure::Closed { since_ms });
+    }
+    crate::types::len_to_u64(pools.len())
 }

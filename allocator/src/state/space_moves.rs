@@ -11,66 +11,57 @@ use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 use super::store::Store;
 use super::store::txn::Txn;
 
-impl Txn<'_> {
-    /// Adds a move, and forgets those that are older than the retained events.
-    pub(crate) fn record_space_move(&mut self, latest: SpaceMove) {
-        let oldest = self
-            .store()
-            .meta()
-            .dropped
-            .map_or(0, |dropped| dropped.revision);
-        let mut moves: Vec<SpaceMove> = self
-            .store()
-            .space_moves_in_revisions(oldest..u64::MAX)
-            .cloned()
-            .collect();
-        moves.push(latest);
-        moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
-        self.set_space_moves(moves.into());
-    }
+/// Adds a move, and forgets those that are older than the retained events.
+pub(super) fn record_space_move(txn: &mut Txn<'_>, latest: SpaceMove) {
+    let store = txn.store();
+    let oldest = store.meta().dropped.map_or(0, |dropped| dropped.revision);
+    let mut moves: Vec<SpaceMove> = space_moves_in_revisions(store, oldest..u64::MAX)
+        .cloned()
+        .collect();
+    moves.push(latest);
+    moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
+    txn.set_space_moves(moves.into());
 }
 
-impl Store {
-    /// The moves in a range of revisions, oldest first.
-    pub(crate) fn space_moves_in_revisions(
-        &self,
-        revisions: Range<u64>,
-    ) -> impl DoubleEndedIterator<Item = &SpaceMove> {
-        let moves = self.meta().space_moves.as_deref().unwrap_or_default();
-        let first = moves.partition_point(|it| it.revision < revisions.start);
-        let end = moves.partition_point(|it| it.revision < revisions.end);
-        moves.get(first..end).unwrap_or_default().iter()
-    }
+/// The moves in a range of revisions, oldest first.
+pub(super) fn space_moves_in_revisions(
+    store: &Store,
+    revisions: Range<u64>,
+) -> impl DoubleEndedIterator<Item = &SpaceMove> {
+    let moves = store.meta().space_moves.as_deref().unwrap_or_default();
+    let first = moves.partition_point(|it| it.revision < revisions.start);
+    let end = moves.partition_point(|it| it.revision < revisions.end);
+    moves.get(first..end).unwrap_or_default().iter()
+}
 
-    /// A space, and those to which a part of the block has moved from it after a revision.
-    pub(crate) fn spaces_block_moved_through<'a>(
-        &'a self,
-        space: &'a Name,
-        block: Prefix,
-        revision: u64,
-    ) -> BTreeSet<&'a Name> {
-        let mut spaces = BTreeSet::from([space]);
-        for moved in self.space_moves_in_revisions(revision.saturating_add(1)..u64::MAX) {
-            if spaces.contains(&moved.from) && moved.cidrs.iter().any(|it| it.overlaps(block)) {
-                spaces.insert(&moved.to);
-            }
+/// A space, and those to which a part of the block has moved from it after a revision.
+pub(super) fn spaces_block_moved_through<'a>(
+    store: &'a Store,
+    space: &'a Name,
+    block: Prefix,
+    revision: u64,
+) -> BTreeSet<&'a Name> {
+    let mut spaces = BTreeSet::from([space]);
+    for moved in space_moves_in_revisions(store, revision.saturating_add(1)..u64::MAX) {
+        if spaces.contains(&moved.from) && moved.cidrs.iter().any(|it| it.overlaps(block)) {
+            spaces.insert(&moved.to);
         }
-        spaces
     }
+    spaces
+}
 
-    /// The space in which a block was before the moves in a range of revisions.
-    pub(crate) fn space_before_moves(
-        &self,
-        revisions: Range<u64>,
-        tenant: &Name,
-        block: Prefix,
-        mut space: Name,
-    ) -> Name {
-        for moved in self.space_moves_in_revisions(revisions).rev() {
-            if moved.to == space && moved.covers(tenant, block) {
-                space.clone_from(&moved.from);
-            }
+/// The space in which a block was before the moves in a range of revisions.
+pub(super) fn space_before_moves(
+    store: &Store,
+    revisions: Range<u64>,
+    tenant: &Name,
+    block: Prefix,
+    mut space: Name,
+) -> Name {
+    for moved in space_moves_in_revisions(store, revisions).rev() {
+        if moved.to == space && moved.covers(tenant, block) {
+            space.clone_from(&moved.from);
         }
-        space
     }
+    space
 }

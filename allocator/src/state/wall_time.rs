@@ -21,93 +21,86 @@ const AUTO_CORRECTION_MIN_MS: u64 = 60_000;
 /// A step back undoes a forward step if they differ by at most the forward step divided by this.
 const JUMP_TOLERANCE_DIVISOR: u64 = 20;
 
-impl Store {
-    /// Implements [`State::uncertain_correction`](crate::State::uncertain_correction).
-    pub(crate) fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
-        let mut corrections = self.meta().corrections.iter();
-        corrections.find(|correction| correction.is_uncertain_at(at_ms))
+/// Implements [`State::uncertain_correction`](crate::State::uncertain_correction).
+pub(super) fn uncertain_correction(store: &Store, at_ms: u64) -> Option<&Correction> {
+    let mut corrections = store.meta().corrections.iter();
+    corrections.find(|correction| correction.is_uncertain_at(at_ms))
+}
+
+/// Advances both clocks by the stamp of an entry.
+pub(super) fn advance_clocks(txn: &mut Txn<'_>, at: Position, stamp: &Stamp) {
+    txn.advance_clock(at, stamp);
+    if txn
+        .store()
+        .is_rule_active(VersionedRule::WallTimeIsCorrected)
+        && txn.store().clock().ahead_ms() > AUTO_CORRECTION_MIN_MS
+    {
+        let (correction, first) = compute_time_correction(txn.store());
+        if undoes_forward_clock_jump(txn.store(), &correction, first) {
+            txn.apply_time_correction(correction, first);
+        }
     }
 }
 
-impl Txn<'_> {
-    /// Advances both clocks by the stamp of an entry.
-    pub(super) fn advance_clocks(&mut self, at: Position, stamp: &Stamp) {
-        self.advance_clock(at, stamp);
-        if self
-            .store()
-            .is_rule_active(VersionedRule::WallTimeIsCorrected)
-            && self.store().clock().ahead_ms() > AUTO_CORRECTION_MIN_MS
-        {
-            let (correction, first) = self.store().compute_time_correction();
-            if self.store().undoes_forward_clock_jump(&correction, first) {
-                self.apply_time_correction(correction, first);
-            }
+/// The operator states that the clocks are right now.
+pub(super) fn force_wall_time_correction(txn: &mut Txn<'_>) -> Outcome {
+    if txn.store().clock().ahead_ms() > 0 {
+        let (correction, first) = compute_time_correction(txn.store());
+        txn.ensure_command_revision();
+        // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
+        if !txn.has_open_savepoint() {
+            txn.apply_time_correction(correction, first);
         }
     }
-
-    /// The operator states that the clocks are right now.
-    pub(super) fn force_wall_time_correction(&mut self) -> Outcome {
-        if self.store().clock().ahead_ms() > 0 {
-            let (correction, first) = self.store().compute_time_correction();
-            self.ensure_command_revision();
-            // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
-            if !self.has_open_savepoint() {
-                self.apply_time_correction(correction, first);
-            }
-        }
-        Outcome::Done
-    }
+    Outcome::Done
 }
 
-impl Store {
-    /// The correction to the time of the last stamp, and the number of the first event that it redates.
-    fn compute_time_correction(&self) -> (Correction, u64) {
-        let (clock, ring) = (self.clock(), &self.tables().events);
-        let mut correction = Correction {
-            at: Instant {
-                wall_ms: clock.wall_ms().saturating_sub(clock.ahead_ms()),
-                now_ms: clock.now_ms(),
-            },
-            step_ms: clock.ahead_ms(),
-            anchor: None,
-            first_revision: 0,
-            exact_revision: 0,
-            last_revision: self.meta().revision,
-        };
-        let is_right =
-            |moment: Instant| !correction.has_wrong_timestamp(moment, clock.advanced_ms());
-        let first = ring.partition_point(|event| is_right(event.instant()));
-        let last_right = first.checked_sub(1).and_then(|number| ring.get(number));
-        let before_jump = clock
-            .instant_before_jump()
-            .filter(|moment| is_right(*moment));
-        let anchors = last_right.map(Event::instant);
-        let anchors = anchors.into_iter().chain(before_jump);
-        correction.anchor = anchors.max_by_key(|moment| (moment.wall_ms, moment.now_ms));
+/// The correction to the time of the last stamp, and the number of the first event that it redates.
+fn compute_time_correction(store: &Store) -> (Correction, u64) {
+    let (clock, ring) = (store.clock(), &store.tables().events);
+    let mut correction = Correction {
+        at: Instant {
+            wall_ms: clock.wall_ms().saturating_sub(clock.ahead_ms()),
+            now_ms: clock.now_ms(),
+        },
+        step_ms: clock.ahead_ms(),
+        anchor: None,
+        first_revision: 0,
+        exact_revision: 0,
+        last_revision: store.meta().revision,
+    };
+    let is_right = |moment: Instant| !correction.has_wrong_timestamp(moment, clock.advanced_ms());
+    let first = ring.partition_point(|event| is_right(event.instant()));
+    let last_right = first.checked_sub(1).and_then(|number| ring.get(number));
+    let before_jump = clock
+        .instant_before_jump()
+        .filter(|moment| is_right(*moment));
+    let anchors = last_right.map(Event::instant);
+    let anchors = anchors.into_iter().chain(before_jump);
+    correction.anchor = anchors.max_by_key(|moment| (moment.wall_ms, moment.now_ms));
 
-        let next_revision = self.meta().revision.saturating_add(1);
-        let revision_of = |number| {
-            ring.get(number)
-                .map_or(next_revision, |event| event.revision)
-        };
-        if correction.anchor.is_some() {
-            correction.first_revision = revision_of(first);
-        }
-        let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
-        // The long outage between a backup and its restore lies before every event of the restored cluster.
-        let restored = self.meta().restores.last().map(|restore| restore.revision);
-        let restored = restored.filter(|revision| *revision > correction.first_revision);
-        correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
-        (correction, first)
+    let next_revision = store.meta().revision.saturating_add(1);
+    let revision_of = |number| {
+        ring.get(number)
+            .map_or(next_revision, |event| event.revision)
+    };
+    if correction.anchor.is_some() {
+        correction.first_revision = revision_of(first);
     }
+    let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
+    // The long outage between a backup and its restore lies before every event of the restored cluster.
+    let restored = store.meta().restores.last().map(|restore| restore.revision);
+    let restored = restored.filter(|revision| *revision > correction.first_revision);
+    correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
+    (correction, first)
+}
 
-    fn undoes_forward_clock_jump(&self, correction: &Correction, first: u64) -> bool {
-        let event = self.tables().events.get(first);
-        // Before state version 4 wall time stood still while it was ahead, so the first wrong event shows the whole jump.
-        let excess_ms = event.map_or(0, |event| correction.timestamp_excess_ms(event.instant()));
-        let jump_ms = correction.step_ms.max(excess_ms);
-        let mismatch_max = jump_ms.checked_div(JUMP_TOLERANCE_DIVISOR).unwrap_or(0);
-        let mismatch = correction.uncertainty_ms();
-        mismatch.is_some_and(|mismatch| mismatch <= mismatch_max)
-    }
+fn undoes_forward_clock_jump(store: &Store, correction: &Correction, first: u64) -> bool {
+    let event = store.tables().events.get(first);
+    // Before state version 4 wall time stood still while it was ahead, so the first wrong event shows the whole jump.
+    let excess_ms = event.map_or(0, |event| correction.timestamp_excess_ms(event.instant()));
+    let jump_ms = correction.step_ms.max(excess_ms);
+    let mismatch_max = jump_ms.checked_div(JUMP_TOLERANCE_DIVISOR).unwrap_or(0);
+    let mismatch = correction.uncertainty_ms();
+    mismatch.is_some_and(|mismatch| mismatch <= mismatch_max)
 }

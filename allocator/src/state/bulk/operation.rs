@@ -3,7 +3,7 @@
 use crate::state::access::pool_limit::operation_within_pool_limit;
 use crate::state::claim_sources::claim_create;
 use crate::state::claims::release::claim_release;
-use crate::state::memory::MemoryGrowthClass;
+use crate::state::memory::{MemoryGrowthClass, with_memory_alarm_check};
 use crate::state::store::txn::Txn;
 use crate::types::{Operation, Outcome, Rejection};
 
@@ -12,10 +12,11 @@ pub(super) fn apply_batch_operation(
     operation: &Operation,
 ) -> Result<Outcome, Rejection> {
     operation_within_pool_limit(txn, operation, |txn| match operation {
-        Operation::CreateClaim(spec) => txn
-            .with_memory_alarm_check(MemoryGrowthClass::growth_class_of_claim(spec), |txn| {
+        Operation::CreateClaim(spec) => {
+            with_memory_alarm_check(txn, MemoryGrowthClass::growth_class_of_claim(spec), |txn| {
                 claim_create(txn, spec)
-            }),
+            })
+        }
         Operation::ReleaseClaim(release) => claim_release(txn, release),
     })
 }

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
 use crate::state::claims::release::release_commit;
+use crate::state::recovery::restore_that_lost;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
@@ -216,7 +217,7 @@ pub(super) fn check_revision_not_future(
     as_of_revision: u64,
 ) -> Result<(), Rejection> {
     let revision = store.meta().revision;
-    if store.restore_that_lost(as_of_revision).is_some() {
+    if restore_that_lost(store, as_of_revision).is_some() {
         return Err(invalid_field_rejection(
             "asOfRevision",
             "it is a revision of a cluster that was lost before a restore",

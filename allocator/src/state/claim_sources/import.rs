@@ -29,11 +29,13 @@ use crate::state::claims::recover::{
     is_unrecovered_backup_claim,
 };
 use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
+use crate::state::managers::manager_to_store;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_block_in_pool, check_family_matches_pool};
 use crate::state::pools::gateway_holders::has_foreign_gateway;
 use crate::state::pools::reserved::{check_exact_block_obtainable, unreserve_block};
 use crate::state::quota::claim_quota_check;
+use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -86,7 +88,7 @@ pub(super) fn claim_import(
     let store = txn.store();
     // The holder in a recovery may have been there before the gateway.
     let is_foreign =
-        !(spec.recovery && store.is_recovering()) && has_foreign_gateway(store, pool, cidr);
+        !(spec.recovery && is_recovering(store)) && has_foreign_gateway(store, pool, cidr);
     check_exact_block_obtainable(store, pool, cidr, |id| {
         store.allocation(id).is_pool_reservation() && !is_foreign
     })?;
@@ -147,7 +149,7 @@ fn import_update_range_claim(txn: &mut Txn<'_>, spec: &ClaimSpec, id: Allocation
     else {
         return;
     };
-    asked.marks.manager = store.manager_to_store(spec);
+    asked.marks.manager = manager_to_store(store, spec);
     let extras = Arc::make_mut(extras);
     extras.labels = PackedLabels::new(&spec.labels);
     extras.annotations = PackedLabels::new(&spec.annotations);

@@ -12,6 +12,7 @@ use crate::state::pools::constraints::check_pool_not_draining;
 use crate::state::pools::reserved::unreserve_block;
 use crate::state::pools::strategy::choose_preferred_or_next_block;
 use crate::state::quota::claim_quota_check;
+use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -68,7 +69,7 @@ fn claim_decide(
     validate_claim_fields(spec)?;
     let tenant = store.tenant_find_or_reject(&spec.tenant)?;
     let existing = store.claim_find(tenant, &spec.name);
-    if store.is_recovering() && !spec.recovery {
+    if is_recovering(store) && !spec.recovery {
         check_claim_pools_open(store, pool_limit, spec, tenant, existing, check_pool_open)?;
     }
     if !store.tenant(tenant).roll_call.is_empty()

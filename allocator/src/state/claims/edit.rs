@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
 use crate::state::class_rules::claims::lifecycle_limits;
 use crate::state::class_rules::lookup::class_of_claim;
-use crate::state::managers::{Metadata, MetadataChange};
+use crate::state::managers::{Metadata, MetadataChange, edit_metadata};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
 use crate::state::pools::controllers::check_controller_listed;
@@ -194,7 +194,7 @@ fn edit_claim_marks(
             _ => {}
         }
     }
-    store.edit_metadata(&mut Metadata::of_claim(spec), &metadata)?;
+    edit_metadata(store, &mut Metadata::of_claim(spec), &metadata)?;
     check_label_counts(&spec.labels, &spec.annotations)?;
     let allocation = store.allocation(id);
     if spec.manager != allocation.marks().manager {

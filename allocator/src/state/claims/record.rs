@@ -7,6 +7,7 @@ use crate::record::{
     Claim, ClaimMarks, Extras, PackedLabels, PoolId, PreviousAllocationTimes, RequestedClaimFields,
     TenantId,
 };
+use crate::state::managers::manager_to_store;
 use crate::state::store::Store;
 use crate::types::{ClaimFrom, ClaimSpec, ClassChoice};
 
@@ -28,7 +29,7 @@ pub(crate) fn build_claim_record(
             family: spec.family.is_some(),
             reservation: spec.reservation,
             marks: ClaimMarks {
-                manager: store.manager_to_store(spec),
+                manager: manager_to_store(store, spec),
                 placement: spec.placement,
                 taken_in: false,
             },

@@ -22,6 +22,7 @@ use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::pools::constraints::check_block_in_pool;
 use crate::state::pools::create::pool_create_with_origin;
 use crate::state::pools::delete::pool_delete_commit;
+use crate::state::recovery::is_confirmed_since_restore;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
@@ -144,7 +145,7 @@ fn end_grace_period_of_controller(
 /// Whether a claim is in a closed pool, and no client has recovered it.
 pub(crate) fn is_unrecovered_backup_claim(store: &Store, id: AllocationId) -> bool {
     let allocation = store.allocation(id);
-    store.pool(allocation.pool).is_closed() && !store.is_confirmed_since_restore(allocation)
+    store.pool(allocation.pool).is_closed() && !is_confirmed_since_restore(store, allocation)
 }
 
 /// Marks a claim from the backup as recovered, by a new revision. It keeps its generation. If the request states a longer
@@ -258,7 +259,7 @@ pub(crate) fn evict_backup_allocations(
 
 fn is_replaceable_by_recovery(store: &Store, id: AllocationId) -> bool {
     let allocation = store.allocation(id);
-    allocation.purpose() == Purpose::Claim && !store.is_confirmed_since_restore(allocation)
+    allocation.purpose() == Purpose::Claim && !is_confirmed_since_restore(store, allocation)
 }
 
 /// Whether this is a host's block from the backup in which that host has recovered nothing.

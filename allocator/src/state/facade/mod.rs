@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use crate::snapshot::{LoadError, Page, PageKey, Snapshot};
 use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
 
+use super::commands::{command_apply, dry_run, entry_begin, entry_end, memory_refusal};
 use super::store::Store;
 use super::verify::{VerifyFailure, verify_snapshot, verify_store};
 
@@ -50,22 +51,22 @@ impl State {
 
     /// Begins an entry, and advances the clock.
     pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
-        self.store.entry_begin(at, stamp);
+        entry_begin(&mut self.store, at, stamp);
     }
 
     /// Applies the next command of the entry.
     pub fn command_apply(&mut self, envelope: &Envelope) -> Answer {
-        self.store.command_apply(envelope)
+        command_apply(&mut self.store, envelope)
     }
 
     /// Ends the entry. Drops some events that exceed the retention limits, so that they expire even without new events.
     pub fn entry_end(&mut self) {
-        self.store.entry_end();
+        entry_end(&mut self.store);
     }
 
     /// The exact result that the command would have now. Changes nothing.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
-        self.store.dry_run(envelope)
+        dry_run(&mut self.store, envelope)
     }
 
     /// The rejection that a command, or one of its operations, would get from an alarm at this limit. Changes nothing.
@@ -77,7 +78,7 @@ impl State {
         used_bytes: u64,
         limit_bytes: u64,
     ) -> Option<Rejection> {
-        self.store.memory_refusal(envelope, used_bytes, limit_bytes)
+        memory_refusal(&mut self.store, envelope, used_bytes, limit_bytes)
     }
 
     /// Hash of the state: equal on all nodes that have applied the same entries.

@@ -4,7 +4,12 @@ use alloc::vec::Vec;
 
 use crate::rules;
 use crate::state::host_reports::{awaited_hosts, host_conflict_count, host_reports_list};
-use crate::state::restore::{RestoreOptions, Restored};
+use crate::state::recovery::{
+    awaits_first_token, has_roll_call, is_recovering, recovery_status, restore_that_lost,
+};
+use crate::state::restore::{
+    RestoreOptions, Restored, restorable_completeness, restore_replayed, restore_to_version,
+};
 use crate::types::{
     Completeness, HostReport, Name, PresentedCredential, RecoveryView, Restore, RestoredTail,
 };
@@ -34,12 +39,12 @@ impl State {
 
     /// The recovery state. Walks through all pools while a recovery is active.
     pub fn recovery(&self) -> RecoveryView {
-        self.store.recovery_status()
+        recovery_status(&self.store)
     }
 
     /// The cluster was restored, and no operator has ended the recovery yet.
     pub fn is_recovering(&self) -> bool {
-        self.store.is_recovering()
+        is_recovering(&self.store)
     }
 
     /// The latest restores, oldest first.
@@ -54,30 +59,30 @@ impl State {
 
     /// Whether the tenant's hosts are being asked for their addresses.
     pub fn has_roll_call(&self, tenant: &Name) -> bool {
-        self.store.has_roll_call(tenant)
+        has_roll_call(&self.store, tenant)
     }
 
     /// The restore that lost this revision, if only another cluster can have had it: it lies in the range that a restore
     /// skipped, or far ahead, where another restore of the same backup began.
     pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
-        self.store.restore_that_lost(revision)
+        restore_that_lost(&self.store, revision)
     }
 
     /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
     /// cluster.
     pub fn awaits_first_token(&self) -> bool {
-        self.store.awaits_first_token()
+        awaits_first_token(&self.store)
     }
 
     /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
     /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
     pub fn restore(&mut self, options: RestoreOptions) -> Restored {
-        self.store.restore_to_version(options, rules::NEWEST)
+        restore_to_version(&mut self.store, options, rules::NEWEST)
     }
 
     /// Like [`State::restore`] in the release whose newest state version is `version`.
     pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
-        self.store.restore_to_version(options, version)
+        restore_to_version(&mut self.store, options, version)
     }
 
     /// Like [`State::restore`], for the state of a continuous backup.
@@ -86,12 +91,12 @@ impl State {
         options: RestoreOptions,
         completeness: Completeness,
     ) -> Restored {
-        self.store.restore_replayed(options, completeness)
+        restore_replayed(&mut self.store, options, completeness)
     }
 
     /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what
     /// the previous backup lacked.
     pub fn restorable_completeness(&self, backup: Option<Completeness>) -> Option<Completeness> {
-        self.store.restorable_completeness(backup)
+        restorable_completeness(&self.store, backup)
     }
 }

@@ -1,6 +1,8 @@
 //! The queries of the state's counters, clock, settings and memory.
 
 use crate::clock::{Clock, Correction};
+use crate::state::settings::current_settings;
+use crate::state::wall_time::uncertain_correction;
 use crate::types::{Activated, MemoryBudget, MemoryUse, Settings};
 
 use super::State;
@@ -43,7 +45,7 @@ impl State {
 
     /// The current settings.
     pub fn settings(&self) -> Settings {
-        self.store.current_settings()
+        current_settings(&self.store)
     }
 
     /// The memory that the state takes.
@@ -68,6 +70,6 @@ impl State {
 
     /// The correction that has left the dates of the events around a time uncertain.
     pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
-        self.store.uncertain_correction(at_ms)
+        uncertain_correction(&self.store, at_ms)
     }
 }

@@ -9,6 +9,7 @@ use crate::record::{
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::list::{pools_after, tenants_after};
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
+use crate::state::recovery::{lost_history_error, restore_that_lost, restore_that_lost_time};
 use crate::state::store::Store;
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
@@ -418,11 +419,11 @@ pub(super) fn resolve_history_point(store: &Store, moment: Moment) -> Result<u64
         PastError::Compacted(Compacted { oldest })
     };
     let lost_by = match moment {
-        Moment::Revision(revision) => store.restore_that_lost(revision),
-        Moment::Time(at_ms) => store.restore_that_lost_time(at_ms),
+        Moment::Revision(revision) => restore_that_lost(store, revision),
+        Moment::Time(at_ms) => restore_that_lost_time(store, at_ms),
     };
     if let Some(restore) = lost_by {
-        return Err(PastError::Compacted(store.lost_history_error(restore)));
+        return Err(PastError::Compacted(lost_history_error(store, restore)));
     }
     let ring = &store.tables().events;
     let last_before = |number: u64| ring.get(number.checked_sub(1)?);

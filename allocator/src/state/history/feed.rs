@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 
 use crate::record::{Closure, Event, Extras};
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::space_moves::space_moves_in_revisions;
 use crate::state::store::Store;
 use crate::types::{
     EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
@@ -60,7 +61,7 @@ fn pool_around_event(store: &Store, event: &Event) -> Option<[Option<Box<PoolVie
 fn to_feed_event(store: &Store, event: &Event) -> FeedEvent {
     let allocation = allocation_view_at_event(store, event);
     let mut recorded =
-        store.space_moves_in_revisions(event.revision..event.revision.saturating_add(1));
+        space_moves_in_revisions(store, event.revision..event.revision.saturating_add(1));
     let moved = recorded
         .next()
         .filter(|_| event.kind == EventKind::PoolMoved);

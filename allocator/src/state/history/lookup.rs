@@ -7,6 +7,10 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, Closure, EndedHolder, Holder, PoolId, Replaced};
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::recovery::{is_confirmed_since_restore, lost_history_error};
+use crate::state::space_moves::{
+    space_before_moves, space_moves_in_revisions, spaces_block_moved_through,
+};
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
@@ -71,7 +75,7 @@ pub(crate) fn lookup_at(
     if let Moment::Time(_) = moment
         && let Some(restore) = restore_making_holder_unknown(store, asked, innermost)
     {
-        return Err(PastError::Compacted(store.lost_history_error(restore)));
+        return Err(PastError::Compacted(lost_history_error(store, restore)));
     }
     let held_in_part = innermost.is_none()
         && !query.is_single()
@@ -106,7 +110,7 @@ pub(crate) fn former_spaces(
     query: Prefix,
     limit: usize,
 ) -> Vec<Name> {
-    let moves = store.space_moves_in_revisions(0..u64::MAX).rev();
+    let moves = space_moves_in_revisions(store, 0..u64::MAX).rev();
     let left = moves.filter(|it| it.covers(tenant, query));
     let left = left.map(|it| it.from.clone());
     let (index, tenant) = (
@@ -148,15 +152,13 @@ fn restore_making_holder_unknown<'s>(
         };
     let is_confirmed = holder.is_some_and(|past| {
         past.then.generation > restore.backup_generation
-            || matches!(past.record, AllocationRecord::Live(it) if store.is_confirmed_since_restore(it))
+            || matches!(past.record, AllocationRecord::Live(it) if is_confirmed_since_restore(store, it))
     });
     (was_closed && !is_confirmed).then_some(restore)
 }
 
 fn later_spaces<'q>(store: &'q Store, asked: PastQuery<'q>) -> impl Iterator<Item = &'q Name> {
-    store
-        .spaces_block_moved_through(asked.space, asked.block, asked.revision)
-        .into_iter()
+    spaces_block_moved_through(store, asked.space, asked.block, asked.revision).into_iter()
 }
 
 /// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
@@ -306,7 +308,7 @@ fn chain_from_allocations<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastCha
         let root = roots.find(|(_, it)| {
             let moves = asked.revision.saturating_add(1)..known.saturating_add(1);
             it.created_revision <= asked.revision
-                && store.space_before_moves(moves, asked.tenant, asked.block, it.space.clone())
+                && space_before_moves(store, moves, asked.tenant, asked.block, it.space.clone())
                     == *asked.space
         });
         pools.extend(root.map(|(_, it)| (it.spec.tenant.clone(), it.spec.name.clone())));

@@ -10,6 +10,7 @@ use crate::record::{
     Allocation, EndedAllocation, Event, Extras, Holder, Lifecycle, Pool, Replaced, seconds_to_ms,
 };
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
+use crate::state::space_moves::space_before_moves;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::state::views::claims::ClaimAndPoolNames;
@@ -184,7 +185,7 @@ pub(super) fn allocation_at<'s>(
     };
     let unrecorded = revision.saturating_add(1)..space.1;
     Some(PastAllocation {
-        space: store.space_before_moves(unrecorded, &pool_name.0, then.block, space.0),
+        space: space_before_moves(store, unrecorded, &pool_name.0, then.block, space.0),
         holder: child.map(names).or(holder),
         record,
         revision,

@@ -7,6 +7,7 @@ use alloc::format;
 
 use crate::record::{EndedAllocation, Holder, PoolId, TenantId};
 use crate::state::pools::gateway_holders::is_current_gateway;
+use crate::state::space_moves::spaces_block_moved_through;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
 use crate::types::{
@@ -155,7 +156,7 @@ fn pool_for_restore(
             .is_some_and(|now| now.created_revision == it.created_revision)
     });
     let space = store.interned_name(ended.space);
-    let spaces = store.spaces_block_moved_through(&space, ended.block, last);
+    let spaces = spaces_block_moved_through(store, &space, ended.block, last);
     let named = store
         .pools_by_name_or_alias(&view.pool_tenant, &view.pool)
         .unwrap_or_default();

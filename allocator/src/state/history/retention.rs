@@ -1,5 +1,6 @@
 //! Reports how far back the retained history reaches, and by how much that falls short of the configured age.
 
+use crate::state::recovery::{lost_history_error, restore_that_lost};
 use crate::state::store::Store;
 use crate::types::{Compacted, EventId, Reach};
 
@@ -37,8 +38,8 @@ pub(crate) fn events_end(store: &Store) -> EventId {
 
 /// Implements [`State::events_reach`](crate::State::events_reach).
 pub(crate) fn events_reach(store: &Store, after: EventId) -> Result<(), Compacted> {
-    if let Some(restore) = store.restore_that_lost(after.revision) {
-        return Err(store.lost_history_error(restore));
+    if let Some(restore) = restore_that_lost(store, after.revision) {
+        return Err(lost_history_error(store, restore));
     }
     match store.meta().dropped {
         Some(dropped) if after < dropped => Err(Compacted {

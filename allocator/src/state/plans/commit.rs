@@ -12,6 +12,7 @@ use crate::state::pools::carved::{
 };
 use crate::state::pools::gateway_reservations::sync_gateway_reservations;
 use crate::state::pools::reserved::sync_pool_reservations;
+use crate::state::space_moves::record_space_move;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::pool_limit::is_within_pool_limit;
@@ -25,7 +26,7 @@ use super::validated::ValidatedPlan;
 pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), Rejection> {
     if let Some(moved) = space_move_of_plan(txn.store(), &plan) {
         let revision = txn.ensure_command_revision();
-        txn.record_space_move(SpaceMove { revision, ..moved });
+        record_space_move(txn, SpaceMove { revision, ..moved });
     }
     let ValidatedPlan {
         draft: redraft,

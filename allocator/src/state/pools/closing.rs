@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use crate::legacy;
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::recovery::{has_roll_call, recovery_status};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{Manager, Name, Outcome, PoolSpec, Rejection};
@@ -56,7 +57,7 @@ pub(crate) fn pool_open(
 /// Opens a closed pool and its hosts' blocks.
 pub(super) fn pool_open_commit(txn: &mut Txn<'_>, id: PoolId) {
     let pool = txn.store().pool(id);
-    if pool.closure == Closure::Never && txn.store().has_roll_call(&pool.spec.tenant) {
+    if pool.closure == Closure::Never && has_roll_call(txn.store(), &pool.spec.tenant) {
         let (at_ms, revision) = (txn.store().clock().now_ms(), txn.ensure_command_revision());
         pool_closed_state_set(txn, id, Closure::Reopened { at_ms, revision });
     }
@@ -93,7 +94,7 @@ pub(crate) fn recovery_end(txn: &mut Txn<'_>) -> Result<Outcome, Rejection> {
             .collect();
         pools_open(txn, pools);
     }
-    Ok(Outcome::RecoveryEnded(txn.store().recovery_status()))
+    Ok(Outcome::RecoveryEnded(recovery_status(txn.store())))
 }
 
 /// Leaves those closed that wait for a controller.
@@ -140,7 +141,7 @@ pub(crate) fn new_pool_closed_state(
                     || (parent.is_none()
                         && store.is_rule_active(VersionedRule::NewRootsStartClosed))
             } else {
-                (is_in_use || store.has_roll_call(&spec.tenant))
+                (is_in_use || has_roll_call(store, &spec.tenant))
                     && has_pods
                     && store.is_rule_active(VersionedRule::PodsRecoverWithoutRestore)
             }

@@ -14,7 +14,7 @@ use crate::state::layout::{
     ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
 };
-use crate::state::managers::{Metadata, MetadataChange};
+use crate::state::managers::{Metadata, MetadataChange, edit_metadata};
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -79,7 +79,7 @@ pub(crate) fn pool_edit(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outcome, R
     })?;
     let metadata: Vec<MetadataChange<'_>> =
         edit.changes.iter().filter_map(metadata_change).collect();
-    store.edit_metadata(&mut Metadata::of_pool(&mut spec), &metadata)?;
+    edit_metadata(store, &mut Metadata::of_pool(&mut spec), &metadata)?;
     resolve_edited_vlan(store, txn.pool_limit(), id, &mut spec, &edit.changes)?;
     check_label_counts(&spec.labels, &spec.annotations)?;
     let former = former_address_edit(store, pool, &mut spec, &edit.changes)?;

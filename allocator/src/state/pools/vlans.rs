@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
@@ -250,7 +251,7 @@ impl<'s> PoolWrite<'s> {
             invalid_field_rejection("vlan", "is next, but the pool is in no VLAN domain", allowed.into())
         })?;
         // The backup lacks the IDs that were assigned after it.
-        if self.store.is_recovering() {
+        if is_recovering(self.store) {
             if self.id.is_none() && self.pool.parent.is_none() {
                 let problem = "is next, but a new root pool starts closed until the recovery ends";
                 return Err(invalid_field_rejection(

@@ -21,6 +21,7 @@ use crate::types::{
     PoolSource, PoolSpec, PresentedCredential, Rejection, Role, Scope, TokenHash, is_of_node,
 };
 
+use super::find::{claim_find, pool_find_or_reject, pools_by_name_or_alias, tenant_find_or_reject};
 use super::pools::create::pools_that_must_reserve_gateways;
 use super::recovery::awaits_first_token;
 use super::store::Store;
@@ -67,7 +68,7 @@ pub(super) fn credential_sees_from(store: &Store, id: u64, tenant: Option<&Name>
     let from = |grant: &Grant| match grant.tenant() {
         None => Some(0),
         Some(own) if Some(own) == tenant => {
-            let own = store.tenant_find_or_reject(own).ok()?;
+            let own = tenant_find_or_reject(store, own).ok()?;
             Some(store.tenant(own).created_revision)
         }
         Some(_) => None,
@@ -122,7 +123,7 @@ fn indexed_effective_grants<'s>(
 ) -> impl Iterator<Item = (usize, &'s Grant)> {
     let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
         grant.tenant().is_none_or(|name| {
-            let id = store.tenant_find_or_reject(name);
+            let id = tenant_find_or_reject(store, name);
             id.is_ok_and(|id| store.tenant(id).serial == **serial)
         })
     };
@@ -169,7 +170,7 @@ pub(super) fn credential_create(
     let store = txn.store();
     let wall_ms = store.clock().wall_ms();
     for tenant in spec.grants.iter().filter_map(Grant::tenant) {
-        store.tenant_find_or_reject(tenant)?;
+        tenant_find_or_reject(store, tenant)?;
     }
     let spec = &with_current_pool_names(store, spec)?;
     let index = &store.index().credentials;
@@ -225,7 +226,7 @@ fn credential_create_commit(txn: &mut Txn<'_>, spec: &CredentialSpec) -> Credent
     let serial = |grant: &Grant| {
         let id = grant
             .tenant()
-            .and_then(|name| store.tenant_find_or_reject(name).ok());
+            .and_then(|name| tenant_find_or_reject(store, name).ok());
         id.map_or(0, |id| store.tenant(id).serial)
     };
     let tenants = spec.grants.iter().map(serial).collect();
@@ -532,9 +533,7 @@ pub(super) fn node_lists(store: &Store, grant: &NodeGrant, pool: &Name) -> bool 
     };
     grant.pools.is_empty()
         || grant.pools.contains(pool)
-        || store
-            .pool_find_or_reject(&grant.tenant, pool)
-            .is_ok_and(is_renamed)
+        || pool_find_or_reject(store, &grant.tenant, pool).is_ok_and(is_renamed)
 }
 
 fn node_owns_pool(store: &Store, tenant: &Name, node: &Name, pool: &Name) -> bool {
@@ -542,9 +541,7 @@ fn node_owns_pool(store: &Store, tenant: &Name, node: &Name, pool: &Name) -> boo
         let owner = store.pool(id).spec.owner.as_ref();
         owner.is_some_and(|owner| is_of_node(owner, node))
     };
-    store
-        .pools_by_name_or_alias(tenant, pool)
-        .is_ok_and(|pools| pools.into_iter().all(is_own))
+    pools_by_name_or_alias(store, tenant, pool).is_ok_and(|pools| pools.into_iter().all(is_own))
 }
 
 /// Whether the caller may read the whole tenant, or is that host.
@@ -566,8 +563,8 @@ pub(super) fn may_see_host(
 
 /// Implements [`State::node_holds`](crate::State::node_holds).
 pub(super) fn node_holds(store: &Store, tenant: &Name, node: &Name, claim: &Name) -> bool {
-    let id = store.tenant_find_or_reject(tenant).ok();
-    let id = id.and_then(|tenant| store.claim_find(tenant, claim));
+    let id = tenant_find_or_reject(store, tenant).ok();
+    let id = id.and_then(|tenant| claim_find(store, tenant, claim));
     let claim = id.and_then(|id| store.allocation(id).claim());
     claim.is_none_or(|claim| claim.owner().is_some_and(|owner| is_of_node(owner, node)))
 }

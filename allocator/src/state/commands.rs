@@ -31,6 +31,7 @@ use super::claims::release::{claim_release, release_commit};
 use super::claims::relocation::{claim_move, claim_rename};
 use super::claims::succession::{claim_grow, claim_handover};
 use super::classes::commands::{class_create, class_delete, class_edit};
+use super::find::{claim_find, pool_find_or_reject, tenant_find_or_reject};
 use super::host_reports::store_host_recovery_report;
 use super::memory::{
     active_memory_alarm, command_growth_class, drop_events_to_offset_growth,
@@ -48,6 +49,7 @@ use super::store::memory::MemoryAlarm;
 use super::store::txn::{RequestActor, Txn};
 use super::tenant::{tenant_create, tenant_delete, tenant_edit};
 use super::validation::check_expected_revision;
+use super::views::claims::claim_view;
 use super::wall_time::{advance_clocks, force_wall_time_correction};
 
 /// Maximum number of events dropped at the end of an entry.
@@ -237,7 +239,7 @@ fn dispatch_command(txn: &mut Txn<'_>, command: &Command) -> Result<Outcome, Rej
 fn planted_bug_renumber_claim(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outcome, Rejection> {
     let outcome = pool_edit(txn, edit)?;
     let store = txn.store();
-    let pool = store.pool_find_or_reject(&edit.tenant, &edit.pool)?;
+    let pool = pool_find_or_reject(store, &edit.tenant, &edit.pool)?;
     let held = store
         .tables()
         .allocations
@@ -246,7 +248,7 @@ fn planted_bug_renumber_claim(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outc
             let claim = allocation
                 .claim()
                 .filter(|_| allocation.grace_period().is_none())?;
-            (allocation.pool == pool).then(|| (id, store.claim_view(allocation, claim).spec))
+            (allocation.pool == pool).then(|| (id, claim_view(store, allocation, claim).spec))
         });
     if let Some((id, spec)) = held.filter(|_| txn.has_new_revision()) {
         release_commit(txn, id, EventKind::Released);
@@ -309,11 +311,11 @@ fn apply_command_if_revision(
 }
 
 fn revision_of_tenant(store: &Store, tenant: &Name) -> Option<u64> {
-    let id = store.tenant_find_or_reject(tenant).ok()?;
+    let id = tenant_find_or_reject(store, tenant).ok()?;
     Some(store.tenant(id).revision)
 }
 
 fn revision_of_claim(store: &Store, tenant: &Name, claim: &Name) -> Option<u64> {
-    let id = store.claim_find(store.tenant_find_or_reject(tenant).ok()?, claim)?;
+    let id = claim_find(store, tenant_find_or_reject(store, tenant).ok()?, claim)?;
     Some(store.allocation(id).revision)
 }

@@ -14,345 +14,347 @@ use super::store::Store;
 /// Maximum number of rows that one call examines.
 pub(crate) const LIST_ROWS_EXAMINED_MAX: usize = 2_000;
 
-impl Store {
-    /// The tenant of that name, or a not-found rejection.
-    pub(crate) fn tenant_find_or_reject(&self, name: &Name) -> Result<TenantId, Rejection> {
-        let found = self.index().tenant_names.get(
-            IndexKey::from_text(0, name.as_str()),
-            self.tables().tenant_keys(),
-        );
-        found.ok_or_else(|| Rejection::TenantNotFound {
-            tenant: name.clone(),
-        })
-    }
+/// The tenant of that name, or a not-found rejection.
+pub(super) fn tenant_find_or_reject(store: &Store, name: &Name) -> Result<TenantId, Rejection> {
+    let found = store.index().tenant_names.get(
+        IndexKey::from_text(0, name.as_str()),
+        store.tables().tenant_keys(),
+    );
+    found.ok_or_else(|| Rejection::TenantNotFound {
+        tenant: name.clone(),
+    })
+}
 
-    /// The pool of that name.
-    pub(crate) fn pool_find(&self, tenant: TenantId, name: &Name) -> Option<PoolId> {
-        self.index().pool_names.get(
-            IndexKey::from_text(u64::from(tenant), name.as_str()),
-            self.tables().pool_keys(),
-        )
-    }
+/// The pool of that name.
+pub(super) fn pool_find(store: &Store, tenant: TenantId, name: &Name) -> Option<PoolId> {
+    store.index().pool_names.get(
+        IndexKey::from_text(u64::from(tenant), name.as_str()),
+        store.tables().pool_keys(),
+    )
+}
 
-    /// The pool of that name. An alias is rejected.
-    pub(crate) fn pool_find_or_reject(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-    ) -> Result<PoolId, Rejection> {
-        let id = self.tenant_find_or_reject(tenant)?;
-        self.pool_find(id, pool).ok_or_else(|| {
-            let missing = || Rejection::PoolNotFound {
-                tenant: tenant.clone(),
-                pool: pool.clone(),
-            };
-            self.alias_rejection(id, pool, false)
-                .unwrap_or_else(missing)
-        })
-    }
-
-    /// The pool of that name, or the pools that have it as an alias, by address. There is at least one.
-    pub(crate) fn pools_by_name_or_alias(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        let reference = PoolRef {
-            tenant: None,
-            name: pool.clone(),
-        };
-        self.resolve_pool_or_alias((self.tenant_find_or_reject(tenant)?, tenant), &reference)
-    }
-
-    /// The pool that a name stands for as a whole: by its own name, or by an alias of all its addresses and no others.
-    pub(crate) fn pool_by_name_or_full_alias(
-        &self,
-        tenant: &Name,
-        pool: &Name,
-    ) -> Result<PoolId, Rejection> {
-        match *self.pools_by_name_or_alias(tenant, pool)? {
-            [id] if self.pool(id).has_name_or_full_alias(pool) => Ok(id),
-            _ => self.pool_find_or_reject(tenant, pool),
-        }
-    }
-
-    /// The rejection of a request that an alias does not serve; `None` if the name is no alias.
-    pub(crate) fn alias_rejection(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-        is_new_name: bool,
-    ) -> Option<Rejection> {
-        let pools = self.index().aliases.pools_with_alias(tenant, name);
-        let pools: Vec<Name> = pools.map(|id| self.tenant_and_pool_name(id).1).collect();
-        (!pools.is_empty()).then(|| Rejection::PoolIsAlias {
-            alias: name.clone(),
-            pools,
-            is_new_name,
-        })
-    }
-
-    /// Like `resolve_pool_reference`, but an alias yields those of its pools that the caller may use through it, by address.
-    pub(crate) fn resolve_pool_or_alias(
-        &self,
-        caller: (TenantId, &Name),
-        reference: &PoolRef,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        let hidden = match self.resolve_pool_reference(caller, reference) {
-            Ok(id) => return Ok(Vec::from([id])),
-            Err(hidden) => hidden,
-        };
-        let Ok(tenant) = self.tenant_find_or_reject(reference.tenant.as_ref().unwrap_or(caller.1))
-        else {
-            return Err(hidden);
-        };
-        let may_use = |id: &PoolId| {
-            let alias = self.pool(*id).spec.alias(&reference.name);
-            tenant == caller.0 || alias.is_some_and(|alias| alias.shared_with.allows(caller.1))
-        };
-        let pools = self
-            .index()
-            .aliases
-            .pools_with_alias(tenant, &reference.name);
-        let pools: Vec<PoolId> = pools.filter(may_use).collect();
-        if pools.is_empty() {
-            return Err(hidden);
-        }
-        Ok(pools)
-    }
-
-    /// Like `resolve_pool_or_alias`, for a request that may name an exact block. Another tenant sees the current name of the pool that has
-    /// its block, so it may use that name even if only an alias is shared with it.
-    pub(crate) fn resolve_pools_for_block(
-        &self,
-        caller: (TenantId, &Name),
-        reference: &PoolRef,
-        block: Option<Prefix>,
-    ) -> Result<Vec<PoolId>, Rejection> {
-        self.resolve_pool_or_alias(caller, reference)
-            .or_else(|hidden| {
-                let block =
-                    block.filter(|_| self.is_rule_active(VersionedRule::AliasResolvedByBlock));
-                let allows = |alias: &Alias| {
-                    alias.shared_with.allows(caller.1) && block.is_some_and(|it| alias.covers(it))
-                };
-                let id = reference
-                    .tenant
-                    .as_ref()
-                    .and_then(|it| self.pool_find_or_reject(it, &reference.name).ok());
-                let id = id.filter(|id| self.pool(*id).spec.aliases.iter().any(allows));
-                id.map(|id| Vec::from([id])).ok_or(hidden)
-            })
-    }
-
-    /// Whether a caller's reference names the pool that holds a block, directly or by an alias.
-    pub(crate) fn is_block_in_referenced_pool(
-        &self,
-        (pool, block): (PoolId, Prefix),
-        asked: &PoolRef,
-        caller: &Name,
-    ) -> bool {
-        let pool = &self.pool(pool).spec;
-        *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
-            && pool.matches_name_or_alias(&asked.name, block)
-    }
-
-    /// The pool's allocation that contains a block.
-    pub(crate) fn allocation_covering(&self, pool: PoolId, block: Prefix) -> Option<AllocationId> {
-        self.pool_index(pool)
-            .trie_containing(block)?
-            .covering_allocation(&self.index().nodes, block)
-    }
-
-    /// Whether a reference names the parent of a child pool, directly or by an alias.
-    pub(crate) fn is_child_of_referenced_pool(&self, pool: &Pool, asked: &PoolRef) -> bool {
-        let carved = pool.parent_id().zip(pool.blocks.first());
-        carved.is_some_and(|(parent, block)| {
-            self.is_block_in_referenced_pool((parent, block.cidr), asked, &pool.spec.tenant)
-        })
-    }
-
-    /// Resolves a pool reference for a caller. Another tenant's pool is visible only if it is shared with the caller.
-    pub(crate) fn resolve_pool_reference(
-        &self,
-        (caller_id, caller): (TenantId, &Name),
-        reference: &PoolRef,
-    ) -> Result<PoolId, Rejection> {
-        let tenant = reference.tenant.as_ref().unwrap_or(caller);
-        let hidden = || Rejection::PoolNotFound {
+/// The pool of that name. An alias is rejected.
+pub(super) fn pool_find_or_reject(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+) -> Result<PoolId, Rejection> {
+    let id = tenant_find_or_reject(store, tenant)?;
+    pool_find(store, id, pool).ok_or_else(|| {
+        let missing = || Rejection::PoolNotFound {
             tenant: tenant.clone(),
-            pool: reference.name.clone(),
+            pool: pool.clone(),
         };
-        if tenant == caller {
-            return self
-                .pool_find(caller_id, &reference.name)
-                .ok_or_else(hidden);
+        alias_rejection(store, id, pool, false).unwrap_or_else(missing)
+    })
+}
+
+/// The pool of that name, or the pools that have it as an alias, by address. There is at least one.
+pub(super) fn pools_by_name_or_alias(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+) -> Result<Vec<PoolId>, Rejection> {
+    let reference = PoolRef {
+        tenant: None,
+        name: pool.clone(),
+    };
+    resolve_pool_or_alias(
+        store,
+        (tenant_find_or_reject(store, tenant)?, tenant),
+        &reference,
+    )
+}
+
+/// The pool that a name stands for as a whole: by its own name, or by an alias of all its addresses and no others.
+pub(super) fn pool_by_name_or_full_alias(
+    store: &Store,
+    tenant: &Name,
+    pool: &Name,
+) -> Result<PoolId, Rejection> {
+    match *pools_by_name_or_alias(store, tenant, pool)? {
+        [id] if store.pool(id).has_name_or_full_alias(pool) => Ok(id),
+        _ => pool_find_or_reject(store, tenant, pool),
+    }
+}
+
+/// The rejection of a request that an alias does not serve; `None` if the name is no alias.
+pub(super) fn alias_rejection(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+    is_new_name: bool,
+) -> Option<Rejection> {
+    let pools = store.index().aliases.pools_with_alias(tenant, name);
+    let pools: Vec<Name> = pools.map(|id| tenant_and_pool_name(store, id).1).collect();
+    (!pools.is_empty()).then(|| Rejection::PoolIsAlias {
+        alias: name.clone(),
+        pools,
+        is_new_name,
+    })
+}
+
+/// Like `resolve_pool_reference`, but an alias yields those of its pools that the caller may use through it, by address.
+pub(super) fn resolve_pool_or_alias(
+    store: &Store,
+    caller: (TenantId, &Name),
+    reference: &PoolRef,
+) -> Result<Vec<PoolId>, Rejection> {
+    let hidden = match resolve_pool_reference(store, caller, reference) {
+        Ok(id) => return Ok(Vec::from([id])),
+        Err(hidden) => hidden,
+    };
+    let Ok(tenant) = tenant_find_or_reject(store, reference.tenant.as_ref().unwrap_or(caller.1))
+    else {
+        return Err(hidden);
+    };
+    let may_use = |id: &PoolId| {
+        let alias = store.pool(*id).spec.alias(&reference.name);
+        tenant == caller.0 || alias.is_some_and(|alias| alias.shared_with.allows(caller.1))
+    };
+    let pools = store
+        .index()
+        .aliases
+        .pools_with_alias(tenant, &reference.name);
+    let pools: Vec<PoolId> = pools.filter(may_use).collect();
+    if pools.is_empty() {
+        return Err(hidden);
+    }
+    Ok(pools)
+}
+
+/// Like `resolve_pool_or_alias`, for a request that may name an exact block. Another tenant sees the current name of the pool that has
+/// its block, so it may use that name even if only an alias is shared with it.
+pub(super) fn resolve_pools_for_block(
+    store: &Store,
+    caller: (TenantId, &Name),
+    reference: &PoolRef,
+    block: Option<Prefix>,
+) -> Result<Vec<PoolId>, Rejection> {
+    resolve_pool_or_alias(store, caller, reference).or_else(|hidden| {
+        let block = block.filter(|_| store.is_rule_active(VersionedRule::AliasResolvedByBlock));
+        let allows = |alias: &Alias| {
+            alias.shared_with.allows(caller.1) && block.is_some_and(|it| alias.covers(it))
+        };
+        let id = reference
+            .tenant
+            .as_ref()
+            .and_then(|it| pool_find_or_reject(store, it, &reference.name).ok());
+        let id = id.filter(|id| store.pool(*id).spec.aliases.iter().any(allows));
+        id.map(|id| Vec::from([id])).ok_or(hidden)
+    })
+}
+
+/// Whether a caller's reference names the pool that holds a block, directly or by an alias.
+pub(super) fn is_block_in_referenced_pool(
+    store: &Store,
+    (pool, block): (PoolId, Prefix),
+    asked: &PoolRef,
+    caller: &Name,
+) -> bool {
+    let pool = &store.pool(pool).spec;
+    *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
+        && pool.matches_name_or_alias(&asked.name, block)
+}
+
+/// The pool's allocation that contains a block.
+pub(super) fn allocation_covering(
+    store: &Store,
+    pool: PoolId,
+    block: Prefix,
+) -> Option<AllocationId> {
+    store
+        .pool_index(pool)
+        .trie_containing(block)?
+        .covering_allocation(&store.index().nodes, block)
+}
+
+/// Whether a reference names the parent of a child pool, directly or by an alias.
+pub(super) fn is_child_of_referenced_pool(store: &Store, pool: &Pool, asked: &PoolRef) -> bool {
+    let carved = pool.parent_id().zip(pool.blocks.first());
+    carved.is_some_and(|(parent, block)| {
+        is_block_in_referenced_pool(store, (parent, block.cidr), asked, &pool.spec.tenant)
+    })
+}
+
+/// Resolves a pool reference for a caller. Another tenant's pool is visible only if it is shared with the caller.
+pub(super) fn resolve_pool_reference(
+    store: &Store,
+    (caller_id, caller): (TenantId, &Name),
+    reference: &PoolRef,
+) -> Result<PoolId, Rejection> {
+    let tenant = reference.tenant.as_ref().unwrap_or(caller);
+    let hidden = || Rejection::PoolNotFound {
+        tenant: tenant.clone(),
+        pool: reference.name.clone(),
+    };
+    if tenant == caller {
+        return pool_find(store, caller_id, &reference.name).ok_or_else(hidden);
+    }
+    let id = tenant_find_or_reject(store, tenant).map_err(|_| hidden())?;
+    let shared = |id: &PoolId| store.pool(*id).spec.shared_with.allows(caller);
+    pool_find(store, id, &reference.name)
+        .filter(shared)
+        .ok_or_else(hidden)
+}
+
+/// The claim of that name.
+pub(super) fn claim_find(store: &Store, tenant: TenantId, name: &Name) -> Option<AllocationId> {
+    store.index().claim_names.get(
+        IndexKey::from_text(u64::from(tenant), name.as_str()),
+        store.tables().claim_keys(),
+    )
+}
+
+/// The allocations of those owners' claims, in no particular order.
+pub(super) fn allocations_of_owners<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    owners: &OwnerMatch,
+) -> Box<dyn Iterator<Item = AllocationId> + 's> {
+    let index = &store.index().owners;
+    index
+        .claims
+        .ids_matching_owners(store.tables(), tenant, owners)
+}
+
+/// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, the
+/// deepest one wins, and on a tie the one from its own root.
+pub(super) fn containment_chain(
+    store: &Store,
+    tenant: TenantId,
+    space: &Name,
+    block: Prefix,
+) -> (Vec<PoolId>, Vec<AllocationId>) {
+    let depth = |chain: &(Vec<PoolId>, Vec<AllocationId>)| {
+        let innermost = chain.1.last();
+        innermost.map_or(0, |id| {
+            store.allocation(*id).block.length().saturating_add(1)
+        })
+    };
+    let further = |one: (Vec<PoolId>, Vec<AllocationId>),
+                   other: (Vec<PoolId>, Vec<AllocationId>)| {
+        if depth(&other) > depth(&one) {
+            other
+        } else {
+            one
         }
-        let id = self.tenant_find_or_reject(tenant).map_err(|_| hidden())?;
-        let shared = |id: &PoolId| self.pool(*id).spec.shared_with.allows(caller);
-        self.pool_find(id, &reference.name)
-            .filter(shared)
-            .ok_or_else(hidden)
-    }
+    };
+    containment_chains(store, tenant, space, block)
+        .reduce(further)
+        .unwrap_or_default()
+}
 
-    /// The claim of that name.
-    pub(crate) fn claim_find(&self, tenant: TenantId, name: &Name) -> Option<AllocationId> {
-        self.index().claim_names.get(
-            IndexKey::from_text(u64::from(tenant), name.as_str()),
-            self.tables().claim_keys(),
-        )
-    }
+/// All chains down to a block: from the tenant's own root, and from its allocations in other tenants' pools in a
+/// space of that name, the widest first.
+pub(super) fn containment_chains(
+    store: &Store,
+    tenant: TenantId,
+    space: &Name,
+    block: Prefix,
+) -> impl Iterator<Item = (Vec<PoolId>, Vec<AllocationId>)> {
+    let root = store.index().root_overlapping(tenant, space, block);
+    let root = root.filter(|(cidr, _)| cidr.contains(block));
+    let own = root.map(|(_, pool)| containment_chain_from(store, tenant, Some(pool), None, block));
+    let elsewhere = store
+        .index()
+        .cross_tenant
+        .allocations_containing(tenant, block)
+        .filter(move |id| {
+            let pool = store.allocation(*id).pool;
+            store.pool(pool).space == *space
+        })
+        .map(move |id| {
+            let next = match store.allocation(id).holder {
+                Holder::Child { pool } => Some(pool),
+                Holder::Claim(_) | Holder::Reservation { .. } => None,
+            };
+            containment_chain_from(store, tenant, next, Some(id), block)
+        });
+    own.into_iter().chain(elsewhere)
+}
 
-    /// The allocations of those owners' claims, in no particular order.
-    pub(crate) fn allocations_of_owners<'s>(
-        &'s self,
-        tenant: TenantId,
-        owners: &OwnerMatch,
-    ) -> Box<dyn Iterator<Item = AllocationId> + 's> {
-        let index = &self.index().owners;
-        index
-            .claims
-            .ids_matching_owners(self.tables(), tenant, owners)
-    }
-
-    /// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, the
-    /// deepest one wins, and on a tie the one from its own root.
-    pub(crate) fn containment_chain(
-        &self,
-        tenant: TenantId,
-        space: &Name,
-        block: Prefix,
-    ) -> (Vec<PoolId>, Vec<AllocationId>) {
-        let depth = |chain: &(Vec<PoolId>, Vec<AllocationId>)| {
-            let innermost = chain.1.last();
-            innermost.map_or(0, |id| {
-                self.allocation(*id).block.length().saturating_add(1)
-            })
-        };
-        let further = |one: (Vec<PoolId>, Vec<AllocationId>),
-                       other: (Vec<PoolId>, Vec<AllocationId>)| {
-            if depth(&other) > depth(&one) {
-                other
-            } else {
-                one
+/// The chain down from a pool, or from a child pool's allocation, as far as the tenant may see it.
+fn containment_chain_from(
+    store: &Store,
+    tenant: TenantId,
+    mut next: Option<PoolId>,
+    begin: Option<AllocationId>,
+    block: Prefix,
+) -> (Vec<PoolId>, Vec<AllocationId>) {
+    let mut allocations: Vec<AllocationId> = begin.into_iter().collect();
+    let mut pools: Vec<PoolId> = allocations
+        .iter()
+        .map(|id| store.allocation(*id).pool)
+        .collect();
+    // A child lies in its parent and is one deeper: at most as many steps as pools nest.
+    while let Some(pool) = next {
+        pools.push(pool);
+        let allocation = store
+            .pool_index(pool)
+            .trie_containing(block)
+            .and_then(|trie| trie.covering_allocation(&store.index().nodes, block));
+        next = allocation.and_then(|id| {
+            allocations.push(id);
+            match store.allocation(id).holder {
+                Holder::Child { pool } => Some(pool),
+                Holder::Claim(_) | Holder::Reservation { .. } => None,
             }
-        };
-        self.containment_chains(tenant, space, block)
-            .reduce(further)
-            .unwrap_or_default()
+        });
+        // The contents of another tenant's child pool are private.
+        next = next.filter(|id| {
+            let pool = store.pool(*id);
+            pool.tenant == tenant || pool.spec.shared_with.allows(tenant_name(store, tenant))
+        });
     }
+    (pools, allocations)
+}
 
-    /// All chains down to a block: from the tenant's own root, and from its allocations in other tenants' pools in a
-    /// space of that name, the widest first.
-    pub(crate) fn containment_chains(
-        &self,
-        tenant: TenantId,
-        space: &Name,
-        block: Prefix,
-    ) -> impl Iterator<Item = (Vec<PoolId>, Vec<AllocationId>)> {
-        let root = self.index().root_overlapping(tenant, space, block);
-        let root = root.filter(|(cidr, _)| cidr.contains(block));
-        let own =
-            root.map(|(_, pool)| self.containment_chain_from(tenant, Some(pool), None, block));
-        let elsewhere = self
-            .index()
-            .cross_tenant
-            .allocations_containing(tenant, block)
-            .filter(move |id| {
-                let pool = self.allocation(*id).pool;
-                self.pool(pool).space == *space
-            })
-            .map(move |id| {
-                let next = match self.allocation(id).holder {
-                    Holder::Child { pool } => Some(pool),
-                    Holder::Claim(_) | Holder::Reservation { .. } => None,
-                };
-                self.containment_chain_from(tenant, next, Some(id), block)
-            });
-        own.into_iter().chain(elsewhere)
-    }
+/// A tenant's allocations inside a block, in other tenants' pools in a space of that name. A limited number are
+/// examined, counted over all spaces.
+pub(super) fn cross_tenant_allocations_in(
+    store: &Store,
+    tenant: TenantId,
+    space: &Name,
+    block: Prefix,
+) -> impl Iterator<Item = AllocationId> {
+    store
+        .index()
+        .cross_tenant
+        .allocations_inside(tenant, block)
+        .take(LIST_ROWS_EXAMINED_MAX)
+        .filter(move |id| {
+            let pool = store.allocation(*id).pool;
+            store.pool(pool).space == *space
+        })
+}
 
-    /// The chain down from a pool, or from a child pool's allocation, as far as the tenant may see it.
-    fn containment_chain_from(
-        &self,
-        tenant: TenantId,
-        mut next: Option<PoolId>,
-        begin: Option<AllocationId>,
-        block: Prefix,
-    ) -> (Vec<PoolId>, Vec<AllocationId>) {
-        let mut allocations: Vec<AllocationId> = begin.into_iter().collect();
-        let mut pools: Vec<PoolId> = allocations
-            .iter()
-            .map(|id| self.allocation(*id).pool)
-            .collect();
-        // A child lies in its parent and is one deeper: at most as many steps as pools nest.
-        while let Some(pool) = next {
-            pools.push(pool);
-            let allocation = self
-                .pool_index(pool)
-                .trie_containing(block)
-                .and_then(|trie| trie.covering_allocation(&self.index().nodes, block));
-            next = allocation.and_then(|id| {
-                allocations.push(id);
-                match self.allocation(id).holder {
-                    Holder::Child { pool } => Some(pool),
-                    Holder::Claim(_) | Holder::Reservation { .. } => None,
-                }
-            });
-            // The contents of another tenant's child pool are private.
-            next = next.filter(|id| {
-                let pool = self.pool(*id);
-                pool.tenant == tenant || pool.spec.shared_with.allows(self.tenant_name(tenant))
-            });
-        }
-        (pools, allocations)
-    }
+pub(super) fn tenant_name(store: &Store, id: TenantId) -> &Name {
+    &store.tenant(id).spec.name
+}
 
-    /// A tenant's allocations inside a block, in other tenants' pools in a space of that name. A limited number are
-    /// examined, counted over all spaces.
-    pub(crate) fn cross_tenant_allocations_in(
-        &self,
-        tenant: TenantId,
-        space: &Name,
-        block: Prefix,
-    ) -> impl Iterator<Item = AllocationId> {
-        self.index()
-            .cross_tenant
-            .allocations_inside(tenant, block)
-            .take(LIST_ROWS_EXAMINED_MAX)
-            .filter(move |id| {
-                let pool = self.allocation(*id).pool;
-                self.pool(pool).space == *space
-            })
-    }
+pub(super) fn tenant_and_pool_name(store: &Store, id: PoolId) -> (Name, Name) {
+    let spec = &store.pool(id).spec;
+    (spec.tenant.clone(), spec.name.clone())
+}
 
-    pub(crate) fn tenant_name(&self, id: TenantId) -> &Name {
-        &self.tenant(id).spec.name
-    }
+pub(super) fn last_pool_change(store: &Store, id: PoolId) -> u64 {
+    let content = store
+        .tables()
+        .pool_statuses
+        .get(id)
+        .map_or(0, |it| it.revision);
+    store.pool(id).revision.max(content)
+}
 
-    pub(crate) fn tenant_and_pool_name(&self, id: PoolId) -> (Name, Name) {
-        let spec = &self.pool(id).spec;
-        (spec.tenant.clone(), spec.name.clone())
+/// Whether a claim has moved from this block, which its host may still use.
+pub(super) fn is_old_block_of_moved_claim(store: &Store, kept: &Allocation) -> bool {
+    if store.is_rule_active(VersionedRule::MarksAreTyped) {
+        return kept.grace_period().is_some_and(|it| it.moved);
     }
-
-    pub(crate) fn last_pool_change(&self, id: PoolId) -> u64 {
-        let content = self
-            .tables()
-            .pool_statuses
-            .get(id)
-            .map_or(0, |it| it.revision);
-        self.pool(id).revision.max(content)
-    }
-
-    /// Whether a claim has moved from this block, which its host may still use.
-    pub(crate) fn is_old_block_of_moved_claim(&self, kept: &Allocation) -> bool {
-        if self.is_rule_active(VersionedRule::MarksAreTyped) {
-            return kept.grace_period().is_some_and(|it| it.moved);
-        }
-        self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            && kept.grace_period().is_some()
-            && kept
-                .claim()
-                .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
-    }
+    store.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
+        && kept.grace_period().is_some()
+        && kept
+            .claim()
+            .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
 }

@@ -14,6 +14,7 @@ use crate::types::{
 };
 
 use super::access::may_see_host;
+use super::find::tenant_find_or_reject;
 use super::pools::closing::pools_open;
 use super::pools::controllers::is_controller_of_closed_pool;
 use super::pools::reported_subnets::reserve_ends_of_reported_subnets;
@@ -27,7 +28,7 @@ pub(super) fn host_reports_list(
     tenant: &Name,
     caller: Option<&PresentedCredential>,
 ) -> Vec<(Name, HostReport)> {
-    let id = store.tenant_find_or_reject(tenant).ok();
+    let id = tenant_find_or_reject(store, tenant).ok();
     let reports = id.iter().flat_map(|id| &*store.tenant(*id).reports);
     reports
         .filter(|(node, _)| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
@@ -41,7 +42,7 @@ pub(super) fn awaited_hosts(
     tenant: &Name,
     caller: Option<&PresentedCredential>,
 ) -> Vec<Name> {
-    let Ok(id) = store.tenant_find_or_reject(tenant) else {
+    let Ok(id) = tenant_find_or_reject(store, tenant) else {
         return Vec::new();
     };
     let record = store.tenant(id);
@@ -65,7 +66,7 @@ pub(super) fn store_host_recovery_report(
     report: &RecoveryReport,
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.tenant_find_or_reject(&report.tenant)?;
+    let id = tenant_find_or_reject(store, &report.tenant)?;
     let last = store.meta().restores.last().map(|restore| restore.revision);
     let reports_any_time = store.is_rule_active(VersionedRule::PodsRecoverWithoutRestore);
     if last.or(reports_any_time.then_some(0)) != Some(report.restore_revision) {

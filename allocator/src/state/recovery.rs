@@ -9,6 +9,7 @@
 use crate::record::Allocation;
 use crate::types::{Compacted, Name, RecoveryView, Restore, len_to_u64};
 
+use super::find::tenant_find_or_reject;
 use super::store::Store;
 
 /// An upper bound on how many revisions a member can lag behind its cluster.
@@ -38,7 +39,7 @@ pub(super) fn is_recovering(store: &Store) -> bool {
 
 /// Implements [`State::has_roll_call`](crate::State::has_roll_call).
 pub(super) fn has_roll_call(store: &Store, tenant: &Name) -> bool {
-    let id = store.tenant_find_or_reject(tenant);
+    let id = tenant_find_or_reject(store, tenant);
     id.is_ok_and(|id| !store.tenant(id).roll_call.is_empty())
 }
 

@@ -10,21 +10,24 @@ use crate::types::{
 };
 
 use super::classes::commands::delete_tenant_classes;
+use super::find::tenant_find_or_reject;
 use super::store::journal::NewEvent;
 use super::store::txn::Txn;
 use super::validation;
 use super::validation::{FieldProblems, check_label_counts};
+use super::views::tenant_view;
 
 pub(super) fn tenant_create(txn: &mut Txn<'_>, spec: &TenantSpec) -> Result<Outcome, Rejection> {
-    let Ok(id) = txn.store().tenant_find_or_reject(&spec.name) else {
+    let Ok(id) = tenant_find_or_reject(txn.store(), &spec.name) else {
         let id = tenant_create_commit(txn, spec);
-        return Ok(Outcome::TenantCreated(Box::new(
-            txn.store().tenant_view(id),
-        )));
+        return Ok(Outcome::TenantCreated(Box::new(tenant_view(
+            txn.store(),
+            id,
+        ))));
     };
     let store = txn.store();
     match first_differing_tenant_field(&store.tenant(id).spec, spec) {
-        None => Ok(Outcome::TenantRepeated(Box::new(store.tenant_view(id)))),
+        None => Ok(Outcome::TenantRepeated(Box::new(tenant_view(store, id)))),
         Some(field) => Err(Rejection::AlreadyExists {
             kind: ObjectKind::Tenant,
             name: spec.name.clone(),
@@ -55,7 +58,7 @@ fn tenant_create_commit(txn: &mut Txn<'_>, spec: &TenantSpec) -> TenantId {
 
 pub(super) fn tenant_delete(txn: &mut Txn<'_>, tenant: &Name) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.tenant_find_or_reject(tenant)?;
+    let id = tenant_find_or_reject(store, tenant)?;
     let usage = store.index().tenant_usage(id).copied().unwrap_or_default();
     if usage.pools > 0 || usage.claims > 0 {
         return Err(Rejection::TenantInUse {
@@ -65,7 +68,7 @@ pub(super) fn tenant_delete(txn: &mut Txn<'_>, tenant: &Name) -> Result<Outcome,
         });
     }
     txn.ensure_command_revision();
-    let view = txn.store().tenant_view(id);
+    let view = tenant_view(txn.store(), id);
     txn.remove_tenant_scopes(id);
     delete_tenant_classes(txn, id);
     txn.tenant_remove(id);
@@ -80,7 +83,7 @@ fn record_tenant_event(txn: &mut Txn<'_>, kind: EventKind, tenant: &Name) {
 
 pub(super) fn tenant_edit(txn: &mut Txn<'_>, edit: &TenantEdit) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.tenant_find_or_reject(&edit.tenant)?;
+    let id = tenant_find_or_reject(store, &edit.tenant)?;
     let tenant = store.tenant(id);
     let spec = apply_tenant_changes(&tenant.spec, &edit.changes)?;
     if spec != *tenant.spec {
@@ -97,7 +100,10 @@ pub(super) fn tenant_edit(txn: &mut Txn<'_>, edit: &TenantEdit) -> Result<Outcom
         );
         record_tenant_event(txn, EventKind::TenantChanged, &edit.tenant);
     }
-    Ok(Outcome::TenantEdited(Box::new(txn.store().tenant_view(id))))
+    Ok(Outcome::TenantEdited(Box::new(tenant_view(
+        txn.store(),
+        id,
+    ))))
 }
 
 /// The first field in which the existing tenant differs from the request.

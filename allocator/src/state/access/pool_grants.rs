@@ -8,6 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::record::{Credential, GrantedPool, PoolId};
+use crate::state::find::{pool_find_or_reject, pools_by_name_or_alias};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
@@ -103,9 +104,9 @@ fn exists(store: &Store, granted: GrantedPool) -> bool {
 fn named_pools(store: &Store, grant: &PoolGrant) -> Result<BTreeSet<PoolId>, Rejection> {
     let mut pools = BTreeSet::new();
     for name in &grant.pools {
-        for id in store.pools_by_name_or_alias(&grant.tenant, name)? {
+        for id in pools_by_name_or_alias(store, &grant.tenant, name)? {
             if !store.pool(id).has_name_or_full_alias(name) {
-                store.pool_find_or_reject(&grant.tenant, name)?;
+                pool_find_or_reject(store, &grant.tenant, name)?;
             }
             pools.insert(id);
         }

@@ -11,6 +11,9 @@ use alloc::vec::Vec;
 
 use crate::record::{AllocationId, Credential, Pool, PoolId};
 use crate::state::claims::idempotency::first_differing_claim_field;
+use crate::state::find::{
+    claim_find, pools_by_name_or_alias, resolve_pool_or_alias, tenant_find_or_reject,
+};
 use crate::state::store::Store;
 use crate::state::store::journal::UndoEntry;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, lineage};
@@ -278,7 +281,7 @@ fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Res
 
 /// A repeated request is judged by the pool that it has created.
 fn check_pool_source(store: &Store, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
-    let existing = store.pools_by_name_or_alias(&spec.tenant, &spec.name);
+    let existing = pools_by_name_or_alias(store, &spec.tenant, &spec.name);
     match (existing, &spec.source) {
         (Ok(existing), _) => check_any_inside(store, limit, &existing),
         (Err(_), PoolSource::Child { parent, .. }) => check_named_pool(store, limit, parent),
@@ -292,8 +295,8 @@ fn check_named_claim(store: &Store, limit: &PoolLimit, name: &Name) -> Result<()
 }
 
 fn check_named_pool(store: &Store, limit: &PoolLimit, pool: &PoolRef) -> Result<(), Rejection> {
-    let tenant = store.tenant_find_or_reject(&limit.tenant)?;
-    let pools = store.resolve_pool_or_alias((tenant, &limit.tenant), pool);
+    let tenant = tenant_find_or_reject(store, &limit.tenant)?;
+    let pools = resolve_pool_or_alias(store, (tenant, &limit.tenant), pool);
     check_any_inside(store, limit, &pools.unwrap_or_default())
 }
 
@@ -311,7 +314,11 @@ fn check_any_inside(store: &Store, limit: &PoolLimit, pools: &[PoolId]) -> Resul
 }
 
 fn find_claim(store: &Store, limit: &PoolLimit, name: &Name) -> Option<AllocationId> {
-    store.claim_find(store.tenant_find_or_reject(&limit.tenant).ok()?, name)
+    claim_find(
+        store,
+        tenant_find_or_reject(store, &limit.tenant).ok()?,
+        name,
+    )
 }
 
 /// The pools that a command has written.

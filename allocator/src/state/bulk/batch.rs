@@ -11,9 +11,11 @@ use alloc::vec::Vec;
 
 use crate::record::{MemoryFootprint, network_config_footprint};
 use crate::rules::VersionedRule;
+use crate::state::find::{claim_find, resolve_pool_reference, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
+use crate::state::views::effective_network_config;
 use crate::types::{
     BATCH_OPERATIONS_MAX, ClaimFrom, MemoryBudget, Name, NetworkConfig, Operation, Outcome,
     PoolRef, Rejection, ViewBytes, len_to_u64,
@@ -83,14 +85,15 @@ pub(crate) fn batch_apply_non_atomic(
 
 /// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
 pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64 {
-    let config = |pool| network_config_footprint(&store.effective_network_config(store.pool(pool)));
+    let config =
+        |pool| network_config_footprint(&effective_network_config(store, store.pool(pool)));
     let sizes = operations.iter().filter_map(|operation| {
         let (tenant, name) = match operation {
             Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
             Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
         };
-        let tenant = store.tenant_find_or_reject(tenant).ok()?;
-        match (store.claim_find(tenant, name), operation) {
+        let tenant = tenant_find_or_reject(store, tenant).ok()?;
+        match (claim_find(store, tenant, name), operation) {
             (Some(id), _) => {
                 let allocation = store.allocation(id);
                 Some(
@@ -99,10 +102,11 @@ pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64
                         .saturating_add(config(allocation.pool)),
                 )
             }
-            (None, Operation::CreateClaim(spec)) => store
-                .resolve_pool_reference((tenant, &spec.tenant), spec.pool()?)
-                .ok()
-                .map(config),
+            (None, Operation::CreateClaim(spec)) => {
+                resolve_pool_reference(store, (tenant, &spec.tenant), spec.pool()?)
+                    .ok()
+                    .map(config)
+            }
             (None, Operation::ReleaseClaim(_)) => {
                 let serial = store.tenant(tenant).serial;
                 Some(
@@ -129,7 +133,7 @@ fn batch_response_bytes_max(store: &Store) -> u64 {
 fn batch_check(store: &Store, tenant: &Name, operations: &[Operation]) -> Result<(), Rejection> {
     let limit = len_to_u64(BATCH_OPERATIONS_MAX);
     count_limit_check("operations", len_to_u64(operations.len()), limit)?;
-    store.tenant_find_or_reject(tenant)?;
+    tenant_find_or_reject(store, tenant)?;
     let foreign = operations.iter().position(|operation| match operation {
         Operation::CreateClaim(spec) => spec.tenant != *tenant,
         Operation::ReleaseClaim(release) => release.tenant != *tenant,

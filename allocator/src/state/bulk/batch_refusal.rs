@@ -5,6 +5,7 @@
 
 use core::mem::discriminant;
 
+use crate::state::find::{pool_find_or_reject, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
@@ -70,7 +71,7 @@ pub(super) fn rejection_after_rollback(
             free,
             ..
         } => {
-            let index = store.pool_find_or_reject(tenant, pool).ok();
+            let index = pool_find_or_reject(store, tenant, pool).ok();
             let index = index.map(|id| store.pool_index(id));
             match index.map(|index| (index.available_address_count(), index.largest_free_length()))
             {
@@ -104,7 +105,7 @@ fn tenant_quota_usage(store: &Store, operation: &Operation, quota: &str) -> Opti
         Operation::CreateClaim(spec) => &spec.tenant,
         Operation::ReleaseClaim(release) => &release.tenant,
     };
-    let tenant = store.tenant_find_or_reject(tenant).ok()?;
+    let tenant = tenant_find_or_reject(store, tenant).ok()?;
     let used = store
         .index()
         .tenant_usage(tenant)

@@ -13,12 +13,14 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::claims::release::allocation_free_commit;
+use crate::state::find::pool_find_or_reject;
 use crate::state::pools::delete::{REJECTION_HOLDERS_MAX, pool_delete_commit};
 use crate::state::pools::legacy_guards::check_delete_keeps_gateways;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{check_expected_revision, count_limit_check};
+use crate::state::views::allocation_view;
 use crate::types::{
     AllocationView, CASCADE_POOLS_MAX, EventKind, Outcome, PoolCascade, PoolCascaded, PoolSpec,
     PoolTally, RELEASE_BLOCKS_MAX, Rejection, len_to_u64,
@@ -110,7 +112,7 @@ fn cascade_decide(
     request: &PoolCascade,
 ) -> Result<(PoolId, CascadeDeleteStep), Rejection> {
     check_release_limit(request.limit)?;
-    let id = store.pool_find_or_reject(&request.tenant, &request.pool)?;
+    let id = pool_find_or_reject(store, &request.tenant, &request.pool)?;
     check_revision_not_future(store, request.as_of_revision)?;
     let pool = store.pool(id);
     check_expected_revision(request.if_revision, pool.revision)?;
@@ -258,7 +260,7 @@ fn cascade_record_foreign_holder(
     id: AllocationId,
 ) -> CascadeRemainder {
     if decision.allocation_views.len() < REJECTION_HOLDERS_MAX {
-        decision.allocation_views.push(store.allocation_view(id));
+        decision.allocation_views.push(allocation_view(store, id));
     }
     CascadeRemainder::NewerAllocations
 }

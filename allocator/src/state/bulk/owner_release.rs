@@ -11,6 +11,10 @@ use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
 use crate::state::claims::release::release_commit;
+use crate::state::find::{
+    allocations_of_owners, containment_chains, resolve_pool_or_alias, tenant_and_pool_name,
+    tenant_find_or_reject,
+};
 use crate::state::recovery::restore_that_lost;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
@@ -40,7 +44,7 @@ pub(crate) fn release_owned_or_listed(
         }
     }
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&release.tenant)?;
+    let tenant = tenant_find_or_reject(store, &release.tenant)?;
     let decision = match &release.what {
         OwnerHoldings::Owned(owned) => owner_release_decide(store, tenant, &release.tenant, owned)?,
         OwnerHoldings::Listed(holdings) => listed_release_decide(store, tenant, holdings)?,
@@ -63,12 +67,11 @@ fn owner_release_decide(
     check_revision_not_future(store, owned.as_of_revision)?;
     let mut pools: BTreeMap<PoolId, Vec<&Name>> = BTreeMap::new();
     for pool in &owned.pools {
-        for id in store.resolve_pool_or_alias((tenant, name), pool)? {
+        for id in resolve_pool_or_alias(store, (tenant, name), pool)? {
             pools.entry(id).or_default().push(&pool.name);
         }
     }
-    let matching = store
-        .allocations_of_owners(tenant, &owned.owners)
+    let matching = allocations_of_owners(store, tenant, &owned.owners)
         .filter_map(|id| {
             let allocation = store.allocation(id);
             let given = allocation.allocated_revision() <= owned.as_of_revision;
@@ -125,7 +128,7 @@ fn find_referenced_allocation(
     let owner = match &holding.tenant {
         None => tenant,
         // A deleted tenant has no pools, so allocations in them have ended.
-        Some(name) => match store.tenant_find_or_reject(name) {
+        Some(name) => match tenant_find_or_reject(store, name) {
             Ok(id) => id,
             Err(_) => return Ok(None),
         },
@@ -134,8 +137,7 @@ fn find_referenced_allocation(
         let allocation = store.allocation(*id);
         (allocation.block, allocation.generation) == (holding.cidr, holding.generation)
     };
-    let existing = store
-        .containment_chains(owner, &holding.space, holding.cidr)
+    let existing = containment_chains(store, owner, &holding.space, holding.cidr)
         .find_map(|(_, allocations)| allocations.into_iter().rev().find(is_match));
     let Some(id) = existing else {
         return check_generation_not_live(store, tenant, index, holding).map(|()| None);
@@ -200,7 +202,7 @@ pub(super) fn allocations_release(
 
 pub(super) fn to_release_tallies(store: &Store, pools: &BTreeMap<PoolId, u64>) -> Box<[PoolTally]> {
     let tally = |(id, released): (&PoolId, &u64)| {
-        let (tenant, pool) = store.tenant_and_pool_name(*id);
+        let (tenant, pool) = tenant_and_pool_name(store, *id);
         PoolTally {
             tenant,
             pool,

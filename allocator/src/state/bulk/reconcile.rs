@@ -21,6 +21,9 @@ use crate::record::{
     AllocationId, Claim, ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan,
     TenantId, seconds_to_ms,
 };
+use crate::state::find::{
+    allocations_of_owners, claim_find, tenant_and_pool_name, tenant_find_or_reject,
+};
 use crate::state::store::Store;
 use crate::state::store::index::suspects::canonical_scope_string;
 use crate::state::store::txn::Txn;
@@ -65,7 +68,7 @@ pub(crate) fn owners_reconcile(
 ) -> Result<Outcome, Rejection> {
     validate_reconcile_request(request)?;
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&request.tenant)?;
+    let tenant = tenant_find_or_reject(store, &request.tenant)?;
     if let Some(revision) = request.as_of_revision {
         check_revision_not_future(store, revision)?;
     }
@@ -108,7 +111,7 @@ fn live_holders_without_allocation(store: &Store, tenant: TenantId, live: &Live)
         Live::Claims(claims) => {
             let missing = claims
                 .iter()
-                .filter(|name| store.claim_find(tenant, name).is_none());
+                .filter(|name| claim_find(store, tenant, name).is_none());
             missing.map(|name| Box::from(name.as_str())).collect()
         }
     }
@@ -209,7 +212,7 @@ fn reported_live_holder_keys<'a>(
         Live::Owners(owners) => owners.iter().map(|owner| (true, owner.as_str())).collect(),
         Live::Claims(claims) => claims
             .iter()
-            .filter_map(|name| store.claim_find(tenant, name))
+            .filter_map(|name| claim_find(store, tenant, name))
             .filter_map(|id| store.allocation(id).claim().map(holder_group_key))
             .collect(),
     }
@@ -223,7 +226,7 @@ fn allocations_in_reconcile_scope<'s>(
 ) -> Box<dyn Iterator<Item = AllocationId> + 's> {
     match scope {
         Scope::OwnerPrefix(prefix) => {
-            store.allocations_of_owners(tenant, &OwnerMatch::Prefix(prefix.clone()))
+            allocations_of_owners(store, tenant, &OwnerMatch::Prefix(prefix.clone()))
         }
         Scope::Labels(labels) => {
             let first = IndexKey::from_text(u64::from(tenant), "");
@@ -451,7 +454,7 @@ fn released_allocation_view(store: &Store, id: AllocationId) -> ReleasedHolding 
     let claim = allocation
         .claim()
         .expect("a suspect's allocations are claims");
-    let (pool_tenant, pool) = store.tenant_and_pool_name(allocation.pool);
+    let (pool_tenant, pool) = tenant_and_pool_name(store, allocation.pool);
     ReleasedHolding {
         claim: claim.name.clone(),
         owner: claim.owner().cloned(),

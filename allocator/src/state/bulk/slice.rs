@@ -10,6 +10,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
+use crate::state::find::{last_pool_change, pool_find_or_reject};
 use crate::state::pools::create::pool_create;
 use crate::state::pools::edit::pool_edit;
 use crate::state::store::Store;
@@ -18,6 +19,7 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_expected_revision, count_limit_check, plan_blocked_rejection,
 };
+use crate::state::views::pools::pool_view;
 use crate::types::{
     ClusterChanges, EventKind, Name, ObjectKind, Operation, Outcome, PoolCascade, PoolChange,
     PoolEdit, Rejection, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SLICE_METADATA_BYTES_MAX,
@@ -33,7 +35,7 @@ pub(crate) fn slice_record<'s>(
     tenant: &Name,
     pool: &Name,
 ) -> Option<&'s SliceRecord> {
-    let id = store.pool_find_or_reject(tenant, pool).ok()?;
+    let id = pool_find_or_reject(store, tenant, pool).ok()?;
     store.pool(id).slice.as_deref()
 }
 
@@ -84,13 +86,13 @@ pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outco
 
 fn unchanged_slice_find(store: &Store, version: &SliceVersion) -> Result<PoolId, Rejection> {
     let id = open_slice_find(store, &version.tenant, &version.pool)?;
-    check_expected_revision(Some(version.revision), store.last_pool_change(id))?;
+    check_expected_revision(Some(version.revision), last_pool_change(store, id))?;
     Ok(id)
 }
 
 /// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
 fn open_slice_find(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
-    let id = store.pool_find_or_reject(tenant, pool)?;
+    let id = pool_find_or_reject(store, tenant, pool)?;
     if store.pool(id).is_closed() {
         return Err(Rejection::PoolClosed {
             tenant: tenant.clone(),
@@ -138,10 +140,10 @@ fn slice_clusters_change(
         }
     }
     // A release can delete a carved pool.
-    let id = txn.store().pool_find_or_reject(&spec.tenant, &spec.name)?;
+    let id = pool_find_or_reject(txn.store(), &spec.tenant, &spec.name)?;
     slice_record_store(txn, id, record);
     Ok(Outcome::SliceWritten(
-        Box::new(txn.store().pool_view(id)),
+        Box::new(pool_view(txn.store(), id)),
         outcomes,
     ))
 }

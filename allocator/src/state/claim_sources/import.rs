@@ -29,6 +29,7 @@ use crate::state::claims::recover::{
     is_unrecovered_backup_claim,
 };
 use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
+use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::managers::manager_to_store;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_block_in_pool, check_family_matches_pool};
@@ -40,6 +41,7 @@ use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::claims::claim_view_by_id;
 use crate::types::{
     ClaimFrom, ClaimSpec, ClassChoice, EventKind, ExportedMarks, ExportedStatus, Outcome, Phase,
     PoolLifecycle, Prefix, Rejection,
@@ -51,7 +53,7 @@ pub(super) fn claim_import(
     spec: &ClaimSpec,
     status: ExportedStatus,
 ) -> Result<Outcome, Rejection> {
-    let tenant = txn.store().tenant_find_or_reject(&spec.tenant)?;
+    let tenant = tenant_find_or_reject(txn.store(), &spec.tenant)?;
     if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
         return range_claim_import(txn, spec, choice, status, tenant);
     }
@@ -60,7 +62,9 @@ pub(super) fn claim_import(
         let store = txn.store();
         if !(spec.recovery && is_unrecovered_backup_claim(store, id)) {
             return match first_differing_claim_field(store, id, spec) {
-                None => Ok(Outcome::ClaimRepeated(Box::new(store.claim_view_by_id(id)))),
+                None => Ok(Outcome::ClaimRepeated(Box::new(claim_view_by_id(
+                    store, id,
+                )))),
                 Some(field) => Err(Rejection::ClaimMismatch {
                     claim: spec.name.clone(),
                     field: String::from(field),
@@ -76,9 +80,10 @@ pub(super) fn claim_import(
             && there.claim().is_some_and(is_same)
         {
             import_update_restored_claim(txn, spec, status, id);
-            return Ok(Outcome::ClaimRepeated(Box::new(
-                txn.store().claim_view_by_id(id),
-            )));
+            return Ok(Outcome::ClaimRepeated(Box::new(claim_view_by_id(
+                txn.store(),
+                id,
+            ))));
         }
         end_replaced_claim(txn, id);
     }
@@ -94,9 +99,10 @@ pub(super) fn claim_import(
     })?;
     claim_quota_check(store, tenant, cidr)?;
     let id = import_commit(txn, spec, status, tenant, (pool, cidr));
-    Ok(Outcome::ClaimCreated(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimCreated(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 /// A range holds a whole pool and has no deadlines, so it is claimed as usual. Only its confirmation is imported, and in a
@@ -117,23 +123,23 @@ fn range_claim_import(
         ..spec.clone()
     };
     let store = txn.store();
-    let restored = (store.claim_find(tenant, &spec.name))
+    let restored = (claim_find(store, tenant, &spec.name))
         .filter(|id| spec.recovery && is_unrecovered_backup_claim(store, *id));
     let mut outcome = claim_create_from_class(txn, &plain, choice)?;
     if let Some(id) = restored
         && let Outcome::ClaimRepeated(view) = &mut outcome
     {
         import_update_range_claim(txn, spec, id);
-        **view = txn.store().claim_view_by_id(id);
+        **view = claim_view_by_id(txn.store(), id);
     }
     let is_taken_over = spec.recovery || matches!(outcome, Outcome::ClaimCreated(_));
-    if let Some(id) = txn.store().claim_find(tenant, &spec.name)
+    if let Some(id) = claim_find(txn.store(), tenant, &spec.name)
         && let Outcome::ClaimCreated(view) | Outcome::ClaimRepeated(view) = &mut outcome
         && is_taken_over
         && status.phase == Phase::InUse
     {
         mark_allocation_in_use(txn, id);
-        **view = txn.store().claim_view_by_id(id);
+        **view = claim_view_by_id(txn.store(), id);
     }
     Ok(outcome)
 }
@@ -233,7 +239,7 @@ fn import_find_existing_claim(
     (pool, cidr): (PoolId, Prefix),
 ) -> Option<AllocationId> {
     if status.phase != Phase::Released {
-        return store.claim_find(tenant, &spec.name);
+        return claim_find(store, tenant, &spec.name);
     }
     let id = store
         .pool_index(pool)
@@ -312,7 +318,7 @@ fn import_commit(
                 .build_claim_event(EventKind::Released, id, false),
         );
         // Watch clients know claims by name, and would take this one for released.
-        if let Some(namesake) = txn.store().claim_find(tenant, &spec.name) {
+        if let Some(namesake) = claim_find(txn.store(), tenant, &spec.name) {
             txn.event_push(
                 txn.store()
                     .build_claim_event(EventKind::ClaimChanged, namesake, false),

@@ -7,6 +7,9 @@ use alloc::vec::Vec;
 
 use crate::legacy;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
+use crate::state::find::{
+    claim_find, resolve_pool_reference, resolve_pools_for_block, tenant_find_or_reject,
+};
 use crate::state::pools::closing::{check_pool_open, check_pool_open_to_pods};
 use crate::state::pools::constraints::check_pool_not_draining;
 use crate::state::pools::reserved::unreserve_block;
@@ -16,6 +19,7 @@ use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
+use crate::state::views::claims::claim_view_by_id;
 use crate::types::{
     ClaimFrom, ClaimSpec, EventKind, Manager, Outcome, Phase, Placement, Prefix, Rejection,
 };
@@ -46,7 +50,7 @@ pub(super) fn execute_claim_decision(
 ) -> Outcome {
     let id = match *decision {
         ClaimDecision::Existing(id) => {
-            return Outcome::ClaimRepeated(Box::new(txn.store().claim_view_by_id(id)));
+            return Outcome::ClaimRepeated(Box::new(claim_view_by_id(txn.store(), id)));
         }
         ClaimDecision::ReuseGraceBlock {
             tenant,
@@ -58,7 +62,7 @@ pub(super) fn execute_claim_decision(
             block,
         } => claim_commit(txn, spec, tenant, pool, block),
     };
-    Outcome::ClaimCreated(Box::new(txn.store().claim_view_by_id(id)))
+    Outcome::ClaimCreated(Box::new(claim_view_by_id(txn.store(), id)))
 }
 
 fn claim_decide(
@@ -67,8 +71,8 @@ fn claim_decide(
     spec: &ClaimSpec,
 ) -> Result<ClaimDecision, Rejection> {
     validate_claim_fields(spec)?;
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
-    let existing = store.claim_find(tenant, &spec.name);
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
+    let existing = claim_find(store, tenant, &spec.name);
     if is_recovering(store) && !spec.recovery {
         check_claim_pools_open(store, pool_limit, spec, tenant, existing, check_pool_open)?;
     }
@@ -106,7 +110,7 @@ fn claim_decide(
         });
     }
     if let (ClaimFrom::Pool(reference), None, None) = (&spec.from, &spec.node_block, spec.preferred)
-        && let Ok(id) = store.resolve_pool_reference((tenant, &spec.tenant), reference)
+        && let Ok(id) = resolve_pool_reference(store, (tenant, &spec.tenant), reference)
     {
         return claim_decide_in_pool(store, spec, tenant, id);
     }
@@ -135,7 +139,7 @@ fn check_claim_pools_open(
     let pools = match (existing, &spec.from) {
         (Some(id), _) => vec![store.allocation(id).pool],
         (None, ClaimFrom::Pool(pool)) => {
-            store.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?
+            resolve_pools_for_block(store, (tenant, &spec.tenant), pool, spec.cidr)?
         }
         (None, ClaimFrom::Selector(_) | ClaimFrom::Class(_)) => {
             claim_candidate_pools(store, pool_limit, spec)?

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, AllocationId, Claim, ClaimMarks, Holder};
 use crate::state::class_rules::claims::lifecycle_limits;
 use crate::state::class_rules::lookup::class_of_claim;
+use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::managers::{Metadata, MetadataChange, edit_metadata};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints;
@@ -13,6 +14,7 @@ use crate::state::pools::controllers::check_controller_listed;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, check_label_counts};
+use crate::state::views::claims::{claim_not_found_rejection, claim_view_by_id};
 use crate::types::{
     ClaimChange, ClaimEdit, ClaimFrom, ClaimSpec, EventKind, Outcome, Placement, Rejection,
 };
@@ -24,10 +26,9 @@ use super::taken_in::is_claim_in_referenced_pool;
 
 pub(crate) fn claim_edit(txn: &mut Txn<'_>, edit: &ClaimEdit) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&edit.tenant)?;
-    let id = store
-        .claim_find(tenant, &edit.name)
-        .ok_or_else(|| store.claim_not_found_rejection(tenant, &edit.name))?;
+    let tenant = tenant_find_or_reject(store, &edit.tenant)?;
+    let id = claim_find(store, tenant, &edit.name)
+        .ok_or_else(|| claim_not_found_rejection(store, tenant, &edit.name))?;
     check_pool_open(store.pool(store.allocation(id).pool))?;
     let mut spec = claim_fields_after_edit(store, id, &edit.changes)?;
     edit_claim_marks(store, id, &mut spec, &edit.changes)?;
@@ -72,9 +73,10 @@ pub(crate) fn claim_edit(txn: &mut Txn<'_>, edit: &ClaimEdit) -> Result<Outcome,
                 .build_claim_event(EventKind::ClaimChanged, id, false),
         );
     }
-    Ok(Outcome::ClaimEdited(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimEdited(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 fn claim_fields_after_edit(
@@ -82,7 +84,7 @@ fn claim_fields_after_edit(
     id: AllocationId,
     changes: &[ClaimChange],
 ) -> Result<ClaimSpec, Rejection> {
-    let mut spec = store.claim_view_by_id(id).spec;
+    let mut spec = claim_view_by_id(store, id).spec;
     let allocation = store.allocation(id);
     let pool = store.pool(allocation.pool);
     let mut problems = FieldProblems::default();

@@ -13,10 +13,13 @@ use crate::record::{
     Allocation, AllocationId, Closure, Holder, Lease, PoolId, TenantId, seconds_to_ms,
 };
 use crate::rules::VersionedRule;
+use crate::state::find::{containment_chains, pool_find_or_reject, tenant_find_or_reject};
 use crate::state::pools::delete::pool_delete_commit;
 use crate::state::pools::former_expiry::{expire_former_dhcp_ranges, reclaim_former_addresses};
 use crate::state::store::Store;
 use crate::state::store::txn::{RequestActor, Txn};
+use crate::state::views::pools::pool_view;
+use crate::state::views::{allocation_view, reservation_kind};
 use crate::types::{
     AllocationReclaim, ClaimSpec, ComingFree, EXPIRE_HOLDS_MAX, EventKind, ExclusionKind, Name,
     Outcome, Prefix, ReclaimPolicy, Rejection, ReservedAs,
@@ -135,10 +138,10 @@ pub(crate) fn coming_free(
     pool: &Name,
     length: u8,
 ) -> Result<ComingFree, Rejection> {
-    let pool = store.pool_find_or_reject(tenant, pool)?;
+    let pool = pool_find_or_reject(store, tenant, pool)?;
     let end_ms = next_block_free_at_ms(store, pool, length);
     Ok(ComingFree {
-        kept: store.pool_view(pool).claims.released,
+        kept: pool_view(store, pool).claims.released,
         at_ms: end_ms.map(|end_ms| store.clock().earliest_wall_ms_at(end_ms)),
     })
 }
@@ -265,7 +268,7 @@ pub(crate) fn with_expiry_sweep(
     };
     let pool = match &refused {
         Rejection::PoolExhausted { tenant, pool, .. } => {
-            txn.store().pool_find_or_reject(tenant, pool).ok()
+            pool_find_or_reject(txn.store(), tenant, pool).ok()
         }
         _ => None,
     };
@@ -329,7 +332,7 @@ pub(crate) fn allocation_reclaim(
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
     let id = find_allocation_to_reclaim(store, reclaim)?;
-    let view = store.allocation_view(id);
+    let view = allocation_view(store, id);
     let allocation = store.allocation(id);
     if allocation.grace_period().is_some() {
         allocation_free_commit(txn, id, EventKind::Reclaimed);
@@ -349,9 +352,8 @@ fn find_allocation_to_reclaim(
     store: &Store,
     reclaim: &AllocationReclaim,
 ) -> Result<AllocationId, Rejection> {
-    let tenant = store.tenant_find_or_reject(&reclaim.tenant)?;
-    let mut exact = store
-        .containment_chains(tenant, &reclaim.space, reclaim.cidr)
+    let tenant = tenant_find_or_reject(store, &reclaim.tenant)?;
+    let mut exact = containment_chains(store, tenant, &reclaim.space, reclaim.cidr)
         .flat_map(|(_, allocations)| allocations.into_iter().rev())
         .filter(|id| {
             let allocation = store.allocation(*id);
@@ -396,7 +398,7 @@ fn tenant_may_reclaim(store: &Store, tenant: TenantId, allocation: &Allocation) 
 fn is_former_address(store: &Store, allocation: &Allocation) -> bool {
     let mut exclusions = store.pool(allocation.pool).spec.exclude.iter();
     allocation.is_pool_reservation()
-        && (store.reservation_kind(allocation) == ReservedAs::FormerDhcpRange
+        && (reservation_kind(store, allocation) == ReservedAs::FormerDhcpRange
             || exclusions.any(|it| {
                 matches!(it.kind, ExclusionKind::Former(_)) && it.range() == allocation.block.into()
             }))

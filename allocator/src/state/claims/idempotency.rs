@@ -6,6 +6,7 @@ use core::iter;
 
 use crate::record::{Allocation, AllocationId, Claim, Closure};
 use crate::rules::VersionedRule;
+use crate::state::find::is_block_in_referenced_pool;
 use crate::state::pools::constraints;
 use crate::state::store::Store;
 use crate::state::validation;
@@ -55,7 +56,7 @@ pub(crate) fn first_differing_claim_field(
             spec.node_block.is_some()
                 && spec.pool().is_some_and(|named| {
                     pools.clone().take(2).any(|id| {
-                        store.is_block_in_referenced_pool((id, block), named, &spec.tenant)
+                        is_block_in_referenced_pool(store, (id, block), named, &spec.tenant)
                     })
                 })
         }
@@ -168,7 +169,8 @@ fn compare_with_original_request(
     let (same_pool, same_selector) = match &spec.from {
         ClaimFrom::Pool(asked) => (
             selector.is_none()
-                && store.is_block_in_referenced_pool(
+                && is_block_in_referenced_pool(
+                    store,
                     (allocation.pool, allocation.block),
                     asked,
                     &spec.tenant,
@@ -225,7 +227,7 @@ fn is_in_node_block(
         first
             .into_iter()
             .chain(own)
-            .any(|block| store.is_block_in_referenced_pool((parent, block), asked, caller))
+            .any(|block| is_block_in_referenced_pool(store, (parent, block), asked, caller))
     };
     let owner = pool.spec.owner.as_ref();
     owner.is_some_and(|owner| owner.as_str() == node.as_str())

@@ -8,10 +8,12 @@ use alloc::sync::Arc;
 use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, PreviousAllocationTimes,
 };
+use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{first_differing_field, invalid_field_rejection};
+use crate::state::views::claims::{claim_not_found_rejection, claim_view_by_id};
 use crate::types::{
     ClaimConfirm, ClaimLifecycle, ClaimRenew, ClaimSpec, EventKind, Name, Outcome, Owner, Phase,
     PoolLifecycle, ReclaimPolicy, Rejection,
@@ -29,9 +31,10 @@ pub(crate) fn claim_confirm(
         confirm.generation,
     )?;
     mark_allocation_in_use(txn, id);
-    Ok(Outcome::ClaimConfirmed(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimConfirmed(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 pub(crate) fn mark_allocation_in_use(txn: &mut Txn<'_>, id: AllocationId) {
@@ -78,9 +81,10 @@ pub(crate) fn claim_renew(txn: &mut Txn<'_>, renew: &ClaimRenew) -> Result<Outco
             lifecycle.asked.ttl_seconds = renew.ttl_seconds;
         }
     });
-    Ok(Outcome::ClaimRenewed(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimRenewed(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 /// Finds the claim, and checks the owner and generation that the caller gave.
@@ -91,10 +95,9 @@ fn find_claim_checking_holder(
     owner: Option<&Owner>,
     generation: Option<u64>,
 ) -> Result<AllocationId, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
-    let id = store
-        .claim_find(tenant, name)
-        .ok_or_else(|| store.claim_not_found_rejection(tenant, name))?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
+    let id = claim_find(store, tenant, name)
+        .ok_or_else(|| claim_not_found_rejection(store, tenant, name))?;
     let allocation = store.allocation(id);
     check_pool_open(store.pool(allocation.pool))?;
     if allocation.claim().and_then(Claim::owner) != owner {

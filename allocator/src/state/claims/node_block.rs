@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::record::PoolBlock;
+use crate::state::find::{resolve_pool_or_alias, tenant_find_or_reject};
 use crate::state::pools::create::pool_create;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
@@ -71,11 +72,11 @@ pub(super) fn next_node_block_spec(
     spec: &ClaimSpec,
     node: &NodeBlock,
 ) -> Result<PoolSpec, Rejection> {
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
     let ClaimFrom::Pool(parent) = &spec.from else {
         return Err(node_block_selector_rejection());
     };
-    let parents = store.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
+    let parents = resolve_pool_or_alias(store, (tenant, &spec.tenant), parent)?;
     let first = parents
         .first()
         .expect("a reference that resolves has a pool");

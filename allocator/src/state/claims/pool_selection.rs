@@ -5,6 +5,10 @@ use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
 use crate::state::class_rules::claims::class_candidate_pools;
+use crate::state::find::{
+    is_child_of_referenced_pool, resolve_pool_or_alias, resolve_pools_for_block,
+    tenant_and_pool_name, tenant_find_or_reject,
+};
 use crate::state::store::Store;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
 use crate::state::validation::invalid_field_rejection;
@@ -34,16 +38,16 @@ pub(crate) fn claim_candidate_pools(
         )),
         (ClaimFrom::Class(choice), _) => class_candidate_pools(store, spec, choice),
         (ClaimFrom::Pool(pool), None) => {
-            let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+            let tenant = tenant_find_or_reject(store, &spec.tenant)?;
             let mut pools =
-                store.resolve_pools_for_block((tenant, &spec.tenant), pool, spec.cidr)?;
+                resolve_pools_for_block(store, (tenant, &spec.tenant), pool, spec.cidr)?;
             // An exact block decides among the pools of an alias.
             pools.retain(|id| spec.cidr.is_some() || is_within_pool_limit(store, pool_limit, *id));
             Ok(pools)
         }
         (ClaimFrom::Pool(parent), Some(node)) => {
-            let tenant = store.tenant_find_or_reject(&spec.tenant)?;
-            store.resolve_pool_or_alias((tenant, &spec.tenant), parent)?;
+            let tenant = tenant_find_or_reject(store, &spec.tenant)?;
+            resolve_pool_or_alias(store, (tenant, &spec.tenant), parent)?;
             let mut pools = node_block_pools(store, tenant, parent, &node.node);
             pools.retain(|id| is_within_pool_limit(store, pool_limit, *id));
             Ok(pools)
@@ -85,7 +89,7 @@ pub(crate) fn pools_selected(
     selector: &PoolSelector,
 ) -> Vec<(Name, Name)> {
     let pools = pools_matching_selector(store, None, caller, selector).into_iter();
-    pools.map(|id| store.tenant_and_pool_name(id)).collect()
+    pools.map(|id| tenant_and_pool_name(store, id)).collect()
 }
 
 /// The pools that match the selector and are visible to the caller, in the order in which they are tried.
@@ -96,7 +100,7 @@ fn pools_matching_selector(
     selector: &PoolSelector,
 ) -> Vec<PoolId> {
     let owner = selector.tenant.as_ref().unwrap_or(caller);
-    let Ok(tenant) = store.tenant_find_or_reject(owner) else {
+    let Ok(tenant) = tenant_find_or_reject(store, owner) else {
         return Vec::new();
     };
     let visible = |pool: &Pool| owner == caller || pool.spec.shared_with.allows(caller);
@@ -128,7 +132,7 @@ fn node_block_pools(store: &Store, tenant: TenantId, parent: &PoolRef, node: &Na
             .ids_of_owner(store.tables(), tenant, &node_block_owner(node));
     let mut blocks: Vec<PoolId> = owned
         .take(NODE_BLOCKS_EXAMINED_MAX)
-        .filter(|id| store.is_child_of_referenced_pool(store.pool(*id), parent))
+        .filter(|id| is_child_of_referenced_pool(store, store.pool(*id), parent))
         .collect();
     blocks.sort_by_key(|id| store.pool(*id).created_revision);
     blocks

@@ -18,6 +18,9 @@ use core::ops::ControlFlow;
 
 use crate::record::{AllocationId, Holder, Lease, PoolId, TenantId};
 use crate::rules::VersionedRule;
+use crate::state::find::{
+    claim_find, pool_find, resolve_pools_for_block, tenant_find_or_reject, tenant_name,
+};
 use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::pools::constraints::check_block_in_pool;
 use crate::state::pools::create::pool_create_with_origin;
@@ -27,6 +30,8 @@ use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
+use crate::state::views::allocation_view;
+use crate::state::views::claims::claim_view_by_id;
 use crate::types::{
     ChildBlock, ClaimFrom, ClaimSpec, EventKind, Manager, NodeBlock, Outcome, PoolSource, PoolSpec,
     Prefix, Purpose, Rejection, len_to_u64,
@@ -59,12 +64,12 @@ pub(crate) fn pool_recover(txn: &mut Txn<'_>, spec: &PoolSpec) -> Result<Outcome
                 return Err(missing_cidr_rejection());
             };
             let store = txn.store();
-            let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+            let tenant = tenant_find_or_reject(store, &spec.tenant)?;
             let mut parents =
-                store.resolve_pools_for_block((tenant, &spec.tenant), parent, Some(cidr))?;
+                resolve_pools_for_block(store, (tenant, &spec.tenant), parent, Some(cidr))?;
             parents.sort_by_key(|id| store.pool(*id).block_containing(cidr).is_none());
             if let (None, Some(parent)) =
-                (txn.store().pool_find(tenant, &spec.name), parents.first())
+                (pool_find(txn.store(), tenant, &spec.name), parents.first())
             {
                 let further = spec.child_cidrs.iter().skip(1).map(|one| one.cidr);
                 for cidr in [cidr].into_iter().chain(further) {
@@ -82,17 +87,18 @@ fn claim_recover_attempt(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome,
         validate_node_block_fields(spec, node)?;
     }
     validate_claim_fields(spec)?;
-    let tenant = txn.store().tenant_find_or_reject(&spec.tenant)?;
-    if let Some(id) = txn.store().claim_find(tenant, &spec.name) {
+    let tenant = tenant_find_or_reject(txn.store(), &spec.tenant)?;
+    if let Some(id) = claim_find(txn.store(), tenant, &spec.name) {
         let is_from_backup = is_unrecovered_backup_claim(txn.store(), id);
         match first_differing_claim_field(txn.store(), id, spec) {
             None => {
                 if is_from_backup {
                     claim_confirm_recovered(txn, id, spec);
                 }
-                return Ok(Outcome::ClaimRepeated(Box::new(
-                    txn.store().claim_view_by_id(id),
-                )));
+                return Ok(Outcome::ClaimRepeated(Box::new(claim_view_by_id(
+                    txn.store(),
+                    id,
+                ))));
             }
             Some(_) if is_from_backup => {
                 allocation_free_commit(txn, id, EventKind::Released);
@@ -130,7 +136,7 @@ fn end_grace_period_of_controller(
         let store = txn.store();
         let kept = store.allocation(id);
         let is_of_controller = kept.claim().is_some_and(|claim| {
-            *store.tenant_name(claim.tenant) == spec.tenant
+            *tenant_name(store, claim.tenant) == spec.tenant
                 && Manager::controller(claim.asked.marks.manager, claim.owner()) == controller
                 // Its own block returns to a claim, even in a draining pool.
                 && (&claim.name, claim.owner()) != (&spec.name, spec.owner.as_ref())
@@ -215,7 +221,7 @@ fn host_block_recover(
         ..next_node_block_spec(store, spec, node)?
     };
     pool_recover(txn, &block).map_err(reword_node_block_rejection)?;
-    let id = txn.store().pool_find(tenant, &block.name);
+    let id = pool_find(txn.store(), tenant, &block.name);
     Ok(id.expect("the block was just created"))
 }
 
@@ -249,7 +255,7 @@ pub(crate) fn evict_backup_allocations(
                     .store()
                     .is_rule_active(VersionedRule::GatewaysAreReserved) => {}
             Holder::Claim(_) | Holder::Child { .. } | Holder::Reservation { .. } => {
-                let held = Box::new(txn.store().allocation_view(id));
+                let held = Box::new(allocation_view(txn.store(), id));
                 return Err(Rejection::AddressTaken { cidr, held });
             }
         }

@@ -12,6 +12,7 @@ use crate::record::{
     Pool, PoolId, seconds_to_ms,
 };
 use crate::state::class_rules::claims::{check_no_range_claim, retain_policy_seconds};
+use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::delete::{first_pool_holders, pool_delete_commit};
@@ -21,6 +22,9 @@ use crate::state::pools::reserved::remove_allocation_reserving_excluded;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
+use crate::state::views::claims::{
+    claim_not_found_rejection, claim_view, claim_view_by_id, ended_claim_view,
+};
 use crate::types::{
     CASCADE_POOLS_MAX, ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, NetworkConfig,
     Outcome, Phase, PoolLifecycle, ReclaimPolicy, Rejection, len_to_u64,
@@ -41,7 +45,7 @@ pub(crate) fn claim_release(
     match release_decide(txn.store(), release)? {
         ReleaseDecision::AlreadyEnded(view) => Ok(Outcome::ClaimAlreadyReleased(view)),
         ReleaseDecision::Release(id) => {
-            let mut view = Box::new(txn.store().claim_view_by_id(id));
+            let mut view = Box::new(claim_view_by_id(txn.store(), id));
             if txn.store().allocation(id).is_range_claim() {
                 range_claim_release(txn, id)?;
             } else {
@@ -54,8 +58,8 @@ pub(crate) fn claim_release(
 }
 
 fn release_decide(store: &Store, release: &ClaimRelease) -> Result<ReleaseDecision, Rejection> {
-    let tenant = store.tenant_find_or_reject(&release.tenant)?;
-    let held = store.claim_find(tenant, &release.name);
+    let tenant = tenant_find_or_reject(store, &release.tenant)?;
+    let held = claim_find(store, tenant, &release.name);
     let current = held.map(|id| store.allocation(id).generation);
     if let Some(id) = held
         && release
@@ -65,14 +69,14 @@ fn release_decide(store: &Store, release: &ClaimRelease) -> Result<ReleaseDecisi
         return Ok(ReleaseDecision::Release(id));
     }
     if let Some(given) = release.generation {
-        if let Some(view) = store.ended_claim_view(tenant, &release.name, given) {
+        if let Some(view) = ended_claim_view(store, tenant, &release.name, given) {
             return Ok(ReleaseDecision::AlreadyEnded(Box::new(view)));
         }
         if held.is_some() {
             return Err(Rejection::GenerationStale { given, current });
         }
     }
-    Err(store.claim_not_found_rejection(tenant, &release.name))
+    Err(claim_not_found_rejection(store, tenant, &release.name))
 }
 
 /// Updates the view of a claim that was just released to its current or final state.
@@ -82,7 +86,7 @@ fn refresh_released_claim_view(store: &Store, id: AllocationId, view: &mut Claim
     if let Some((allocation, claim)) =
         kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
     {
-        *view = store.claim_view(allocation, claim);
+        *view = claim_view(store, allocation, claim);
         return;
     }
     view.phase = Phase::Released;

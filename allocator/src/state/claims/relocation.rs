@@ -17,6 +17,9 @@ use crate::record::{
 };
 use crate::rules::VersionedRule;
 use crate::state::class_rules::claims::retain_policy_seconds;
+use crate::state::find::{
+    claim_find, containment_chain, resolve_pools_for_block, tenant_find_or_reject,
+};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::Store;
@@ -24,6 +27,7 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_label_counts, invalid_field_rejection, plan_blocked_rejection,
 };
+use crate::state::views::claims::{claim_not_found_rejection, claim_view_by_id, ended_claim_view};
 use crate::types::{
     ClaimMove, ClaimRename, ClaimSpec, EventKind, FreedBy, LABELS_MAX, Manager, Name, Outcome,
     Phase, PoolRef, Prefix, Rejection,
@@ -44,14 +48,13 @@ const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
 /// The claim keeps its block, phase, lease and the time of its first allocation.
 pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&rename.tenant)?;
-    let namesake = store.claim_find(tenant, &rename.new_name);
+    let tenant = tenant_find_or_reject(store, &rename.tenant)?;
+    let namesake = claim_find(store, tenant, &rename.new_name);
     if let Some(id) = namesake.filter(|id| is_result_of_rename(store, *id, rename)) {
         return Ok(claim_edited_outcome(store, id));
     }
-    let id = store
-        .claim_find(tenant, &rename.name)
-        .ok_or_else(|| store.claim_not_found_rejection(tenant, &rename.name))?;
+    let id = claim_find(store, tenant, &rename.name)
+        .ok_or_else(|| claim_not_found_rejection(store, tenant, &rename.name))?;
     let before = store.allocation(id);
     check_generation(before, rename.generation)?;
     if namesake == Some(id) {
@@ -102,10 +105,9 @@ pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Ou
 /// The new block is an ordinary allocation: it has a full lease, and its use has yet to be confirmed.
 pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&request.tenant)?;
-    let id = store
-        .claim_find(tenant, &request.name)
-        .ok_or_else(|| store.claim_not_found_rejection(tenant, &request.name))?;
+    let tenant = tenant_find_or_reject(store, &request.tenant)?;
+    let id = claim_find(store, tenant, &request.name)
+        .ok_or_else(|| claim_not_found_rejection(store, tenant, &request.name))?;
     let before = store.allocation(id);
     let is_there = request.cidr.is_none_or(|cidr| cidr == before.block)
         && request
@@ -113,7 +115,7 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
             .as_ref()
             .is_none_or(|pool| is_claim_at_move_target(store, before, pool, &request.tenant));
     // A retry names the generation that its first attempt replaced.
-    let replaced = store.ended_claim_view(tenant, &request.name, request.generation);
+    let replaced = ended_claim_view(store, tenant, &request.name, request.generation);
     if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
         check_generation(before, request.generation)?;
     }
@@ -135,7 +137,7 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
         release_block_after_move(txn, id)?;
         claim_create_or_recover(txn, &spec)?;
         let store = txn.store();
-        let id = store.claim_find(tenant, &spec.name);
+        let id = claim_find(store, tenant, &spec.name);
         let id = id.expect("the claim was just created");
         let mut after = store.allocation(id).clone();
         let lifecycle = Lifecycle {
@@ -160,7 +162,7 @@ fn previous_allocation_times(store: &Store, before: &Allocation) -> PreviousAllo
 }
 
 fn claim_edited_outcome(store: &Store, id: AllocationId) -> Outcome {
-    Outcome::ClaimEdited(Box::new(store.claim_view_by_id(id)))
+    Outcome::ClaimEdited(Box::new(claim_view_by_id(store, id)))
 }
 
 /// Whether an earlier attempt of this request has created the allocation.
@@ -235,14 +237,14 @@ fn claim_spec_after_move(
     id: AllocationId,
     request: &ClaimMove,
 ) -> Result<ClaimSpec, Rejection> {
-    let before = store.claim_view_by_id(id);
+    let before = claim_view_by_id(store, id);
     let pool = match &request.pool {
         Some(pool) => pool.clone(),
         None => move_target_pool(store, tenant, id, request.cidr.unwrap_or(before.block)),
     };
     let (family, length) = (before.block.family(), before.block.length());
     let mut is_default_length = true;
-    for id in store.resolve_pools_for_block((tenant, &request.tenant), &pool, request.cidr)? {
+    for id in resolve_pools_for_block(store, (tenant, &request.tenant), &pool, request.cidr)? {
         let pool = store.pool(id);
         check_family_matches_pool("pool", Some(family), pool.family)?;
         is_default_length &= pool.default_prefix_length == Some(length);
@@ -264,7 +266,7 @@ fn claim_spec_after_move(
 /// The tenant's innermost pool around a block in the claim's space, or else the claim's own pool.
 fn move_target_pool(store: &Store, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
     let own = store.pool(store.allocation(id).pool);
-    let (around, _) = store.containment_chain(tenant, &own.space, cidr);
+    let (around, _) = containment_chain(store, tenant, &own.space, cidr);
     let innermost = around.last().map(|id| store.pool(*id));
     let pool = innermost.filter(|it| it.tenant == tenant).unwrap_or(own);
     PoolRef {
@@ -276,7 +278,7 @@ fn move_target_pool(store: &Store, tenant: TenantId, id: AllocationId, cidr: Pre
 /// Releases the block that a claim moves from. If it would have no grace period, it is retained.
 fn release_block_after_move(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Rejection> {
     let store = txn.store();
-    let mut spec = store.claim_view_by_id(id).spec;
+    let mut spec = claim_view_by_id(store, id).spec;
     let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
     if !is_typed || spec.annotations.len() < LABELS_MAX {
         let (key, value) = legacy::MOVED_ANNOTATION;

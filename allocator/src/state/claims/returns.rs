@@ -10,6 +10,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, PoolId, PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
+use crate::state::find::{is_block_in_referenced_pool, is_old_block_of_moved_claim};
 use crate::state::store::Store;
 use crate::state::store::index::lifecycle::LifecycleIndex;
 use crate::state::store::keys::GracePeriodHolder;
@@ -96,7 +97,7 @@ pub(super) fn find_reusable_grace_block(
         let trie = index.trie_containing(block);
         let kept = trie.and_then(|trie| trie.covering_allocation(&store.index().nodes, block));
         !index.policy.excludes(block, spec.placement)
-            && !kept.is_some_and(|id| store.is_old_block_of_moved_claim(store.allocation(id)))
+            && !kept.is_some_and(|id| is_old_block_of_moved_claim(store, store.allocation(id)))
     };
     let is_acceptable = |block: Prefix| {
         let (first, last) = (address_number(block.first()), address_number(block.last()));
@@ -193,7 +194,7 @@ pub(super) fn grace_block_reuse_commit(
     let mut claim = build_claim_record(store, tenant, pool, spec, Some(past));
     let names_own_pool = spec
         .pool()
-        .is_some_and(|it| store.is_block_in_referenced_pool((pool, kept.block), it, &spec.tenant));
+        .is_some_and(|it| is_block_in_referenced_pool(store, (pool, kept.block), it, &spec.tenant));
     claim.asked.marks.taken_in = !names_own_pool && !store.pool(pool).spec.taken_from.is_empty();
     if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle) {
         Arc::make_mut(lifecycle).grown_from = Some(length);

@@ -12,6 +12,7 @@ use core::iter;
 use crate::record::{Allocation, AllocationId, Claim, EndedAllocation, Holder, Lease, Lifecycle};
 use crate::rules::VersionedRule;
 use crate::state::class_rules::claims::check_class_allows_length;
+use crate::state::find::{claim_find, tenant_and_pool_name, tenant_find_or_reject, tenant_name};
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{
     check_block_in_pool, check_pool_not_draining, ranges_cover_block, reservation_prefix_length,
@@ -22,6 +23,8 @@ use crate::state::quota::growth_quota_check;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::allocation_view;
+use crate::state::views::claims::{claim_not_found_rejection, claim_view_by_id};
 use crate::types::{
     Alias, ClaimGrow, ClaimHandover, ClaimOrigin, EventKind, FreedBy, Name, Outcome, Phase,
     Placement, Prefix, Rejection,
@@ -82,9 +85,10 @@ pub(crate) fn claim_grow(txn: &mut Txn<'_>, grow: &ClaimGrow) -> Result<Outcome,
         };
         id = replace_with_next_generation(txn, id, after, GROWTH_EVENT_KINDS);
     }
-    Ok(Outcome::ClaimEdited(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimEdited(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 /// The new owner starts a full lease, and has yet to confirm its use.
@@ -104,7 +108,7 @@ pub(crate) fn claim_handover(
         is_done.then_some(FreedBy::Handover),
     )? {
         let store = txn.store();
-        let mut spec = store.claim_view_by_id(id).spec;
+        let mut spec = claim_view_by_id(store, id).spec;
         spec.owner = Some(handover.owner.clone());
         check_controller_listed(store, &spec, store.pool(before.pool))?;
         let now_ms = store.clock().now_ms();
@@ -125,9 +129,10 @@ pub(crate) fn claim_handover(
         };
         id = replace_with_next_generation(txn, id, after, HANDOVER_EVENT_KINDS);
     }
-    Ok(Outcome::ClaimEdited(Box::new(
-        txn.store().claim_view_by_id(id),
-    )))
+    Ok(Outcome::ClaimEdited(Box::new(claim_view_by_id(
+        txn.store(),
+        id,
+    ))))
 }
 
 /// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
@@ -137,10 +142,9 @@ fn find_block_claim_in_open_pool(
     name: &Name,
     field: &str,
 ) -> Result<AllocationId, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
-    let id = store
-        .claim_find(tenant, name)
-        .ok_or_else(|| store.claim_not_found_rejection(tenant, name))?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
+    let id = claim_find(store, tenant, name)
+        .ok_or_else(|| claim_not_found_rejection(store, tenant, name))?;
     let allocation = store.allocation(id);
     if allocation.claim().is_some_and(Claim::holds_carved_pool) {
         return Err(range_claim_field_rejection(field));
@@ -208,13 +212,13 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
         check_class_allows_length(store, claim, length)?;
         check_pool_not_draining(pool)?;
     }
-    let tenant = store.tenant_name(claim.tenant);
+    let tenant = tenant_name(store, claim.tenant);
     let allows = |alias: &Alias| alias.shared_with.allows(tenant) && alias.covers(block);
     if claim.tenant != pool.tenant
         && !pool.spec.shared_with.allows(tenant)
         && !pool.spec.aliases.iter().any(allows)
     {
-        let (tenant, pool) = store.tenant_and_pool_name(allocation.pool);
+        let (tenant, pool) = tenant_and_pool_name(store, allocation.pool);
         return Err(Rejection::PoolNotFound { tenant, pool });
     }
     if !claim.allowed_ranges().is_empty() && !ranges_cover_block(claim.allowed_ranges(), block) {
@@ -234,7 +238,7 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
     let mut taken =
         gained.filter_map(|half| trie.overlapping_allocation(&store.index().nodes, half));
     if let Some(other) = taken.next() {
-        let held = Box::new(store.allocation_view(other));
+        let held = Box::new(allocation_view(store, other));
         return Err(Rejection::AddressTaken { cidr: block, held });
     }
     growth_quota_check(store, claim.tenant, now, block)?;

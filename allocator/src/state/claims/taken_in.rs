@@ -11,6 +11,7 @@ use core::iter;
 use crate::legacy;
 use crate::record::{Allocation, PoolId, TenantId};
 use crate::rules::VersionedRule;
+use crate::state::find::{is_block_in_referenced_pool, pools_by_name_or_alias};
 use crate::state::store::Store;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::types::{ClaimSpec, Name, PoolRef};
@@ -26,7 +27,7 @@ pub(super) fn is_claim_in_referenced_pool(
 ) -> bool {
     let mut pools =
         iter::once(allocation.pool).chain(ancestors_of_inserted_pool(store, allocation.pool));
-    pools.any(|id| store.is_block_in_referenced_pool((id, allocation.block), asked, caller))
+    pools.any(|id| is_block_in_referenced_pool(store, (id, allocation.block), asked, caller))
         || was_taken_from_referenced_pool(store, allocation, asked, caller)
 }
 
@@ -37,7 +38,7 @@ pub(super) fn is_claim_at_move_target(
     target: &PoolRef,
     caller: &Name,
 ) -> bool {
-    let is_named = |id| store.is_block_in_referenced_pool((id, allocation.block), target, caller);
+    let is_named = |id| is_block_in_referenced_pool(store, (id, allocation.block), target, caller);
     is_named(allocation.pool)
         || (was_taken_from_referenced_pool(store, allocation, target, caller)
             && ancestors_of_inserted_pool(store, allocation.pool).any(is_named))
@@ -76,11 +77,7 @@ pub(super) fn pools_claim_was_taken_from(
         .taken_from
         .iter()
         .filter(|_| allocation.marks().taken_in);
-    names.flat_map(|name| {
-        store
-            .pools_by_name_or_alias(&pool.tenant, name)
-            .unwrap_or_default()
-    })
+    names.flat_map(|name| pools_by_name_or_alias(store, &pool.tenant, name).unwrap_or_default())
 }
 
 fn was_taken_from_referenced_pool(

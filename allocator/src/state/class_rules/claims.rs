@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Claim, Pool, PoolId, TenantId};
+use crate::state::find::{pool_find_or_reject, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
@@ -22,9 +23,9 @@ pub(crate) fn class_candidate_pools(
     choice: &ClassChoice,
 ) -> Result<Vec<PoolId>, Rejection> {
     if let Some(pool) = &choice.pool {
-        return Ok(Vec::from([store.pool_find_or_reject(&spec.tenant, pool)?]));
+        return Ok(Vec::from([pool_find_or_reject(store, &spec.tenant, pool)?]));
     }
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
     let class = resolve_claim_class(store, tenant, spec, choice)?;
     match ancestor_classes(store, tenant, class).next() {
         None => pools_offering_class(store, tenant, &class.name, &choice.scope, spec.cidr),

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::record::{ClassId, PoolId, TenantId};
+use crate::state::find::tenant_name;
 use crate::state::store::Store;
 use crate::types::{ClassChoice, ClassRefusal, ClassSpec, Labels, Name, ROLE_TENANT, Rejection};
 
@@ -15,7 +16,7 @@ pub(crate) fn class_find_or_reject(
 ) -> Result<ClassId, Rejection> {
     store.index().classes.find(tenant, name).ok_or_else(|| {
         Rejection::from(ClassRefusal::NotFound {
-            tenant: store.tenant_name(tenant).clone(),
+            tenant: tenant_name(store, tenant).clone(),
             class: name.clone(),
         })
     })

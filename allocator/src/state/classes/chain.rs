@@ -13,6 +13,7 @@ use crate::state::class_rules::lookup::{
     carved_pool_scope, child_classes, class_find_or_reject, find_carved_pool,
 };
 use crate::state::class_rules::offers::pools_offering_class;
+use crate::state::find::{pool_find, pool_find_or_reject};
 use crate::state::pools::aliases::check_name_not_alias;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::create::pool_create;
@@ -78,7 +79,7 @@ pub(super) fn find_or_carve_pool_chain(
             with_expiry_sweep(txn, |txn| pool_create(txn, &spec))
         };
         match created {
-            Ok(_) => return txn.store().pool_find_or_reject(&spec.tenant, &spec.name),
+            Ok(_) => return pool_find_or_reject(txn.store(), &spec.tenant, &spec.name),
             Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
             Err(refusal) => refused = refused.or(Some(refusal)),
         }
@@ -147,7 +148,8 @@ fn new_carved_pool_name(store: &Store, tenant: TenantId, class: &Name, scope: &L
         Name::new(&format!("{stem}-{hash:08x}")).ok()
     });
     let name = names.find(|name| {
-        store.pool_find(tenant, name).is_none() && check_name_not_alias(store, tenant, name).is_ok()
+        pool_find(store, tenant, name).is_none()
+            && check_name_not_alias(store, tenant, name).is_ok()
     });
     name.expect("a tenant has fewer pools than there are hashes")
 }

@@ -20,6 +20,9 @@ use crate::state::class_rules::lookup::{
     carved_pool_scope_roles, class_find_or_reject, required_claim_scope_roles,
 };
 use crate::state::class_rules::names::check_scope_roles;
+use crate::state::find::{
+    claim_find, is_old_block_of_moved_claim, pool_find_or_reject, tenant_find_or_reject,
+};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{FieldProblems, first_differing_field, invalid_field_rejection};
@@ -38,8 +41,8 @@ pub(crate) fn claim_create_from_class(
 ) -> Result<Outcome, Rejection> {
     validate_class_choice(spec, choice)?;
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
-    let existing = store.claim_find(tenant, &spec.name);
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
+    let existing = claim_find(store, tenant, &spec.name);
     let is_replaced = |id| {
         spec.recovery
             && is_unrecovered_backup_claim(store, id)
@@ -59,7 +62,7 @@ pub(crate) fn claim_create_from_class(
         if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
             // Only a pool that serves the class allows what the class allows.
             let pool = &store
-                .pool(store.pool_find_or_reject(&spec.tenant, pool)?)
+                .pool(pool_find_or_reject(store, &spec.tenant, pool)?)
                 .spec;
             if !pool.classes.contains(&name) && (parent.is_none() || pool.carved_for != parent) {
                 claim_lifecycle_check(spec.reservation, &resolved.lifecycle, &pool.lifecycle)?;
@@ -167,7 +170,7 @@ fn find_class_retained_allocation<'s>(
             .lifecycle
             .grace_block_by_claim_name(store.tables(), tenant, &spec.name);
     let kept = kept.map(|id| store.allocation(id));
-    let kept = kept.filter(|kept| !store.is_old_block_of_moved_claim(kept));
+    let kept = kept.filter(|kept| !is_old_block_of_moved_claim(store, kept));
     // A recovery claim reports what a holder uses, whatever the backup retains.
     let Some(kept) = kept.filter(|kept| !spec.recovery && is_retained_by_class(store, kept)) else {
         return Ok(None);

@@ -10,6 +10,7 @@ use crate::state::class_rules::lookup::{
     ancestor_classes, carved_pool_scope_roles, child_classes, class_find_or_reject,
 };
 use crate::state::class_rules::offers::class_offer_problem;
+use crate::state::find::tenant_find_or_reject;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -25,7 +26,7 @@ use super::reads::class_view;
 pub(crate) fn class_create(txn: &mut Txn<'_>, spec: &ClassSpec) -> Result<Outcome, Rejection> {
     validate_class_fields(spec)?;
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
     if let Some(id) = store.index().classes.find(tenant, &spec.name) {
         return match first_differing_class_field(&store.tables().class(id).spec, spec) {
             None => Ok(Outcome::ClassRepeated(Box::new(class_view(store, id)))),
@@ -57,7 +58,7 @@ pub(crate) fn class_edit(txn: &mut Txn<'_>, edit: &ClassEdit) -> Result<Outcome,
     let store = txn.store();
     let id = class_find_or_reject(
         store,
-        store.tenant_find_or_reject(&edit.tenant)?,
+        tenant_find_or_reject(store, &edit.tenant)?,
         &edit.class,
     )?;
     let before = store.tables().class(id).clone();
@@ -86,7 +87,7 @@ pub(crate) fn class_delete(
     if_revision: Option<u64>,
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     let id = class_find_or_reject(store, tenant, class)?;
     let view = class_view(store, id);
     check_expected_revision(if_revision, view.revision)?;

@@ -14,6 +14,7 @@ use crate::state::class_rules::claims::check_no_range_claim;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::claims::claim_view_by_id;
 use crate::types::{ClaimSpec, EventKind, Outcome, Phase, Rejection};
 
 /// Makes a new claim the holder of a carved pool.
@@ -87,7 +88,8 @@ pub(super) fn range_claim_create(
         txn.store()
             .build_claim_event(EventKind::Allocated, range, false),
     );
-    Ok(Outcome::ClaimCreated(Box::new(
-        txn.store().claim_view_by_id(range),
-    )))
+    Ok(Outcome::ClaimCreated(Box::new(claim_view_by_id(
+        txn.store(),
+        range,
+    ))))
 }

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use crate::record::ClassId;
 use crate::state::class_rules::lookup::{ancestor_classes, required_claim_scope_roles};
+use crate::state::find::tenant_find_or_reject;
 use crate::state::store::Store;
 use crate::types::{ClassView, LabelSelector, Name, Page, Rejection, len_to_u64};
 
@@ -18,7 +19,7 @@ pub(crate) fn classes_list(
     let ids = store
         .index()
         .classes
-        .classes_after(store.tenant_find_or_reject(tenant)?, after);
+        .classes_after(tenant_find_or_reject(store, tenant)?, after);
     let mut ids = ids.filter(|id| labels.matches_labels(&store.tables().class(*id).spec.labels));
     let items = ids.by_ref().take(limit.max(1));
     let items: Vec<ClassView> = items.map(|id| class_view(store, id)).collect();

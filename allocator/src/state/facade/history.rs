@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::state::find::pools_by_name_or_alias;
 use crate::state::history::allocations::{history_before, history_list};
 use crate::state::history::change_log::{ChangeLog, claim_changes, pool_changes};
 use crate::state::history::changes::{changes_list, last_changes};
@@ -116,7 +117,7 @@ impl State {
 
     /// Whether a tenant has a pool or an alias of that name.
     pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
-        self.store.pools_by_name_or_alias(tenant, name).is_ok()
+        pools_by_name_or_alias(&self.store, tenant, name).is_ok()
     }
 
     /// Lists the events after one, or from the oldest.

@@ -11,6 +11,7 @@ use crate::state::claims::expiry::{coming_free, next_due_ms};
 use crate::state::claims::pool_selection::pools_selected;
 use crate::state::class_rules::lookup::class_find_or_reject;
 use crate::state::classes::reads::{class_view, classes_list};
+use crate::state::find::tenant_find_or_reject;
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
 use crate::state::reads::list::{
@@ -79,7 +80,7 @@ impl State {
             &self.store,
             class_find_or_reject(
                 &self.store,
-                self.store.tenant_find_or_reject(tenant)?,
+                tenant_find_or_reject(&self.store, tenant)?,
                 class,
             )?,
         ))

@@ -6,11 +6,14 @@ use core::ops::ControlFlow;
 use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, PoolId, TenantId,
 };
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, pool_find, pools_by_name_or_alias, tenant_find_or_reject, tenant_name,
+};
 use crate::state::reads::list::{pools_after, tenants_after};
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::recovery::{lost_history_error, restore_that_lost, restore_that_lost_time};
 use crate::state::store::Store;
+use crate::state::views::{interned_name, requester_of_event};
 use crate::types::{
     Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
     HoldingEnd, HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
@@ -123,12 +126,10 @@ fn alias_matches_ended_pool(store: &Store, ended: &EndedAllocation, name: &Name)
         return false;
     }
     let (tenant, then) = (
-        store.interned_name(ended.pool_tenant),
-        store.interned_name(ended.pool),
+        interned_name(store, ended.pool_tenant),
+        interned_name(store, ended.pool),
     );
-    let pools = store
-        .pools_by_name_or_alias(&tenant, &then)
-        .unwrap_or_default();
+    let pools = pools_by_name_or_alias(store, &tenant, &then).unwrap_or_default();
     pools.into_iter().any(|id| {
         let spec = &store.pool(id).spec;
         spec.matches_name_or_alias(name, ended.block)
@@ -143,7 +144,7 @@ fn list_live_history(
     builder: &mut HistoryPageBuilder,
 ) -> ControlFlow<()> {
     let own = match &filter.tenant {
-        Some(tenant) => match store.tenant_find_or_reject(tenant) {
+        Some(tenant) => match tenant_find_or_reject(store, tenant) {
             Ok(tenant) => Some(tenant),
             Err(_) => return ControlFlow::Continue(()),
         },
@@ -152,19 +153,19 @@ fn list_live_history(
     // Allocations in other tenants' pools follow those in its own; their keys name the other tenant.
     let elsewhere = own.and_then(|own| {
         let (tenant, _, cidr) = after?;
-        (tenant != store.tenant_name(own)).then_some((own, cidr))
+        (tenant != tenant_name(store, own)).then_some((own, cidr))
     });
     if let Some((own, cidr)) = elsewhere {
         return list_cross_tenant_history(store, own, Some(cidr), filter, builder);
     }
     let at = after.and_then(|(tenant, pool, cidr)| {
-        Some((store.tenant_find_or_reject(tenant).ok()?, pool, cidr))
+        Some((tenant_find_or_reject(store, tenant).ok()?, pool, cidr))
     });
     let begun =
-        at.and_then(|(tenant, pool, cidr)| Some((store.pool_find(tenant, pool)?, Some(cidr))));
+        at.and_then(|(tenant, pool, cidr)| Some((pool_find(store, tenant, pool)?, Some(cidr))));
     let tenant_begun = match after {
         Some((tenant, pool, _)) => {
-            let id = store.tenant_find_or_reject(tenant).ok();
+            let id = tenant_find_or_reject(store, tenant).ok();
             id.map(|id| (id, Some(pool)))
         }
         None => own.map(|tenant| (tenant, None)),
@@ -298,7 +299,7 @@ fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &Hist
         |tenant: &Name| passes_optional_filter(filter.tenant.as_ref(), |name| name == tenant);
     let claim = allocation
         .claim()
-        .filter(|claim| seen(store.tenant_name(claim.tenant)));
+        .filter(|claim| seen(tenant_name(store, claim.tenant)));
     let owner = match &allocation.holder {
         Holder::Claim(_) => claim.and_then(Claim::owner),
         Holder::Child { pool } => {
@@ -389,7 +390,7 @@ pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<H
         phase: then.phase,
         from_ms: then.allocated_at_ms,
         from_revision: start.map(|it| it.revision),
-        from_by: start.map(|it| store.requester_of_event(it)),
+        from_by: start.map(|it| requester_of_event(store, it)),
         end: record.end().map(|(revision, at_ms)| HoldingEnd {
             at_ms,
             revision,
@@ -409,7 +410,7 @@ pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<H
 fn allocation_end_requester(store: &Store, revision: u64, generation: u64) -> Option<Asker> {
     let mut events = events_of_revision(store, revision).take(LIST_ROWS_EXAMINED_MAX);
     let event = events.find(|event| event.generation == generation)?;
-    (event.kind != EventKind::Expired).then(|| store.requester_of_event(event))
+    (event.kind != EventKind::Expired).then(|| requester_of_event(store, event))
 }
 
 /// Resolves a point in the history to a revision.

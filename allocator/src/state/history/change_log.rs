@@ -10,10 +10,14 @@ use core::iter;
 use core::ops::Range;
 
 use crate::record::{Event, TenantId};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, claim_find, pools_by_name_or_alias, tenant_find_or_reject,
+};
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
+use crate::state::views::claims::claim_not_found_rejection;
+use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{
     Asker, ChangeLogKey, ChangeView, ClaimView, EventKind, Name, ObjectChange, Page, Rejection,
     Succession, WatchedObject,
@@ -35,9 +39,9 @@ pub(crate) fn claim_changes(
     after: Option<&ChangeLogKey>,
     limit: usize,
 ) -> ChangeLog {
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     if after.is_none() && records_of_claim(store, tenant, name).next().is_none() {
-        return Err(store.claim_not_found_rejection(tenant, name));
+        return Err(claim_not_found_rejection(store, tenant, name));
     }
     let asked = name;
     let (mut name, mut range) = change_log_range(store, tenant, name, after);
@@ -103,13 +107,13 @@ pub(crate) fn pool_changes(
     limit: usize,
 ) -> ChangeLog {
     let (mut name, mut range) =
-        change_log_range(store, store.tenant_find_or_reject(tenant)?, name, after);
+        change_log_range(store, tenant_find_or_reject(store, tenant)?, name, after);
     if after.is_none()
         && pool_events(store, tenant, &name, range.clone())
             .next()
             .is_none()
     {
-        store.pools_by_name_or_alias(tenant, &name)?;
+        pools_by_name_or_alias(store, tenant, &name)?;
     }
     let mut builder = ListPageBuilder::new(limit);
     while let Some(last) = pool_events(store, tenant, &name, range.clone()).next_back() {
@@ -127,7 +131,7 @@ pub(crate) fn pool_changes(
             .unwrap_or(last);
         let object = |pool: Option<PoolAt<'_>>| {
             pool.map_or(WatchedObject::Gone, |(_, it)| {
-                WatchedObject::Pool(Box::new(store.pool_view_without_usage(it)))
+                WatchedObject::Pool(Box::new(pool_view_without_usage(store, it)))
             })
         };
         let is_same = before
@@ -181,7 +185,7 @@ pub(super) fn records_of_claim<'s>(
     let released = index
         .lifecycle
         .grace_blocks_by_claim_name(tables, tenant, name);
-    let live = store.claim_find(tenant, name).into_iter().chain(released);
+    let live = claim_find(store, tenant, name).into_iter().chain(released);
     let ended = index
         .ended
         .all_by_claim_name(tables, tables.tenant(tenant).serial, name);

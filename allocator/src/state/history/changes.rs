@@ -6,6 +6,7 @@ use crate::record::Event;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::store::Store;
+use crate::state::views::requester_of_event;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
 use super::edits::events_of_revision;
@@ -69,7 +70,7 @@ pub(super) fn audit_change_view(store: &Store, event: &Event) -> ChangeView {
         id: event.id(),
         kind: event.kind,
         at_ms: event.at_ms,
-        by: store.requester_of_event(event),
+        by: requester_of_event(store, event),
         tenant: name(event.tenant),
         name: name(event.pool),
         claim,

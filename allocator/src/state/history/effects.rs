@@ -3,10 +3,16 @@
 use alloc::vec::Vec;
 
 use crate::record::{EndedAllocation, Event, Pool};
+use crate::state::find::{
+    claim_find, last_pool_change, pool_find_or_reject, tenant_find_or_reject,
+};
 use crate::state::reads::list::pools_after;
 use crate::state::reads::list_by_claim::released_blocks_after;
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::Store;
+use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
+use crate::state::views::interned_name;
+use crate::state::views::pools::pool_view;
 use crate::types::{
     ClaimBlock, Compacted, EventId, EventKind, FreedBy, Name, Page, PoolView, Rejection,
     WatchedObject,
@@ -64,8 +70,8 @@ pub(crate) fn pool_last_changed_at(
     pool: &Name,
     revision: u64,
 ) -> bool {
-    let id = store.pool_find_or_reject(tenant, pool);
-    id.is_ok_and(|id| store.last_pool_change(id) == revision)
+    let id = pool_find_or_reject(store, tenant, pool);
+    id.is_ok_and(|id| last_pool_change(store, id) == revision)
 }
 
 /// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
@@ -77,13 +83,13 @@ pub(crate) fn pools_by_last_change(
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
     let mut builder = ListPageBuilder::new(limit);
-    for id in pools_after(store, store.tenant_find_or_reject(tenant)?, after) {
+    for id in pools_after(store, tenant_find_or_reject(store, tenant)?, after) {
         if builder.is_full() {
             return Ok(builder.into_page(true));
         }
         let spec = &store.pool(id).spec;
-        let is_wanted = is_wanted(store.last_pool_change(id), !spec.aliases.is_empty());
-        builder.add_examined_row(spec.name.clone(), is_wanted.then(|| store.pool_view(id)));
+        let is_wanted = is_wanted(last_pool_change(store, id), !spec.aliases.is_empty());
+        builder.add_examined_row(spec.name.clone(), is_wanted.then(|| pool_view(store, id)));
     }
     Ok(builder.into_page(false))
 }
@@ -133,7 +139,7 @@ impl<'s> EventRef<'s> {
                 .is_some()
         };
         is_transfer
-            && (self.is_of(tenant) || self.store.tenant_find_or_reject(tenant).is_ok_and(is_guest))
+            && (self.is_of(tenant) || tenant_find_or_reject(self.store, tenant).is_ok_and(is_guest))
     }
 
     /// Whether it deletes a child pool. The history then no longer shows whether that pool had taken in claims.
@@ -206,11 +212,11 @@ impl<'s> EventRef<'s> {
             EventAllocation::Live(_, claim) => tables.tenant(claim.tenant).serial,
             EventAllocation::Ended(ended) => ended.tenant_serial,
         };
-        let tenant = store.tenant_find_or_reject(&store.interned_name(self.event.tenant));
+        let tenant = tenant_find_or_reject(store, &interned_name(store, self.event.tenant));
         let live = tenant.into_iter().flat_map(|tenant| {
             let released = released_blocks_after(store, tenant, name.as_str(), 0);
             let released = released.map_while(|(other, _, id)| (other == name).then_some(id));
-            released.chain(store.claim_find(tenant, name))
+            released.chain(claim_find(store, tenant, name))
         });
         let live = live.map(|id| tables.allocation(id));
         let live = live.filter_map(|it| Some(EventAllocation::Live(it, it.claim()?)));
@@ -248,8 +254,8 @@ impl<'s> EventRef<'s> {
         (is_released, is_superseded): (bool, bool),
     ) -> Option<ClaimBlock> {
         let view = match span.record {
-            EventAllocation::Live(allocation, claim) => self.store.claim_view(allocation, claim),
-            EventAllocation::Ended(ended) => self.store.ended_allocation_claim_view(ended)?,
+            EventAllocation::Live(allocation, claim) => claim_view(self.store, allocation, claim),
+            EventAllocation::Ended(ended) => ended_allocation_claim_view(self.store, ended)?,
         };
         let kind = if is_released {
             EventKind::Released
@@ -268,11 +274,8 @@ impl<'s> EventRef<'s> {
     }
 
     fn pool(self) -> Option<&'s Pool> {
-        let tenant = self.store.interned_name(self.event.tenant);
-        let id = self
-            .store
-            .pool_find_or_reject(&tenant, &self.name()?)
-            .ok()?;
+        let tenant = interned_name(self.store, self.event.tenant);
+        let id = pool_find_or_reject(self.store, &tenant, &self.name()?).ok()?;
         Some(self.store.tables().pool(id))
     }
 }

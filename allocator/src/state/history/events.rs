@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 
 use crate::record::{Allocation, Claim, EndedAllocation, Event, Extras};
 use crate::state::store::Store;
+use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 
 use super::past_allocations::{AllocationRecord, event_record};
@@ -83,8 +84,8 @@ pub(super) fn event_view(store: &Store, event: &Event) -> EventView {
 
 fn event_claim_view(store: &Store, event: &Event) -> Option<ClaimView> {
     match event_allocation_record(store, event)? {
-        EventAllocation::Live(allocation, claim) => Some(store.claim_view(allocation, claim)),
-        EventAllocation::Ended(ended) => store.ended_allocation_claim_view(ended),
+        EventAllocation::Live(allocation, claim) => Some(claim_view(store, allocation, claim)),
+        EventAllocation::Ended(ended) => ended_allocation_claim_view(store, ended),
     }
 }
 

@@ -3,9 +3,12 @@
 use alloc::boxed::Box;
 
 use crate::record::{Closure, Event, Extras};
+use crate::state::find::pool_find_or_reject;
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::space_moves::space_moves_in_revisions;
 use crate::state::store::Store;
+use crate::state::views::interned_name;
+use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{
     EarlierValues, EventId, EventKind, FeedEvent, HoldingView, Page, Phase, PoolView, WatchedKind,
 };
@@ -47,13 +50,13 @@ fn pool_around_event(store: &Store, event: &Event) -> Option<[Option<Box<PoolVie
         return None;
     }
     let (tenant, name) = (
-        store.interned_name(event.tenant),
-        store.interned_name(event.pool),
+        interned_name(store, event.tenant),
+        interned_name(store, event.pool),
     );
     Some(
         [known_revision_before(store, event)?, event.revision].map(|revision| {
             let (_, pool) = pool_named_at(store, &tenant, &name, revision)?;
-            Some(Box::new(store.pool_view_without_usage(pool)))
+            Some(Box::new(pool_view_without_usage(store, pool)))
         }),
     )
 }
@@ -68,13 +71,13 @@ fn to_feed_event(store: &Store, event: &Event) -> FeedEvent {
     let pool = match (&allocation, moved) {
         (Some(view), _) => Some((view.tenant.clone(), view.pool.clone())),
         (None, Some(_)) => Some((
-            store.interned_name(event.tenant),
-            store.interned_name(event.pool),
+            interned_name(store, event.tenant),
+            interned_name(store, event.pool),
         )),
         (None, None) => None,
     };
     let in_recovery = pool.is_some_and(|(tenant, pool)| {
-        let pool = store.pool_find_or_reject(&tenant, &pool).ok();
+        let pool = pool_find_or_reject(store, &tenant, &pool).ok();
         let closure = pool.map(|id| store.pool(id).closure);
         let restore = store.meta().restores.last();
         restore.is_some_and(|restore| event.revision >= restore.revision)

@@ -6,13 +6,17 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, Closure, EndedHolder, Holder, PoolId, Replaced};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, containment_chain, containment_chains, cross_tenant_allocations_in,
+    tenant_and_pool_name, tenant_find_or_reject,
+};
 use crate::state::recovery::{is_confirmed_since_restore, lost_history_error};
 use crate::state::space_moves::{
     space_before_moves, space_moves_in_revisions, spaces_block_moved_through,
 };
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
+use crate::state::views::{allocation_start_requester, interned_name};
 use crate::types::{
     LookupView, Moment, Name, PastError, PastView, Prefix, Rejection, Restore, len_to_u64,
 };
@@ -92,7 +96,7 @@ pub(crate) fn lookup_at(
         ),
         lookup: LookupView {
             query,
-            by: generation.and_then(|it| store.allocation_start_requester(it)),
+            by: generation.and_then(|it| allocation_start_requester(store, it)),
             allocation: innermost.map(|it| past_allocation_view(store, it)),
             held_in_part,
             claim: active
@@ -129,7 +133,7 @@ pub(crate) fn former_spaces(
         .spaces_of_tenant(tenant)
         .take(LIST_ROWS_EXAMINED_MAX)
         .filter(has_ended);
-    let spaces = spaces.map(|space| store.interned_name(space));
+    let spaces = spaces.map(|space| interned_name(store, space));
     spaces.chain(left).take(limit).collect()
 }
 
@@ -141,9 +145,9 @@ fn restore_making_holder_unknown<'s>(
     holder: Option<&PastAllocation<'_>>,
 ) -> Option<&'s Restore> {
     let restore = store.meta().restores.last()?;
-    let tenant = store.tenant_find_or_reject(asked.tenant).ok()?;
+    let tenant = tenant_find_or_reject(store, asked.tenant).ok()?;
     let pool = later_spaces(store, asked)
-        .find_map(|space| store.containment_chain(tenant, space, asked.block).0.pop())?;
+        .find_map(|space| containment_chain(store, tenant, space, asked.block).0.pop())?;
     let was_closed = asked.revision >= restore.revision
         && match store.pool(pool).closure {
             Closure::Never => false,
@@ -191,10 +195,9 @@ fn records_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<AllocationR
     let (tenant, revision) = (asked.tenant, asked.revision);
     let mut records = Vec::new();
     for space in later_spaces(store, asked) {
-        if let Ok(tenant) = store.tenant_find_or_reject(tenant) {
-            let ids = store
-                .containment_chains(tenant, space, asked.block)
-                .flat_map(|(_, ids)| ids);
+        if let Ok(tenant) = tenant_find_or_reject(store, tenant) {
+            let ids =
+                containment_chains(store, tenant, space, asked.block).flat_map(|(_, ids)| ids);
             records.extend(ids.map(|id| AllocationRecord::Live(store.allocation(id))));
         }
         for block in blocks_around(asked.block) {
@@ -223,9 +226,9 @@ fn guests_among(store: &Store, records: &[AllocationRecord<'_>], owner: &Name) -
 
 fn tenant_of_child_pool(store: &Store, record: AllocationRecord<'_>) -> Option<Name> {
     match record {
-        AllocationRecord::Live(it) => Some(store.tenant_and_pool_name(child_block(it)?.1).0),
+        AllocationRecord::Live(it) => Some(tenant_and_pool_name(store, child_block(it)?.1).0),
         AllocationRecord::Ended(it) => {
-            matches!(it.holder, EndedHolder::Child { .. }).then(|| store.interned_name(it.tenant))
+            matches!(it.holder, EndedHolder::Child { .. }).then(|| interned_name(store, it.tenant))
         }
     }
 }
@@ -418,18 +421,15 @@ fn collect_allocations_inside<'s>(
     found: &mut Vec<&'s Allocation>,
 ) {
     let mut pending: Vec<(Prefix, PoolId)> = Vec::new();
-    if let Ok(tenant) = store.tenant_find_or_reject(tenant) {
+    if let Ok(tenant) = tenant_find_or_reject(store, tenant) {
         found.extend(
-            store
-                .cross_tenant_allocations_in(tenant, space, block)
-                .map(|id| store.allocation(id)),
+            cross_tenant_allocations_in(store, tenant, space, block).map(|id| store.allocation(id)),
         );
         pending.extend(found.iter().filter_map(|it| child_block(it)));
     }
-    if let Ok(owner) = store.tenant_find_or_reject(owner) {
+    if let Ok(owner) = tenant_find_or_reject(store, owner) {
         pending.extend(
-            store
-                .containment_chains(owner, space, block)
+            containment_chains(store, owner, space, block)
                 .filter_map(|mut it| Some((block, it.0.pop()?))),
         );
         pending.extend(

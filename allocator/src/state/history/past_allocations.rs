@@ -9,12 +9,13 @@ use crate::legacy;
 use crate::record::{
     Allocation, EndedAllocation, Event, Extras, Holder, Lifecycle, Pool, Replaced, seconds_to_ms,
 };
+use crate::state::find::{is_old_block_of_moved_claim, tenant_name};
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
 use crate::state::space_moves::space_before_moves;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
-use crate::state::views::claims::ClaimAndPoolNames;
-use crate::state::views::inherited_network_config;
+use crate::state::views::claims::{ClaimAndPoolNames, claim_view_without_pool};
+use crate::state::views::{inherited_network_config, interned_name, vlan_for_view};
 use crate::types::{
     AllocationView, ClaimView, FreedBy, Name, Owner, Phase, ReservedAs, Succession,
 };
@@ -120,9 +121,7 @@ pub(super) fn succession_of_record(
 ) -> Option<Succession> {
     let ended = match record {
         AllocationRecord::Live(it) => {
-            return store
-                .is_old_block_of_moved_claim(it)
-                .then_some(Succession::Move);
+            return is_old_block_of_moved_claim(store, it).then_some(Succession::Move);
         }
         AllocationRecord::Ended(it) => it,
     };
@@ -161,7 +160,7 @@ pub(super) fn allocation_at<'s>(
         AllocationRecord::Live(it) => {
             let claim = it
                 .claim()
-                .map(|it| (store.tenant_name(it.tenant).clone(), it.name.clone()));
+                .map(|it| (tenant_name(store, it.tenant).clone(), it.name.clone()));
             (
                 names(pool?),
                 claim,
@@ -171,15 +170,15 @@ pub(super) fn allocation_at<'s>(
         AllocationRecord::Ended(it) => {
             let last = || {
                 (
-                    store.interned_name(it.pool_tenant),
-                    store.interned_name(it.pool),
+                    interned_name(store, it.pool_tenant),
+                    interned_name(store, it.pool),
                 )
             };
             let space = match pool {
                 Some((_, pool)) => (pool.space.clone(), known.saturating_add(1)),
-                None => (store.interned_name(it.space), it.gone),
+                None => (interned_name(store, it.space), it.gone),
             };
-            let holder = (store.interned_name(it.tenant), it.holder_name().clone());
+            let holder = (interned_name(store, it.tenant), it.holder_name().clone());
             (pool.map_or_else(last, names), Some(holder), space)
         }
     };
@@ -205,7 +204,7 @@ fn pools_of_allocation_at<'s>(
 ) -> Option<(PoolAt<'s>, Option<PoolAt<'s>>)> {
     let last_named = |it: &EndedAllocation, tenant, name: &Name| {
         let last = it.gone.checked_sub(1).filter(|last| *last >= revision)?;
-        pool_named_at(store, &store.interned_name(tenant), name, last)
+        pool_named_at(store, &interned_name(store, tenant), name, last)
     };
     let of_claim = |last| Some((pool_of_claim_at(store, last, then.block, revision)?, None));
     let of_child = |id| {
@@ -222,7 +221,7 @@ fn pools_of_allocation_at<'s>(
         (AllocationRecord::Ended(it), Holder::Claim(_)) => of_claim(last_named(
             it,
             it.pool_tenant,
-            &store.interned_name(it.pool),
+            &interned_name(store, it.pool),
         )?),
     }
 }
@@ -282,12 +281,12 @@ pub(super) fn past_claim_view(store: &Store, past: &PastAllocation<'_>) -> Optio
         (None, AllocationRecord::Ended(ended)) => ended.subnet_and_gateway(),
         (pool, _) => holder_subnet_and_gateway(pool?.1, past.then.block),
     };
-    let mut view = store.claim_view_without_pool(&past.then, claim, &named, link);
+    let mut view = claim_view_without_pool(store, &past.then, claim, &named, link);
     (view.expires_at_ms, view.reclaim_at_ms) = past_deadlines(store, past);
     if let Some((id, pool)) = past.pool {
         let lineage = || pool_and_ancestors_at(store, pool, past.revision);
         view.network_config = inherited_network_config(lineage());
-        view.vlan = store.vlan_for_view(lineage());
+        view.vlan = vlan_for_view(store, lineage());
         // A later change of the plan may have rewritten the mark.
         let has_stayed = match past.record {
             AllocationRecord::Live(it) => it.pool == id,

@@ -5,6 +5,7 @@
 use core::iter;
 
 use crate::record::{Pool, PoolId, Replaced};
+use crate::state::find::{pool_find, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{Name, Prefix};
@@ -47,7 +48,7 @@ pub(super) fn pool_named_at<'s>(
     let key = ReplacedKey::PoolName(tenant.clone(), name.clone());
     let id = match replaced_after(store, key, revision).find_map(Replaced::pool) {
         Some((id, _)) => id,
-        None => store.pool_find(store.tenant_find_or_reject(tenant).ok()?, name)?,
+        None => pool_find(store, tenant_find_or_reject(store, tenant).ok()?, name)?,
     };
     pool_at(store, id, revision)
         .filter(|(_, it)| (&it.spec.tenant, &it.spec.name) == (tenant, name))
@@ -61,7 +62,7 @@ pub(super) fn root_at<'s>(
     block: Prefix,
     revision: u64,
 ) -> Option<PoolAt<'s>> {
-    let own = store.tenant_find_or_reject(tenant).ok();
+    let own = tenant_find_or_reject(store, tenant).ok();
     let current = own.and_then(|own| store.index().root_overlapping(own, space, block));
     let replaced = blocks_around(block).filter_map(|cidr| {
         let key = ReplacedKey::Root(tenant.clone(), space.clone(), cidr);

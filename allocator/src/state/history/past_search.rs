@@ -6,8 +6,10 @@ use core::ops::Range;
 use crate::cow_pages::CowPages;
 use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits};
 use crate::snapshot::size;
+use crate::state::find::tenant_name;
 use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
 use crate::state::store::Store;
+use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{ChangeView, Name};
 
 use super::change_log::claim_of_event_at;
@@ -138,7 +140,7 @@ pub(crate) fn found_in_history(
             let kept = tables.allocations.get(place.index)?;
             let claim = kept
                 .claim()
-                .filter(|it| tenant.is_none_or(|name| name == store.tenant_name(it.tenant)))?;
+                .filter(|it| tenant.is_none_or(|name| name == tenant_name(store, it.tenant)))?;
             let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
             released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
         }
@@ -161,7 +163,7 @@ pub(crate) fn found_in_history(
                 )
                 .next();
                 (
-                    Found::Pool(Box::new(store.pool_view_without_usage(pool))),
+                    Found::Pool(Box::new(pool_view_without_usage(store, pool))),
                     event,
                 )
             } else {

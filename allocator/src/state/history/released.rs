@@ -6,10 +6,16 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use crate::record::{EndedAllocation, Holder, PoolId, TenantId};
+use crate::state::find::{
+    allocation_covering, claim_find, containment_chains, pools_by_name_or_alias,
+    resolve_pools_for_block, tenant_find_or_reject,
+};
 use crate::state::pools::gateway_holders::is_current_gateway;
 use crate::state::space_moves::spaces_block_moved_through;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
+use crate::state::views::claims::{claim_view_by_id, ended_claim_view};
+use crate::state::views::{allocation_view, interned_name};
 use crate::types::{
     ClaimFrom, ClaimSpec, ClaimView, Name, Placement, PoolRef, Rejection, Succession,
 };
@@ -25,16 +31,14 @@ pub(crate) fn claim_to_restore(
     generation: Option<u64>,
     is_not_leased: bool,
 ) -> Result<ClaimView, Rejection> {
-    let own = store.tenant_find_or_reject(tenant)?;
+    let own = tenant_find_or_reject(store, tenant)?;
     let not_found = || Rejection::ClaimNotFound {
         tenant: tenant.clone(),
         claim: name.clone(),
         ended: None,
     };
     let blocked = |problem: &str| plan_blocked_rejection(format!("The claim {name} {problem}."));
-    let active = store
-        .claim_find(own, name)
-        .map(|id| store.claim_view_by_id(id));
+    let active = claim_find(store, own, name).map(|id| claim_view_by_id(store, id));
     let records = records_of_claim(store, own, name)
         .filter(|it| generation.is_none_or(|wanted| wanted == it.generation()));
     // A real release goes before a later rename or move, which may have made way for this restore.
@@ -56,9 +60,7 @@ pub(crate) fn claim_to_restore(
         (_, Some(Succession::Move)) => return Err(blocked("was moved, not released")),
         _ => return Err(blocked("was not released")),
     }
-    let mut view = store
-        .ended_claim_view(own, name, record.generation())
-        .ok_or_else(not_found)?;
+    let mut view = ended_claim_view(store, own, name, record.generation()).ok_or_else(not_found)?;
     if let Some(other) = active
         .as_ref()
         .filter(|it| (it.block, &it.spec.owner) != (view.block, &view.spec.owner))
@@ -90,12 +92,9 @@ pub(crate) fn claim_to_restore(
         name: pool.spec.name.clone(),
     };
     // A guest that may no longer use the pool must not learn its name or its holders.
-    store
-        .resolve_pools_for_block((own, tenant), &reference, Some(view.block))
+    resolve_pools_for_block(store, (own, tenant), &reference, Some(view.block))
         .map_err(|_| blocked("was in a pool that is no longer shared with its tenant"))?;
-    let holder = store
-        .allocation_covering(id, view.block)
-        .map(|it| store.allocation_view(it));
+    let holder = allocation_covering(store, id, view.block).map(|it| allocation_view(store, it));
     let holder = holder.filter(|it| it.claim.is_some());
     let is_kept = holder.is_some();
     // An exact claim would also get a block that is kept for another claim of its owner, or a wider one.
@@ -155,15 +154,13 @@ fn pool_for_restore(
             .get(*id)
             .is_some_and(|now| now.created_revision == it.created_revision)
     });
-    let space = store.interned_name(ended.space);
+    let space = interned_name(store, ended.space);
     let spaces = spaces_block_moved_through(store, &space, ended.block, last);
-    let named = store
-        .pools_by_name_or_alias(&view.pool_tenant, &view.pool)
-        .unwrap_or_default();
-    let owner = store.tenant_find_or_reject(&view.pool_tenant).ok();
+    let named = pools_by_name_or_alias(store, &view.pool_tenant, &view.pool).unwrap_or_default();
+    let owner = tenant_find_or_reject(store, &view.pool_tenant).ok();
     let chains = spaces
         .iter()
-        .filter_map(|it| Some(store.containment_chains(owner?, it, ended.block)));
+        .filter_map(|it| Some(containment_chains(store, owner?, it, ended.block)));
     let known = ended.gone.max(values_known_from(store));
     let successors = chains
         .flatten()
@@ -190,7 +187,7 @@ fn pool_for_restore(
         ))
     })?;
     // A pool that was carved from the free block, and not inserted, is its new holder.
-    while let Some(held) = store.allocation_covering(id, ended.block)
+    while let Some(held) = allocation_covering(store, id, ended.block)
         && let Holder::Child { pool } = store.allocation(held).holder
         && let child = store.pool(pool)
         && child.tenant == tenant

@@ -5,9 +5,13 @@ use alloc::vec::Vec;
 
 use crate::record::{Event, InternedStringId, PoolId};
 use crate::state::classes::reads::class_view;
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, pool_find, pool_find_or_reject, tenant_find_or_reject,
+};
 use crate::state::pools::aliases::pool_or_alias_view;
 use crate::state::store::Store;
+use crate::state::views::pools::pool_view;
+use crate::state::views::tenant_view;
 use crate::types::{
     Compacted, EventFilter, EventId, EventKind, Name, PAGE_VIEW_BYTES, ViewBytes, WatchPage,
     WatchedEvent, WatchedKind, WatchedObject,
@@ -74,7 +78,7 @@ pub(crate) fn watch_page(
 pub(crate) fn tenant_is_known(store: &Store, tenant: &Name) -> bool {
     // Pool, space and actor names are interned too, and must not look different from unused names.
     let text = store.interner().find(store.tables(), tenant.as_str());
-    store.tenant_find_or_reject(tenant).is_ok()
+    tenant_find_or_reject(store, tenant).is_ok()
         || store.interner().history_tenant_use_count(text) > 0
 }
 
@@ -147,9 +151,7 @@ pub(super) fn to_watched_event(store: &Store, event: &Event) -> WatchedEvent {
 fn watched_object_aliases(store: &Store, object: &WatchedObject) -> Vec<Name> {
     match object {
         WatchedObject::Claim(claim) if !store.index().aliases.is_empty() => {
-            let pool = store
-                .pool_find_or_reject(&claim.pool_tenant, &claim.pool)
-                .ok();
+            let pool = pool_find_or_reject(store, &claim.pool_tenant, &claim.pool).ok();
             let names = pool.into_iter().flat_map(|id| {
                 let spec = &store.pool(id).spec;
                 let names = spec.aliases.iter().map(|alias| &alias.name);
@@ -179,8 +181,7 @@ fn find_watched_object(
         event.kind,
         EventKind::PoolDeleted | EventKind::TenantDeleted | EventKind::ClassDeleted
     );
-    let Some(tenant) = store
-        .tenant_find_or_reject(tenant)
+    let Some(tenant) = tenant_find_or_reject(store, tenant)
         .ok()
         .filter(|_| !deleted)
     else {
@@ -189,7 +190,7 @@ fn find_watched_object(
     if event.kind.concerns() == Some(WatchedKind::Tenant) {
         let same = store.tenant(tenant).created_revision <= event.revision;
         return if same {
-            WatchedObject::Tenant(Box::new(store.tenant_view(tenant)))
+            WatchedObject::Tenant(Box::new(tenant_view(store, tenant)))
         } else {
             WatchedObject::Gone
         };
@@ -211,9 +212,9 @@ fn find_watched_object(
             return WatchedObject::Pool(Box::new(pool_or_alias_view(store, name, &pools)));
         }
     }
-    let id = pool.and_then(|pool| store.pool_find(tenant, pool));
+    let id = pool.and_then(|pool| pool_find(store, tenant, pool));
     match id.filter(|id| store.pool(*id).created_revision <= event.revision) {
-        Some(id) => WatchedObject::Pool(Box::new(store.pool_view(id))),
+        Some(id) => WatchedObject::Pool(Box::new(pool_view(store, id))),
         None => WatchedObject::Gone,
     }
 }

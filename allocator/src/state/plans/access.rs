@@ -9,6 +9,7 @@ use crate::record::{Pool, PoolId};
 use crate::state::access::effective_grants;
 use crate::state::access::pool_grants::granted_pools;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
+use crate::state::find::tenant_name;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::lineage;
 use crate::state::validation::plan_blocked_rejection;
@@ -160,7 +161,7 @@ fn plan_token_grants_check<'a>(
     successors: &BTreeMap<&Name, PoolWithSources<'_>>,
     before: &BTreeMap<&'a Name, &Pool>,
 ) -> Result<BTreeMap<&'a Name, u64>, Rejection> {
-    let tenant = store.tenant_name(plan.draft.tenant);
+    let tenant = tenant_name(store, plan.draft.tenant);
     let lists = |grant: &Grant| matches!(grant, Grant::Node(node) if node.tenant == *tenant && !node.pools.is_empty());
     let mut bound: BTreeMap<&'a Name, u64> = BTreeMap::new();
     for (_, credential) in store.tables().credentials.iter() {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::access::pool_grants::{grant_split_parts, granted_pool};
+use crate::state::find::pools_by_name_or_alias;
 use crate::state::pools::carved::{
     build_child_pool_allocation, record_child_block_added, record_child_block_removed,
     upcoming_generations,
@@ -241,8 +242,7 @@ fn inherited_pool_origins(
     before: Option<&Pool>,
 ) -> BTreeMap<Name, PoolOrigin> {
     let of_alias = |name: &Name| {
-        let holder = store
-            .pools_by_name_or_alias(&pool.spec.tenant, name)
+        let holder = pools_by_name_or_alias(store, &pool.spec.tenant, name)
             .ok()?
             .first()
             .copied()?;

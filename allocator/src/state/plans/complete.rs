@@ -27,6 +27,7 @@ use crate::state::pools::reserved::validate_blocks_to_reserve;
 use crate::state::pools::skipped::exclude_former_subnet_ends;
 use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
+use crate::state::views::effective_network_config;
 use crate::types::{
     Alias, ChildBlock, Exclusion, ExclusionKind, Gateway, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef,
     PoolSource, PoolSpec, Prefix, Range, Rejection, Route, address_number, len_to_u64,
@@ -63,7 +64,8 @@ pub(super) fn draft_descendant_pools(
         };
         let is_same = pool_spec_after_plan(store, draft, id).name == before.spec.name
             && depth_and_space_after_plan(store, draft, id) == (before.depth, before.space.clone())
-            && routes_after_plan(store, draft, id) == store.effective_network_config(before).routes;
+            && routes_after_plan(store, draft, id)
+                == effective_network_config(store, before).routes;
         if is_same {
             continue;
         }

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use ipam_types::prefix_set::coalesce_blocks;
 
 use crate::record::{AllocationId, Pool, PoolBlock, PoolId, TenantId};
+use crate::state::find::pool_find;
 use crate::state::layout::{is_positional_gateway, is_valid_gateway, resolve_gateway};
 use crate::state::pools::aliases::check_name_not_alias;
 use crate::state::pools::constraints::check_family_matches_pool;
@@ -109,7 +110,7 @@ pub(super) fn check_pool_name_unused(
     tenant: TenantId,
     name: &Name,
 ) -> Result<(), Rejection> {
-    if store.pool_find(tenant, name).is_none() {
+    if pool_find(store, tenant, name).is_none() {
         return check_name_not_alias(store, tenant, name);
     }
     Err(Rejection::AlreadyExists {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::slice;
 
 use crate::record::{PoolBlock, PoolId};
+use crate::state::find::{containment_chain, tenant_and_pool_name};
 use crate::state::pools::gateways::has_hosts;
 use crate::state::pools::legacy_guards::{
     could_allocate_address, gateway_unreserved_rejection, gateways_reserved_for_others,
@@ -40,13 +41,13 @@ pub(super) fn check_new_gateways_unallocatable(
         if !is_new {
             continue;
         }
-        let (around, _) = store.containment_chain(after.tenant, &after.space, single);
+        let (around, _) = containment_chain(store, after.tenant, &after.space, single);
         let other = around.last().filter(|other| !draft.sources.contains(other));
         // A new ancestor cannot allocate what this pool takes from it.
         let is_below = around.iter().any(|it| draft.sources.contains(it));
         let other = other.filter(|_| is_below || after.block_containing(single).is_none());
         if let Some(other) = other.filter(|other| could_allocate_address(store, **other, gateway)) {
-            let (pool, other) = (&after.spec.name, store.tenant_and_pool_name(*other).1);
+            let (pool, other) = (&after.spec.name, tenant_and_pool_name(store, *other).1);
             return Err(plan_blocked_rejection(format!(
                 "{gateway} would be the gateway of the pool {pool}, but it lies in the pool {other}, which does not reserve it. Exclude it there first."
             )));

@@ -34,9 +34,11 @@ use alloc::vec::Vec;
 
 use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
 
+use super::find::{pool_find_or_reject, tenant_find_or_reject};
 use super::pools::skipped::refresh_exhaustion_below;
 use super::store::Store;
 use super::store::txn::Txn;
+use super::views::effective_network_config;
 use access::check_and_describe_plan_access;
 use commit::plan_commit;
 use placement::complete_and_validate_plan;
@@ -51,8 +53,8 @@ pub(super) fn address_plan_change(
     change: &PlanChange,
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let tenant = store.tenant_find_or_reject(&change.tenant)?;
-    let pool = || store.pool_find_or_reject(&change.tenant, &change.pool);
+    let tenant = tenant_find_or_reject(store, &change.tenant)?;
+    let pool = || pool_find_or_reject(store, &change.tenant, &change.pool);
     let check = |draft| complete_and_validate_plan(store, draft);
     let checked = match &change.action {
         PlanAction::Resize(cidrs) => validated_resize_plan(store, pool()?, cidrs),
@@ -88,11 +90,7 @@ pub(super) fn address_plan_change(
     }
     txn.with_rollback_on_rejection(|txn| {
         let dns = |store: &Store, id| {
-            Some(
-                store
-                    .effective_network_config(store.tables().pools.get(id)?)
-                    .dns,
-            )
+            Some(effective_network_config(store, store.tables().pools.get(id)?).dns)
         };
         let before: Vec<_> = checked
             .pools

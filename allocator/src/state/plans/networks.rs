@@ -17,6 +17,7 @@ use crate::state::pools::gateway_reservations::{
 };
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
+use crate::state::views::effective_network_config;
 use crate::types::{Address, Name, NetworkConfig, Obstacle, Prefix, Rejection};
 
 use super::complete::{pool_and_ancestors_after_plan, routes_after_plan};
@@ -200,7 +201,7 @@ pub(super) fn network_change_notes(store: &Store, plan: &ValidatedPlan) -> Vec<S
         for above in pool_and_ancestors_after_plan(store, &plan.draft, *id) {
             after.inherit_unset_fields(&pool_after_plan(store, plan, above).spec.network_config);
         }
-        let now = store.effective_network_config(before);
+        let now = effective_network_config(store, before);
         if (now.dns, now.mtu, now.parameters) != (after.dns, after.mtu, after.parameters) {
             inheriting.push(&draft.spec.name);
         }

@@ -11,6 +11,7 @@ use ipam_types::prefix_set::intersect_blocks;
 
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::state::claims::lifecycle::claim_lifecycle_check;
+use crate::state::find::tenant_and_pool_name;
 use crate::state::layout::cidr_end_exclusions;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_prefix_length};
@@ -19,6 +20,7 @@ use crate::state::pools::gateway_reservations::is_gateway_reservation;
 use crate::state::quota::check_usage_within_quota;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
+use crate::state::views::allocation_view;
 use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, ReservedAs};
 
 use super::classes::plan_classes_check;
@@ -142,7 +144,7 @@ fn assign_allocations_to_pools(
         }
         let reason = || {
             let (pool, cidrs) = (
-                store.tenant_and_pool_name(id).1,
+                tenant_and_pool_name(store, id).1,
                 format_truncated_list(new_pools.keys()),
             );
             format!("Some allocations of the pool {pool} do not fit into {cidrs}.")
@@ -304,7 +306,7 @@ fn plan_root_overlap_check(store: &Store, plan: &ValidatedPlan) -> Result<(), Re
                 return Err(overlap(
                     cidr,
                     other,
-                    &store.tenant_and_pool_name(id).1,
+                    &tenant_and_pool_name(store, id).1,
                     &pool.space,
                 ));
             }
@@ -412,7 +414,7 @@ fn blocked_by_holders_rejection(
     let holders = holders.iter().take(REJECTION_HOLDERS_MAX);
     Rejection::PlanBlocked(Box::new(Obstacle {
         reason,
-        holders: holders.map(|id| store.allocation_view(*id)).collect(),
+        holders: holders.map(|id| allocation_view(store, *id)).collect(),
         alternatives: Vec::new(),
     }))
 }

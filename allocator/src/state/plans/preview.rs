@@ -7,7 +7,8 @@ use core::ops::ControlFlow;
 use crate::record::{AllocationId, Pool, PoolId};
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::store::Store;
-use crate::state::views::pools::cidr_view;
+use crate::state::views::effective_network_config;
+use crate::state::views::pools::{cidr_view, pool_view};
 use crate::types::{
     EventKind, HolderChange, PLAN_CLAIMS_MAX, PlanChange, PlanChanged, PlanPool, PoolSource,
     PoolSpec, PoolView, Rejection, RoutesChange,
@@ -87,7 +88,7 @@ fn route_changes_by_pool(store: &Store, plan: &ValidatedPlan) -> BTreeMap<PoolId
         let pool = store.tables().pools.get(id)?;
         let change = RoutesChange {
             pool: pool.spec.name.clone(),
-            before: store.effective_network_config(pool).routes,
+            before: effective_network_config(store, pool).routes,
             after: routes_after_plan(store, draft, successor_id),
         };
         let differs = change.before.as_deref().unwrap_or_default()
@@ -229,9 +230,9 @@ fn merge_participant_views(store: &Store, plan: &ValidatedPlan) -> Vec<PoolView>
     let kept = PoolView {
         spec: PoolSpec::clone(&after.spec),
         cidrs: after.blocks.iter().map(cidr_view).collect(),
-        ..store.pool_view(*kept)
+        ..pool_view(store, *kept)
     };
-    let others = draft.removed_pools.keys().map(|id| store.pool_view(*id));
+    let others = draft.removed_pools.keys().map(|id| pool_view(store, *id));
     [kept].into_iter().chain(others).collect()
 }
 

@@ -10,6 +10,7 @@ use ipam_types::prefix_set::{coalesce_blocks, subnets};
 use crate::legacy;
 use crate::record::{PoolBlock, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::find::pool_find_or_reject;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
 use crate::state::pools::fields::CONTROLLERS_MAX;
 use crate::state::pools::taken_from::has_name_or_alias;
@@ -163,7 +164,7 @@ pub(super) fn draft_pool_merge(
     let mut redraft = PlanDraft::new(kept.tenant);
     let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
     for name in others {
-        let other_id = store.pool_find_or_reject(&kept.spec.tenant, name)?;
+        let other_id = pool_find_or_reject(store, &kept.spec.tenant, name)?;
         if draft.sources.contains(&other_id) {
             let problem = format!("it has the pool {name} twice, or the pool that stays");
             return Err(invalid_field_rejection(

@@ -8,6 +8,7 @@ use core::iter;
 use ipam_types::prefix_set::subtract_blocks;
 
 use crate::record::{PoolId, TenantId};
+use crate::state::find::{pool_find_or_reject, tenant_and_pool_name, tenant_name};
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
 use crate::state::pools::fields::default_space;
 use crate::state::store::Store;
@@ -83,7 +84,7 @@ pub(super) fn draft_pool_move(
         return Err(plan_blocked_rejection(format!(
             "A pool lies in its parent, so {} would have to leave or join the CIDRs of {}. Allow that with resizeParents (--resize-parents).",
             format_truncated_list(&cidrs),
-            format_truncated_list(ids().map(|id| store.tenant_and_pool_name(id).1)),
+            format_truncated_list(ids().map(|id| tenant_and_pool_name(store, id).1)),
         )));
     }
     let mut draft = PoolDraft {
@@ -174,7 +175,7 @@ pub(super) fn draft_pool_insertion(
         space: None,
         cidrs: Vec::new(),
     };
-    let spec = PoolSpec::new(store.tenant_name(tenant).clone(), name.clone(), source);
+    let spec = PoolSpec::new(tenant_name(store, tenant).clone(), name.clone(), source);
     let draft = PoolDraft {
         blocks: cidrs
             .iter()
@@ -231,7 +232,7 @@ fn resolve_parent_and_space(
 ) -> Result<(Option<PoolId>, Name), Rejection> {
     Ok(match place {
         PoolPlace::Below(parent) => {
-            let id = store.pool_find_or_reject(store.tenant_name(tenant), parent)?;
+            let id = pool_find_or_reject(store, tenant_name(store, tenant), parent)?;
             (Some(id), store.pool(id).space.clone())
         }
         PoolPlace::Top(space) => (None, space.as_ref().unwrap_or(default).clone()),

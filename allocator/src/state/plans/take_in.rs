@@ -12,6 +12,7 @@ use ipam_types::prefix_set::subtract_blocks;
 use crate::legacy;
 use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::find::tenant_name;
 use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
 use crate::state::pools::fields::validate_pool_fields;
 use crate::state::pools::taken_from::names_of_hosts_in;
@@ -91,7 +92,7 @@ fn allocations_to_transfer(
                 Holder::Reservation { .. } => true,
                 Holder::Child { .. } => false,
                 Holder::Claim(claim) => {
-                    let tenant = store.tenant_name(claim.tenant);
+                    let tenant = tenant_name(store, claim.tenant);
                     cidr.contains(allocation.block)
                         && (claim.tenant == parent.tenant || parent.spec.shared_with.allows(tenant))
                 }

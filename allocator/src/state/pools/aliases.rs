@@ -11,11 +11,12 @@ use alloc::vec::Vec;
 use ipam_types::prefix_set::{coalesce_blocks, intersect_blocks};
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::find::{alias_rejection, pool_find, pool_find_or_reject, pools_by_name_or_alias};
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
-use crate::state::views::pools::{cidr_view, utilization_e4};
+use crate::state::views::pools::{cidr_view, pool_view, utilization_e4};
 use crate::types::{
     Alias, Capacity, ChildBlock, ClaimCounts, EventKind, Name, Outcome, PLAN_PARTS_MAX, PoolCidr,
     PoolCidrView, PoolSource, PoolSpec, PoolView, Prefix, Rejection, add_counts, len_to_u64,
@@ -60,9 +61,7 @@ pub(crate) fn check_name_not_alias(
     tenant: TenantId,
     name: &Name,
 ) -> Result<(), Rejection> {
-    store
-        .alias_rejection(tenant, name, true)
-        .map_or(Ok(()), Err)
+    alias_rejection(store, tenant, name, true).map_or(Ok(()), Err)
 }
 
 /// Checks the aliases that a new pool brings along, as in an import.
@@ -81,7 +80,7 @@ pub(super) fn check_new_pool_aliases(
         let field = format!("aliases[{index}]");
         let mut earlier = spec.aliases.iter().take(index);
         if alias.name == spec.name
-            || store.pool_find(tenant, &alias.name).is_some()
+            || pool_find(store, tenant, &alias.name).is_some()
             || earlier.any(|other| other.name == alias.name)
         {
             let allowed = String::from("a name that no pool has, listed once");
@@ -118,8 +117,8 @@ pub(crate) fn alias_delete(
     alias: &Name,
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let pools = store.pools_by_name_or_alias(tenant, alias)?;
-    if store.pool_find_or_reject(tenant, alias).is_ok() {
+    let pools = pools_by_name_or_alias(store, tenant, alias)?;
+    if pool_find_or_reject(store, tenant, alias).is_ok() {
         let allowed = String::from("a former name of a pool");
         return Err(invalid_field_rejection(
             "alias",
@@ -146,7 +145,7 @@ pub(crate) fn alias_delete(
 /// The view of a pool, or of an alias and its pools.
 pub(crate) fn pool_or_alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
     match *pools {
-        [id] if store.pool(id).spec.name == *name => store.pool_view(id),
+        [id] if store.pool(id).spec.name == *name => pool_view(store, id),
         _ => alias_view(store, name, pools),
     }
 }
@@ -154,7 +153,7 @@ pub(crate) fn pool_or_alias_view(store: &Store, name: &Name, pools: &[PoolId]) -
 /// An alias as a pool: its own name, addresses and sharing, the settings of its first pool, and the sums of the
 /// figures of all.
 fn alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
-    let views = pools.iter().map(|id| store.pool_view(*id));
+    let views = pools.iter().map(|id| pool_view(store, *id));
     let mut view = views
         .reduce(sum_pool_view_counts)
         .expect("an alias has a pool");

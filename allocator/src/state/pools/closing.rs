@@ -11,9 +11,11 @@ use alloc::vec::Vec;
 use crate::legacy;
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::find::pool_find_or_reject;
 use crate::state::recovery::{has_roll_call, recovery_status};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
+use crate::state::views::pools::pool_view;
 use crate::types::{Manager, Name, Outcome, PoolSpec, Rejection};
 
 use super::controllers::{check_controllers_reported, controllers_of};
@@ -48,10 +50,10 @@ pub(crate) fn pool_open(
     pool: &Name,
 ) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.pool_find_or_reject(tenant, pool)?;
+    let id = pool_find_or_reject(store, tenant, pool)?;
     check_controllers_reported(store, store.pool(id))?;
     pool_open_commit(txn, id);
-    Ok(Outcome::PoolEdited(Box::new(txn.store().pool_view(id))))
+    Ok(Outcome::PoolEdited(Box::new(pool_view(txn.store(), id))))
 }
 
 /// Opens a closed pool and its hosts' blocks.

@@ -13,6 +13,10 @@ use crate::legacy;
 use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::class_rules::offers::pool_classes_check;
+use crate::state::find::{
+    is_child_of_referenced_pool, pool_find, resolve_pools_for_block, tenant_and_pool_name,
+    tenant_find_or_reject,
+};
 use crate::state::layout::ReservedBlocks;
 use crate::state::managers::check_manager_agrees;
 use crate::state::quota::pool_quota_check;
@@ -20,6 +24,7 @@ use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::pool_limit::PoolLimit;
 use crate::state::store::txn::Txn;
+use crate::state::views::pools::pool_view;
 use crate::types::{
     ChildBlock, EventKind, FormerAddresses, Name, ObjectKind, Outcome, PoolRef, PoolSource,
     PoolSpec, Prefix, Rejection,
@@ -120,12 +125,12 @@ pub(crate) fn pool_create_with_origin(
 ) -> Result<Outcome, Rejection> {
     match pool_create_decide(txn.store(), txn.pool_limit(), spec, origin)? {
         PoolCreateDecision::Existing(id) => {
-            Ok(Outcome::PoolRepeated(Box::new(txn.store().pool_view(id))))
+            Ok(Outcome::PoolRepeated(Box::new(pool_view(txn.store(), id))))
         }
         PoolCreateDecision::NewPool(record, reserved) => {
             let id = pool_create_commit(txn, *record, reserved, origin);
             discard_reports_of_controllers(txn, id);
-            Ok(Outcome::PoolCreated(Box::new(txn.store().pool_view(id))))
+            Ok(Outcome::PoolCreated(Box::new(pool_view(txn.store(), id))))
         }
     }
 }
@@ -160,8 +165,8 @@ fn pool_create_decide(
             legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations),
         )?;
     }
-    let tenant = store.tenant_find_or_reject(&spec.tenant)?;
-    if let Some(id) = store.pool_find(tenant, &spec.name) {
+    let tenant = tenant_find_or_reject(store, &spec.tenant)?;
+    if let Some(id) = pool_find(store, tenant, &spec.name) {
         return pool_repeat_decide(store, id, spec, request.former_addresses.as_deref(), origin);
     }
     check_name_not_alias(store, tenant, &spec.name)?;
@@ -248,9 +253,9 @@ fn pool_repeat_decide(
     }
     normalize_repeated_vlan(store, pool, &mut asked);
     if let (PoolSource::Child { parent, .. }, Some(there)) = (&mut asked.source, pool.parent_id())
-        && store.is_child_of_referenced_pool(pool, parent)
+        && is_child_of_referenced_pool(store, pool, parent)
     {
-        parent.name = store.tenant_and_pool_name(there).1;
+        parent.name = tenant_and_pool_name(store, there).1;
     }
     if store.is_rule_active(VersionedRule::RetryAcceptsResolvedFields) {
         difference::normalize_spec_for_comparison(pool, &mut asked);
@@ -274,8 +279,7 @@ fn child_pool_decide_among_parents(
     asked: ChildBlock,
     origin: PoolCreationOrigin,
 ) -> Result<ValidatedNewPool, Rejection> {
-    let mut parents =
-        store.resolve_pools_for_block((tenant, &spec.tenant), parent, asked.cidr())?;
+    let mut parents = resolve_pools_for_block(store, (tenant, &spec.tenant), parent, asked.cidr())?;
     if let ChildBlock::Cidr(cidr) = asked {
         parents.sort_by_key(|id| store.pool(*id).block_containing(cidr).is_none());
     }
@@ -426,7 +430,7 @@ fn pool_create_commit(
     let mut carved = Vec::new();
     if let (Some(id), PoolSource::Child { parent, block }) = (parent_id, &mut spec.source) {
         // The request may have named an alias.
-        parent.name = txn.store().tenant_and_pool_name(id).1;
+        parent.name = tenant_and_pool_name(txn.store(), id).1;
         for cidr in &cidrs {
             unreserve_block(txn, id, *cidr);
         }

@@ -7,10 +7,13 @@ use core::ops::ControlFlow;
 use crate::free::CidrTrie;
 use crate::record::{AllocationId, PoolId};
 use crate::state::class_rules::claims::check_no_range_claim;
+use crate::state::find::pool_find_or_reject;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
 use crate::state::validation::check_expected_revision;
+use crate::state::views::allocation_view;
+use crate::state::views::pools::pool_view;
 use crate::types::{AllocationView, EventKind, Name, Outcome, PoolView, Rejection, len_to_u64};
 
 use super::carved::{build_ended_child_allocation, record_child_block_removed};
@@ -38,7 +41,7 @@ fn pool_delete_check(
     pool: &Name,
     if_revision: Option<u64>,
 ) -> Result<PoolId, Rejection> {
-    let id = store.pool_find_or_reject(tenant, pool)?;
+    let id = pool_find_or_reject(store, tenant, pool)?;
     check_expected_revision(if_revision, store.pool(id).revision)?;
     check_no_range_claim(store, id)?;
     let index = store.pool_index(id);
@@ -76,7 +79,7 @@ pub(crate) fn first_holders_in_cidrs<'a>(
     for trie in tries {
         let visited = trie.visit_allocations_from(&store.index().nodes, None, &mut |id| {
             if !store.allocation(id).is_pool_reservation() {
-                holders.push(store.allocation_view(id));
+                holders.push(allocation_view(store, id));
             }
             if holders.len() < REJECTION_HOLDERS_MAX {
                 ControlFlow::Continue(())
@@ -93,7 +96,7 @@ pub(crate) fn first_holders_in_cidrs<'a>(
 
 pub(crate) fn pool_delete_commit(txn: &mut Txn<'_>, id: PoolId) -> PoolView {
     txn.ensure_command_revision();
-    let view = txn.store().pool_view(id);
+    let view = pool_view(txn.store(), id);
     for reservation in pool_allocation_ids(txn.store(), id) {
         txn.allocation_remove(reservation);
     }

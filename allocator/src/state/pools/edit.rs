@@ -10,6 +10,7 @@ use core::ops::ControlFlow;
 use crate::record::{AllocationId, FormerDhcpRange, GatewayRole, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::class_rules::offers::pool_classes_check;
+use crate::state::find::{is_child_of_referenced_pool, pool_find_or_reject};
 use crate::state::layout::{
     ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
     excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
@@ -21,6 +22,7 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::{
     check_expected_revision, check_label_counts, invalid_field_rejection,
 };
+use crate::state::views::pools::pool_view;
 use crate::types::{
     EventKind, Exclusion, ExclusionKind, Name, Outcome, PoolChange, PoolEdit, PoolSource, PoolSpec,
     Prefix, Range, Rejection,
@@ -67,7 +69,7 @@ struct ValidatedPoolEdit {
 
 pub(crate) fn pool_edit(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outcome, Rejection> {
     let store = txn.store();
-    let id = store.pool_find_or_reject(&edit.tenant, &edit.pool)?;
+    let id = pool_find_or_reject(store, &edit.tenant, &edit.pool)?;
     let pool = store.pool(id);
     check_expected_revision(edit.if_revision, pool.revision)?;
     let opens = edit.changes.contains(&PoolChange::Drain(false));
@@ -75,7 +77,7 @@ pub(crate) fn pool_edit(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outcome, R
         check_controllers_reported(store, pool)?;
     }
     let mut spec = pool_spec_after_edit(pool, &edit.changes, |parent| {
-        store.is_child_of_referenced_pool(pool, parent)
+        is_child_of_referenced_pool(store, pool, parent)
     })?;
     let metadata: Vec<MetadataChange<'_>> =
         edit.changes.iter().filter_map(metadata_change).collect();
@@ -94,7 +96,7 @@ pub(crate) fn pool_edit(txn: &mut Txn<'_>, edit: &PoolEdit) -> Result<Outcome, R
     if opens {
         pool_open_commit(txn, id);
     }
-    Ok(Outcome::PoolEdited(Box::new(txn.store().pool_view(id))))
+    Ok(Outcome::PoolEdited(Box::new(pool_view(txn.store(), id))))
 }
 
 fn former_address_edit(

@@ -10,10 +10,12 @@ use alloc::string::String;
 
 use crate::record::{AllocationId, GatewayRole, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
+use crate::state::find::{allocation_covering, tenant_name};
 use crate::state::layout::{current_gateways, holder_subnet_and_gateway, is_positional_gateway};
 use crate::state::store::Store;
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::allocation_view;
 use crate::types::{Address, AllocationView, Prefix, Rejection};
 
 use super::gateway_reservations::{gateway_users, must_respect_gateway, pools_containing_address};
@@ -101,7 +103,7 @@ pub(crate) fn holder_in_way_of_gateway(
     address: Address,
 ) -> Option<AllocationId> {
     let single = Prefix::single(address);
-    let id = store.allocation_covering(pool, single)?;
+    let id = allocation_covering(store, pool, single)?;
     let held = store.allocation(id);
     let is_host = held.claim().is_some() && held.is_ordinary_holder();
     // An exclusion or a reservation in a range does not end the leases there.
@@ -134,6 +136,6 @@ pub(crate) fn allocation_view_for(
     id: AllocationId,
 ) -> Option<AllocationView> {
     let pool = store.pool(store.allocation(id).pool);
-    (pool.tenant == viewer || pool.spec.shared_with.allows(store.tenant_name(viewer)))
-        .then(|| store.allocation_view(id))
+    (pool.tenant == viewer || pool.spec.shared_with.allows(tenant_name(store, viewer)))
+        .then(|| allocation_view(store, id))
 }

@@ -20,6 +20,7 @@ use crate::state::store::Store;
 use crate::state::store::index::gateways::{pool_and_ancestors, root_pool_tenant};
 use crate::state::store::txn::Txn;
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::reservation_kind;
 use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
 
 use super::reserved::{sync_address_reservation, sync_pool_reservations_unlimited};
@@ -239,7 +240,7 @@ pub(crate) fn is_gateway_reservation(store: &Store, id: AllocationId) -> bool {
     store.is_rule_active(VersionedRule::GatewaysAreReserved)
         && allocation.is_pool_reservation()
         && pool.leased_range_overlapping(block).is_none()
-        && match store.reservation_kind(allocation) {
+        && match reservation_kind(store, allocation) {
             ReservedAs::Gateway => true,
             ReservedAs::FormerGateway => {
                 pool.spec.exclude.iter().all(|it| it.first != block.first())

@@ -17,6 +17,7 @@ use crate::state::layout::{
 };
 use crate::state::store::Store;
 use crate::state::store::index::gateways::root_pool_tenant;
+use crate::state::views::allocation_view;
 use crate::types::{
     Address, Exclusion, Family, PoolSource, PoolSpec, Prefix, Rejection, ReservedAs, address_number,
 };
@@ -288,7 +289,7 @@ pub(super) fn check_gateways_unallocated(
         if !is_withheld {
             return Err(Rejection::AddressTaken {
                 cidr: single,
-                held: Box::new(store.allocation_view(held)),
+                held: Box::new(allocation_view(store, held)),
             });
         }
     }

@@ -11,6 +11,7 @@ use core::iter;
 
 use crate::record::{Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::find::{containment_chain, tenant_and_pool_name};
 use crate::state::layout::ReservedBlocks;
 use crate::state::store::Store;
 use crate::state::validation::plan_blocked_rejection;
@@ -96,7 +97,7 @@ pub(super) fn check_siblings_reserve_gateway(
         let others = shared.map(|shared| other_pools_in_subnet(store, part, shared.subnet));
         let mut others = others.into_iter().flatten();
         if let Some(other) = others.find(|other| could_allocate_address(store, *other, gateway)) {
-            let other = store.tenant_and_pool_name(other).1;
+            let other = tenant_and_pool_name(store, other).1;
             return Err(plan_blocked_rejection(format!(
                 "The gateway {gateway} lies in the pool {other}, which does not reserve it. Give {other} this gateway first."
             )));
@@ -127,8 +128,8 @@ pub(crate) fn gateway_unreserved_rejection(
     (gateway, user): (Address, PoolId),
 ) -> Rejection {
     let (pool, user) = (
-        store.tenant_and_pool_name(id).1,
-        store.tenant_and_pool_name(user).1,
+        tenant_and_pool_name(store, id).1,
+        tenant_and_pool_name(store, user).1,
     );
     plan_blocked_rejection(format!(
         "The pool {pool} reserves {gateway}, the gateway of the pool {user}. Merge the two, give {user} another gateway, or delete {user} first."
@@ -161,7 +162,7 @@ fn other_pools_in_subnet(store: &Store, id: PoolId, subnet: Prefix) -> Vec<PoolI
         let inside = inside.take_while(|(block, _)| subnet.contains(*block));
         inside.map(|(_, child)| *child).take(PLAN_POOLS_MAX)
     };
-    let (around, _) = store.containment_chain(pool.tenant, &pool.space, subnet);
+    let (around, _) = containment_chain(store, pool.tenant, &pool.space, subnet);
     let mut open: Vec<PoolId> = pool.parent_id().into_iter().flat_map(children).collect();
     open.extend(around.last().into_iter().copied().flat_map(children));
     let roots = store.index().roots_inside(pool.tenant, &pool.space, subnet);

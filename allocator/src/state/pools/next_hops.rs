@@ -11,6 +11,7 @@ use crate::record::{GatewayRole, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
+use crate::state::views::effective_network_config;
 use crate::types::{Address, PoolSpec, Rejection, Route};
 
 use super::fields::{ResolvedPoolFields, validate_pool_fields};
@@ -19,7 +20,7 @@ use super::gateways::carry_over_former_gateways;
 
 /// The next hops that a pool must list, by the routes that it and its stored ancestors have.
 pub(crate) fn effective_next_hops(store: &Store, pool: &Pool) -> Vec<Address> {
-    let routes = store.effective_network_config(pool).routes;
+    let routes = effective_network_config(store, pool).routes;
     next_hops_of_routes(
         store,
         routes

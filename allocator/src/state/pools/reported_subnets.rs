@@ -7,7 +7,9 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::find::pool_find;
 use crate::state::store::txn::Txn;
+use crate::state::views::pools::former_addresses;
 use crate::types::{
     Address, FormerAddresses, FormerUse, HostDetails, Manager, PoolChange, PoolEdit, Prefix, Range,
     Rejection,
@@ -30,7 +32,7 @@ pub(crate) fn reserve_ends_of_reported_subnets(
     });
     let candidates: Vec<PoolId> = candidates.map(|(id, _)| id).collect();
     for (reported, subnet, _) in &details.gateways {
-        let Some(reported) = txn.store().pool_find(tenant, reported) else {
+        let Some(reported) = pool_find(txn.store(), tenant, reported) else {
             continue;
         };
         for id in &candidates {
@@ -40,7 +42,7 @@ pub(crate) fn reserve_ends_of_reported_subnets(
             if missing.is_empty() || pool.space != store.pool(reported).space {
                 continue;
             }
-            let former = [store.former_addresses(pool), missing].concat();
+            let former = [former_addresses(store, pool), missing].concat();
             let edit = PoolEdit {
                 tenant: pool.spec.tenant.clone(),
                 pool: pool.spec.name.clone(),

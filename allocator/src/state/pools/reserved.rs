@@ -15,6 +15,7 @@ use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_block
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
+use crate::state::views::allocation_view;
 use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
 
 use super::constraints::check_block_in_pool;
@@ -187,7 +188,7 @@ pub(crate) fn check_exact_block_obtainable(
         },
     );
     taken.map_or(Ok(()), |id| {
-        let held = Box::new(store.allocation_view(id));
+        let held = Box::new(allocation_view(store, id));
         Err(Rejection::AddressTaken { cidr, held })
     })
 }

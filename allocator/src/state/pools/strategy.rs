@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::free::{AddressSpan, CidrTrie, TrieNodeStore, Wanted};
 use crate::record::PoolId;
 use crate::rules::VersionedRule;
+use crate::state::find::tenant_and_pool_name;
 use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::utilization::CidrsByUtilization;
@@ -44,7 +45,7 @@ pub(super) fn next_free_block(
         Strategy::LeastUtilized => index.find_in_least_utilized_cidr(nodes, search),
     };
     found.ok_or_else(|| {
-        let (tenant, name) = store.tenant_and_pool_name(pool);
+        let (tenant, name) = tenant_and_pool_name(store, pool);
         Rejection::PoolExhausted {
             tenant,
             pool: name,

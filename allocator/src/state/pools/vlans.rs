@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::find::{pool_find, pool_find_or_reject};
 use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
@@ -118,7 +119,7 @@ pub(super) fn normalize_repeated_vlan(store: &Store, pool: &Pool, asked: &mut Po
         Some(VlanChoice::Id(it) | VlanChoice::Shared(it)) => id == Some(*it),
         Some(VlanChoice::Next) => id.is_some(),
         Some(VlanChoice::SameAs(name)) => {
-            let other = store.pool_find(pool.tenant, name);
+            let other = pool_find(store, pool.tenant, name);
             id.is_some() && other.is_none_or(|it| vlan_of(store, store.pool(it)) == id)
         }
     };
@@ -221,9 +222,7 @@ impl<'s> PoolWrite<'s> {
     }
 
     fn id_of_other_pool(&self, name: &Name) -> Result<u16, Rejection> {
-        let id = self
-            .store
-            .pool_find_or_reject(&self.pool.spec.tenant, name)?;
+        let id = pool_find_or_reject(self.store, &self.pool.spec.tenant, name)?;
         self.check_within_limit(id)?;
         let other = self.store.tables().pool(id);
         let vlan = vlan_of(self.store, other).ok_or_else(|| {

@@ -12,8 +12,10 @@ use ipam_types::prefix_set::subnets;
 
 use crate::free::{CidrTrie, StepBudget};
 use crate::record::{Holder, PoolId};
+use crate::state::find::pool_by_name_or_full_alias;
 use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
+use crate::state::views::reservation_kind;
 use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 
 /// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
@@ -28,7 +30,7 @@ pub(crate) fn pool_cells(
     within: Option<Prefix>,
     length: Option<u8>,
 ) -> Result<GridView, Rejection> {
-    let id = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let id = pool_by_name_or_full_alias(store, tenant, pool)?;
     let index = store.pool_index(id);
     let cidr = within
         .or_else(|| index.tries.first().map(CidrTrie::cidr))
@@ -91,7 +93,7 @@ fn map_cell_view(
             Holder::Child { .. } => break CellContent::ForeignPool(block),
             Holder::Reservation { reason } => {
                 let reason = reason.clone();
-                let reserved_as = store.reservation_kind(allocation);
+                let reserved_as = reservation_kind(store, allocation);
                 break CellContent::Excluded {
                     block,
                     reason,

@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, Wanted};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, pool_by_name_or_full_alias, pools_by_name_or_alias,
+};
 use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
@@ -13,7 +15,7 @@ use crate::types::{
 
 /// Implements [`State::pool_family`](crate::State::pool_family).
 pub(crate) fn pool_family(store: &Store, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
-    let pools = store.pools_by_name_or_alias(tenant, pool)?;
+    let pools = pools_by_name_or_alias(store, tenant, pool)?;
     let first = pools.first().expect("a name that resolves has a pool");
     Ok(store.pool(*first).family)
 }
@@ -26,7 +28,7 @@ pub(crate) fn free_blocks(
     prefix_length: Option<u8>,
     limit: usize,
 ) -> Result<Vec<Prefix>, Rejection> {
-    let index = store.pool_index(store.pool_by_name_or_full_alias(tenant, pool)?);
+    let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
     let limit = limit.min(LIST_ROWS_EXAMINED_MAX);
     Ok(match prefix_length {
         Some(length) => free_blocks_of_length(store, index, length, limit),
@@ -41,7 +43,7 @@ pub(crate) fn free_count(
     pool: &Name,
     prefix_length: Option<u8>,
 ) -> Result<Count, Rejection> {
-    let index = store.pool_index(store.pool_by_name_or_full_alias(tenant, pool)?);
+    let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
     Ok(if let Some(length) = prefix_length {
         index.count_allocatable_blocks(length)
     } else {

@@ -10,8 +10,12 @@ use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
+use crate::state::find::{claim_find, pools_by_name_or_alias, tenant_find_or_reject};
 use crate::state::pools::aliases::pool_or_alias_view;
 use crate::state::store::Store;
+use crate::state::views::claims::{claim_not_found_rejection, claim_view, claim_view_by_id};
+use crate::state::views::pools::pool_view;
+use crate::state::views::tenant_view;
 use crate::types::{
     Address, ClaimFilter, ClaimView, Family, Name, Owner, Page, Phase, PoolFilter, PoolPhase,
     PoolView, Prefix, Rejection, TenantFilter, TenantView,
@@ -22,7 +26,7 @@ use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
 /// Implements [`State::tenant`](crate::State::tenant).
 pub(crate) fn tenant_get(store: &Store, tenant: &Name) -> Result<TenantView, Rejection> {
-    Ok(store.tenant_view(store.tenant_find_or_reject(tenant)?))
+    Ok(tenant_view(store, tenant_find_or_reject(store, tenant)?))
 }
 
 /// Implements [`State::tenants`](crate::State::tenants).
@@ -41,7 +45,7 @@ pub(crate) fn tenants_list(
             Some(id) => {
                 let spec = &store.tenant(id).spec;
                 let passes = filter.labels.matches_labels(&spec.labels);
-                builder.add_examined_row(spec.name.clone(), passes.then(|| store.tenant_view(id)));
+                builder.add_examined_row(spec.name.clone(), passes.then(|| tenant_view(store, id)));
             }
         }
     };
@@ -86,7 +90,7 @@ pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<Pool
     Ok(pool_or_alias_view(
         store,
         pool,
-        &store.pools_by_name_or_alias(tenant, pool)?,
+        &pools_by_name_or_alias(store, tenant, pool)?,
     ))
 }
 
@@ -98,7 +102,7 @@ pub(crate) fn pools_list(
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_pools(
         store,
@@ -133,7 +137,7 @@ pub(super) fn list_tenant_pools(
         }
         let pool = store.pool(id);
         let passes = pool_matches_filter(store, id, pool, visibility, filter);
-        let item = passes.then(|| store.pool_view(id));
+        let item = passes.then(|| pool_view(store, id));
         builder.add_examined_row(pool.spec.name.clone(), item);
     }
     ControlFlow::Continue(())
@@ -199,10 +203,10 @@ pub(crate) fn claim_get(
     tenant: &Name,
     claim: &Name,
 ) -> Result<ClaimView, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
-    match store.claim_find(tenant, claim) {
-        Some(id) => Ok(store.claim_view_by_id(id)),
-        None => Err(store.claim_not_found_rejection(tenant, claim)),
+    let tenant = tenant_find_or_reject(store, tenant)?;
+    match claim_find(store, tenant, claim) {
+        Some(id) => Ok(claim_view_by_id(store, id)),
+        None => Err(claim_not_found_rejection(store, tenant, claim)),
     }
 }
 
@@ -214,7 +218,7 @@ pub(crate) fn claims_list(
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<ClaimView, Name>, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_claims(
         store,
@@ -265,7 +269,7 @@ pub(super) fn list_tenant_claims(
             return ControlFlow::Break(());
         }
         let item = claim_matches_filter(store, allocation, claim, visibility, filter)
-            .then(|| store.claim_view(allocation, claim));
+            .then(|| claim_view(store, allocation, claim));
         builder.add_examined_row(claim.name.clone(), item);
     }
     ControlFlow::Continue(())
@@ -296,7 +300,7 @@ fn list_tenant_released_claims(
                 && claim_matches_filter(store, allocation, claim, visibility, filter)
         });
         let key = Name::new(&generation.to_string()).expect("a number is a name");
-        builder.add_examined_row(key, claim.map(|claim| store.claim_view(allocation, claim)));
+        builder.add_examined_row(key, claim.map(|claim| claim_view(store, allocation, claim)));
     }
     ControlFlow::Continue(())
 }

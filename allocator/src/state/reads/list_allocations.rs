@@ -4,7 +4,11 @@ use alloc::boxed::Box;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, PoolId, TenantId};
+use crate::state::find::{
+    containment_chains, pool_find, pools_by_name_or_alias, tenant_find_or_reject, tenant_name,
+};
 use crate::state::store::Store;
+use crate::state::views::allocation_view;
 use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
@@ -21,7 +25,7 @@ pub(crate) fn allocations_list(
     after: Option<&AllocationKey>,
     limit: usize,
 ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_allocations(
         store,
@@ -51,7 +55,7 @@ pub(super) fn list_tenant_allocations(
             let allocation = store.allocation(id);
             let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
                 && allocation_matches_filter(store, tenant, allocation, filter);
-            let item = passes.then(|| store.allocation_view(id));
+            let item = passes.then(|| allocation_view(store, id));
             builder.add_examined_row(allocation_pagination_key(store, tenant, id), item);
         }
         return ControlFlow::Continue(());
@@ -66,10 +70,10 @@ pub(super) fn list_tenant_allocations(
             );
         }
     };
-    let begun = own.and_then(|(pool, cidr)| Some((store.pool_find(tenant, pool)?, Some(cidr))));
+    let begun = own.and_then(|(pool, cidr)| Some((pool_find(store, tenant, pool)?, Some(cidr))));
     let rest: Box<dyn Iterator<Item = PoolId>> = match &filter.pool {
         Some(name) => {
-            let named = store.pools_by_name_or_alias(store.tenant_name(tenant), name);
+            let named = pools_by_name_or_alias(store, tenant_name(store, tenant), name);
             let mut pools = named.unwrap_or_default();
             let name_of = |id: &PoolId| &store.pool(*id).spec.name;
             pools.retain(|id| own.is_none_or(|(at, _)| name_of(id) > at));
@@ -114,7 +118,7 @@ fn list_cross_tenant_allocations(
         let allocation = store.allocation(id);
         let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
             && allocation_matches_filter(store, tenant, allocation, filter);
-        let item = passes.then(|| store.allocation_view(id));
+        let item = passes.then(|| allocation_view(store, id));
         builder.add_examined_row(
             AllocationKey::Foreign {
                 cidr,
@@ -151,7 +155,7 @@ fn list_pool_allocations(
             let listed =
                 visibility == ListTenantScope::Tenant || holder_tenant(store, allocation) == tenant;
             let passes = listed && allocation_matches_filter(store, tenant, allocation, filter);
-            let item = passes.then(|| store.allocation_view(id));
+            let item = passes.then(|| allocation_view(store, id));
             builder.add_examined_row(
                 AllocationKey::Own {
                     pool: name.clone(),
@@ -218,15 +222,13 @@ pub(crate) fn allocation_get(
     space: &Name,
     cidr: Prefix,
 ) -> Result<AllocationView, Rejection> {
-    let id = store.tenant_find_or_reject(tenant)?;
-    let exact = store
-        .containment_chains(id, space, cidr)
-        .find_map(|(_, allocations)| {
-            let is_exact = |allocation: &AllocationId| store.allocation(*allocation).block == cidr;
-            allocations.into_iter().rev().find(is_exact)
-        });
+    let id = tenant_find_or_reject(store, tenant)?;
+    let exact = containment_chains(store, id, space, cidr).find_map(|(_, allocations)| {
+        let is_exact = |allocation: &AllocationId| store.allocation(*allocation).block == cidr;
+        allocations.into_iter().rev().find(is_exact)
+    });
     exact
-        .map(|allocation: AllocationId| store.allocation_view(allocation))
+        .map(|allocation: AllocationId| allocation_view(store, allocation))
         .ok_or_else(|| Rejection::AllocationNotFound {
             tenant: tenant.clone(),
             space: space.clone(),

@@ -2,8 +2,10 @@
 
 use crate::ordered_index::IndexKey;
 use crate::record::{AllocationId, TenantId};
+use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::store::keys::grace_block_name_key;
+use crate::state::views::claims::claim_view_by_id;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
 use super::page::ListPageBuilder;
@@ -31,12 +33,12 @@ impl From<Name> for ListKey {
 
 /// Implements [`State::released_claim`](crate::State::released_claim).
 pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Option<ClaimView> {
-    let tenant = store.tenant_find_or_reject(tenant).ok()?;
+    let tenant = tenant_find_or_reject(store, tenant).ok()?;
     let id = store
         .index()
         .lifecycle
         .grace_block_by_claim_name(store.tables(), tenant, claim)?;
-    Some(store.claim_view_by_id(id))
+    Some(claim_view_by_id(store, id))
 }
 
 /// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
@@ -48,7 +50,7 @@ pub(crate) fn allocations_by_claim(
     after: Option<&ListKey>,
     limit: usize,
 ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
+    let tenant = tenant_find_or_reject(store, tenant)?;
     let last_name = after.map_or("", |key| key.name.as_str());
     let start = IndexKey::from_text(u64::from(tenant), last_name);
     let active = store
@@ -70,7 +72,7 @@ pub(crate) fn allocations_by_claim(
         }
         let allocation = store.allocation(id);
         let is_superseded = allocation.grace_period().is_some()
-            && (store.claim_find(tenant, name).is_some()
+            && (claim_find(store, tenant, name).is_some()
                 || store
                     .index()
                     .lifecycle
@@ -90,7 +92,7 @@ pub(crate) fn allocations_by_claim(
                 .map(|_| rank),
         };
         let block = (is_affected && !is_repeated && is_wanted(name)).then(|| ClaimBlock {
-            view: store.claim_view_by_id(id),
+            view: claim_view_by_id(store, id),
             is_superseded,
         });
         builder.add_examined_row(key, block);

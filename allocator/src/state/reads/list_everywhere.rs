@@ -8,6 +8,7 @@
 use core::ops::ControlFlow;
 
 use crate::record::TenantId;
+use crate::state::find::{tenant_find_or_reject, tenant_name};
 use crate::state::store::Store;
 use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, ClaimFilter, ClaimView, Name, Page,
@@ -63,7 +64,7 @@ fn list_across_tenants<T, K>(
 ) -> Page<T, TenantKey<K>> {
     let begun = after.and_then(|at| {
         let key = at.key.as_ref()?;
-        Some((store.tenant_find_or_reject(&at.tenant).ok()?, Some(key)))
+        Some((tenant_find_or_reject(store, &at.tenant).ok()?, Some(key)))
     });
     let rest = tenants_after(store, after.map(|at| &at.tenant)).map(|tenant| (tenant, None));
     let mut builder = ListPageBuilder::new(limit);
@@ -75,7 +76,7 @@ fn list_across_tenants<T, K>(
                 Some(key) => (tenant, Some(key)),
                 None => (ended.expect("a full page has a row"), None),
             };
-            let tenant = store.tenant_name(tenant).clone();
+            let tenant = tenant_name(store, tenant).clone();
             return Page {
                 items,
                 next: Some(TenantKey { tenant, key }),

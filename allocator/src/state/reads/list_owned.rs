@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::record::{AllocationId, PoolId, TenantId};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{LIST_ROWS_EXAMINED_MAX, allocations_of_owners};
 use crate::state::store::Store;
 use crate::types::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMatch, PoolFilter};
 
@@ -35,7 +35,7 @@ pub(super) fn claims_via_owner_index(
     filter: &ClaimFilter,
 ) -> Option<Vec<AllocationId>> {
     let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-    let mut ids = collect_ids_unless_too_many(store.allocations_of_owners(tenant, &owners))?;
+    let mut ids = collect_ids_unless_too_many(allocations_of_owners(store, tenant, &owners))?;
     let name = |id: &AllocationId| store.allocation(*id).claim().map(|claim| &claim.name);
     ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
     Some(ids)
@@ -71,8 +71,7 @@ pub(super) fn allocations_via_owner_index(
         let carved = store.pool(id).allocations_in_parent();
         carved.map(|(_, allocation)| allocation)
     });
-    let all = store
-        .allocations_of_owners(tenant, &owners)
+    let all = allocations_of_owners(store, tenant, &owners)
         .chain(kept)
         .chain(carved);
     let mut ids = collect_ids_unless_too_many(all)?;

@@ -3,8 +3,13 @@
 use alloc::boxed::Box;
 
 use crate::record::{PoolId, TenantId};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, containment_chain, cross_tenant_allocations_in, tenant_and_pool_name,
+    tenant_find_or_reject,
+};
 use crate::state::store::Store;
+use crate::state::views::claims::claim_view;
+use crate::state::views::{allocation_start_requester, allocation_view};
 use crate::types::{LookupView, Name, Prefix, Rejection};
 
 /// Implements [`State::lookup`](crate::State::lookup).
@@ -14,8 +19,8 @@ pub(crate) fn address_lookup(
     space: &Name,
     query: Prefix,
 ) -> Result<LookupView, Rejection> {
-    let tenant = store.tenant_find_or_reject(tenant)?;
-    let (pools, allocations) = store.containment_chain(tenant, space, query);
+    let tenant = tenant_find_or_reject(store, tenant)?;
+    let (pools, allocations) = containment_chain(store, tenant, space, query);
     // If a child pool contains the block, return the allocation inside the child rather than the child's own
     // allocation, unless the query is exactly the child's block.
     let innermost = allocations
@@ -27,17 +32,17 @@ pub(crate) fn address_lookup(
         allocation
             .claim()
             .filter(|_| allocation.grace_period().is_none())
-            .map(|claim| Box::new(store.claim_view(allocation, claim)))
+            .map(|claim| Box::new(claim_view(store, allocation, claim)))
     });
     Ok(LookupView {
         query,
         pools: pools
             .iter()
-            .map(|id| store.tenant_and_pool_name(*id))
+            .map(|id| tenant_and_pool_name(store, *id))
             .collect(),
-        allocation: innermost.map(|id| store.allocation_view(id)),
+        allocation: innermost.map(|id| allocation_view(store, id)),
         by: innermost
-            .and_then(|id| store.allocation_start_requester(store.allocation(id).generation)),
+            .and_then(|id| allocation_start_requester(store, store.allocation(id).generation)),
         held_in_part: innermost.is_none()
             && has_allocation_inside(store, tenant, space, &pools, query),
         claim,
@@ -68,8 +73,7 @@ fn has_allocation_inside(
             .take(LIST_ROWS_EXAMINED_MAX)
             .any(|(cidr, pool)| holds(pool, cidr)),
     };
-    own || store
-        .cross_tenant_allocations_in(tenant, space, block)
+    own || cross_tenant_allocations_in(store, tenant, space, block)
         .next()
         .is_some()
 }

@@ -5,7 +5,9 @@ use core::ops::ControlFlow;
 
 use crate::free::LayoutPiece;
 use crate::record::{AllocationId, Holder};
-use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::find::{
+    LIST_ROWS_EXAMINED_MAX, pool_by_name_or_full_alias, tenant_and_pool_name,
+};
 use crate::state::layout::shortest_prefix_length;
 use crate::state::pools::constraints::check_family_matches_pool;
 use crate::state::store::Store;
@@ -27,7 +29,7 @@ pub(crate) fn pool_map(
     from: Option<Address>,
     limit: usize,
 ) -> Result<MapView, Rejection> {
-    let id = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let id = pool_by_name_or_full_alias(store, tenant, pool)?;
     let pool = store.pool(id);
     let bits = pool.family.bits();
     if length.is_some_and(|length| length > bits) {
@@ -81,7 +83,7 @@ fn allocation_map_kind(store: &Store, id: AllocationId) -> MapKind {
         Holder::Claim(_) => MapKind::Claims(allocation.phase),
         Holder::Reservation { .. } => MapKind::Reserved,
         Holder::Child { pool } => {
-            let (tenant, name) = store.tenant_and_pool_name(*pool);
+            let (tenant, name) = tenant_and_pool_name(store, *pool);
             MapKind::Child(tenant, name)
         }
     }

@@ -9,7 +9,11 @@ use core::hash::Hash;
 use crate::cow_pages::CowPages;
 use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
+use crate::state::find::tenant_find_or_reject;
 use crate::state::store::Store;
+use crate::state::views::claims::claim_view;
+use crate::state::views::pools::pool_view;
+use crate::state::views::tenant_view;
 use crate::types::{Labels, Name, Owner, Prefix, Rejection, ViewBytes};
 
 pub use ipam_types::search::{Found, SearchCursor};
@@ -128,7 +132,7 @@ pub(crate) fn searched_snapshot(
 ) -> Result<Searched, Rejection> {
     Ok(Searched {
         tenant: tenant
-            .map(|tenant| store.tenant_find_or_reject(tenant))
+            .map(|tenant| tenant_find_or_reject(store, tenant))
             .transpose()?,
         tenants: store.tables().tenants.snapshot_pages(),
         pools: store.tables().pools.snapshot_pages(),
@@ -144,7 +148,7 @@ pub(crate) fn found_objects(
     matches: impl FnOnce(&Seen<'_>) -> bool,
 ) -> Option<Found> {
     let tenant = match tenant {
-        Some(tenant) => Some(store.tenant_find_or_reject(tenant).ok()?),
+        Some(tenant) => Some(tenant_find_or_reject(store, tenant).ok()?),
         None => None,
     };
     let (tables, index) = (store.tables(), place.index);
@@ -152,18 +156,18 @@ pub(crate) fn found_objects(
         SEARCH_STAGE_TENANTS => {
             let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)
                 .is_some_and(|seen| matches(&seen));
-            is_wanted.then(|| Found::Tenant(Box::new(store.tenant_view(index))))
+            is_wanted.then(|| Found::Tenant(Box::new(tenant_view(store, index))))
         }
         SEARCH_STAGE_POOLS => {
             let is_wanted = searchable_pool_fields(tables.pools.get(index), tenant)
                 .is_some_and(|seen| matches(&seen));
-            is_wanted.then(|| Found::Pool(Box::new(store.pool_view(index))))
+            is_wanted.then(|| Found::Pool(Box::new(pool_view(store, index))))
         }
         _ => {
             let allocation = tables.allocations.get(index)?;
             let claim = active_claim_of_allocation(allocation, tenant)?;
             matches(&searchable_claim_fields(claim, allocation.block))
-                .then(|| Found::Claim(Box::new(store.claim_view(allocation, claim))))
+                .then(|| Found::Claim(Box::new(claim_view(store, allocation, claim))))
         }
     }
 }

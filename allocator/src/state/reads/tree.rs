@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::record::PoolId;
+use crate::state::find::pool_by_name_or_full_alias;
 use crate::state::store::Store;
-use crate::state::views::pools::{pool_address_capacity, utilization_e4};
+use crate::state::views::pools::{pool_address_capacity, pool_fullness, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 
 /// Maximum number of pools in a tree view.
@@ -12,7 +13,7 @@ const TREE_POOLS_MAX: usize = 1_000;
 
 /// Implements [`State::tree`](crate::State::tree).
 pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
-    let top = store.pool_by_name_or_full_alias(tenant, pool)?;
+    let top = pool_by_name_or_full_alias(store, tenant, pool)?;
     let owner = store.pool(top).tenant;
     // Breadth first: each pool with the index of its parent, which precedes it.
     let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
@@ -61,7 +62,7 @@ fn pool_tree_node(store: &Store, id: PoolId) -> TreeNode {
         cidrs: pool.blocks.iter().map(|block| block.cidr).collect(),
         capacity,
         utilization_e4: utilization_e4(&capacity),
-        fullness_e4: store.pool_fullness(id).ratio_e4(),
+        fullness_e4: pool_fullness(store, id).ratio_e4(),
         held_below: index.subtree_allocated,
         labels: pool.spec.labels.clone(),
         children_total: len_to_u64(index.usage.child_pools.len()),

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use ipam_types::prefix_set::intersect_blocks;
 
 use crate::record::Pool;
+use crate::state::find::{pool_find, tenant_and_pool_name};
 use crate::state::store::Store;
 use crate::state::store::index::aliases::AliasIndex;
 use crate::state::store::index::usage::AddOrRemove;
@@ -45,7 +46,7 @@ fn pool_source_is_consistent(store: &Store, pool: &Pool) -> bool {
                 lists(&spec.child_cidrs) || (spec.child_cidrs.is_empty() && blocks.len() == 1);
             is_first
                 && is_all
-                && store.tenant_and_pool_name(id) == (tenant.clone(), parent.name.clone())
+                && tenant_and_pool_name(store, id) == (tenant.clone(), parent.name.clone())
         }
         (PoolSource::Root { .. }, Some(_)) | (PoolSource::Child { .. }, None) => false,
     }
@@ -60,7 +61,7 @@ pub(super) fn verify_aliases(store: &Store) -> Result<(), VerifyFailure> {
         let is_valid_alias = |alias: &Alias| {
             !alias.cidrs.is_empty()
                 && alias.cidrs == intersect_blocks(&alias.cidrs, &pool.cidrs())
-                && store.pool_find(pool.tenant, &alias.name).is_none()
+                && pool_find(store, pool.tenant, &alias.name).is_none()
         };
         let is_valid = aliases.iter().all(is_valid_alias)
             && aliases.is_sorted_by(|one, next| one.name < next.name);

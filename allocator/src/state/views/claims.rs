@@ -7,6 +7,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, EndedAllocation, Extras, RequestedClaimFields, TenantId,
 };
 use crate::rules::VersionedRule;
+use crate::state::find::tenant_name;
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
@@ -14,6 +15,8 @@ use crate::types::{
     Address, ClaimFrom, ClaimLifecycle, ClaimSpec, ClaimView, ExportedMarks, Labels, Name,
     NetworkConfig, PoolRef, Prefix, Rejection,
 };
+
+use super::{effective_network_config, interned_name, reclaim_at_ms, vlan_for_view};
 
 /// The names of a claim's tenant and pool.
 pub(crate) struct ClaimAndPoolNames<'a> {
@@ -23,161 +26,169 @@ pub(crate) struct ClaimAndPoolNames<'a> {
     pub(crate) pool: &'a Name,
 }
 
-impl Store {
-    pub(crate) fn claim_view_by_id(&self, id: AllocationId) -> ClaimView {
-        let allocation = self.allocation(id);
-        self.claim_view(
-            allocation,
-            allocation
-                .claim()
-                .expect("the name index refers to a claim"),
+pub(crate) fn claim_view_by_id(store: &Store, id: AllocationId) -> ClaimView {
+    let allocation = store.allocation(id);
+    claim_view(
+        store,
+        allocation,
+        allocation
+            .claim()
+            .expect("the name index refers to a claim"),
+    )
+}
+
+/// The view of an allocation's claim.
+pub(crate) fn claim_view(store: &Store, allocation: &Allocation, claim: &Claim) -> ClaimView {
+    let pool = store.pool(allocation.pool);
+    let named = ClaimAndPoolNames {
+        tenant: tenant_name(store, claim.tenant),
+        name: &claim.name,
+        pool_tenant: &pool.spec.tenant,
+        pool: &pool.spec.name,
+    };
+    let link = holder_subnet_and_gateway(pool, allocation.block);
+    let mut view = claim_view_without_pool(store, allocation, claim, &named, link);
+    view.network_config = effective_network_config(store, pool);
+    view.vlan = vlan_for_view(store, pool_and_ancestors(store.tables(), pool));
+    view.taken_in = (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in);
+    view
+}
+
+/// The part of a claim's view that needs no other record.
+pub(crate) fn claim_view_without_pool(
+    store: &Store,
+    allocation: &Allocation,
+    claim: &Claim,
+    named: &ClaimAndPoolNames<'_>,
+    (subnet, gateway): (Prefix, Option<Address>),
+) -> ClaimView {
+    let lifecycle = claim.lifecycle.as_deref();
+    let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
+    let (lease, kept) = (allocation.lease(), allocation.grace_period());
+    ClaimView {
+        spec: reconstruct_claim_spec(
+            named,
+            allocation.block,
+            claim.asked,
+            claim.extras.as_deref(),
+            claim.requested_lifecycle(),
+        ),
+        pool_tenant: named.pool_tenant.clone(),
+        pool: named.pool.clone(),
+        phase: allocation.phase,
+        block: allocation.block,
+        subnet,
+        gateway,
+        network_config: NetworkConfig::default(),
+        generation: allocation.generation,
+        returned: allocation.returned,
+        allocated_at_ms: allocation.allocated_at_ms,
+        first_allocated_at_ms: past.map_or(allocation.allocated_at_ms, |past| {
+            past.first_allocated_at_ms
+        }),
+        previously_released_at_ms: past
+            .filter(|_| allocation.returned)
+            .map(|past| past.released_at_ms),
+        in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
+        expires_at_ms: lease.map(|lease| store.clock().earliest_wall_ms_at(lease.expires_ms)),
+        expiring_since_ms: lease.and_then(|lease| lease.told_at_ms),
+        released_at_ms: kept.map(|kept| kept.released_at_ms),
+        reclaim_at_ms: reclaim_at_ms(store, kept),
+        revision: allocation.revision,
+        grown_from: allocation.length_before_growth(),
+        moved: kept
+            .filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
+            .map(|it| it.moved),
+        taken_in: None,
+        vlan: None,
+        abridged: false,
+        origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
+    }
+}
+
+/// The view of a claim's ended allocation; `None` for that of a child pool.
+pub(crate) fn ended_allocation_claim_view(
+    store: &Store,
+    ended: &EndedAllocation,
+) -> Option<ClaimView> {
+    let tenant = interned_name(store, ended.tenant);
+    let (pool_tenant, pool) = (
+        interned_name(store, ended.pool_tenant),
+        interned_name(store, ended.pool),
+    );
+    let named = ClaimAndPoolNames {
+        tenant: &tenant,
+        name: ended.holder_name(),
+        pool_tenant: &pool_tenant,
+        pool: &pool,
+    };
+    let allocation = ended.to_allocation();
+    let (claim, kept) = (allocation.claim()?, allocation.grace_period());
+    Some(ClaimView {
+        expires_at_ms: None,
+        expiring_since_ms: None,
+        released_at_ms: Some(ended.until_ms),
+        // Its grace period has ended, or the block was returned to its holder.
+        reclaim_at_ms: kept.is_none().then_some(ended.until_ms),
+        moved: kept.and_then(|it| it.moved.then_some(true)),
+        ..claim_view_without_pool(
+            store,
+            &allocation,
+            claim,
+            &named,
+            ended.subnet_and_gateway(),
         )
-    }
+    })
+}
 
-    /// The view of an allocation's claim.
-    pub(crate) fn claim_view(&self, allocation: &Allocation, claim: &Claim) -> ClaimView {
-        let pool = self.pool(allocation.pool);
-        let named = ClaimAndPoolNames {
-            tenant: self.tenant_name(claim.tenant),
-            name: &claim.name,
-            pool_tenant: &pool.spec.tenant,
-            pool: &pool.spec.name,
-        };
-        let link = holder_subnet_and_gateway(pool, allocation.block);
-        let mut view = self.claim_view_without_pool(allocation, claim, &named, link);
-        view.network_config = self.effective_network_config(pool);
-        view.vlan = self.vlan_for_view(pool_and_ancestors(self.tables(), pool));
-        view.taken_in = (!pool.spec.taken_from.is_empty()).then_some(claim.asked.marks.taken_in);
-        view
+/// The ended allocation with that name and generation, if it is in its grace period or still in the history.
+pub(crate) fn ended_claim_view(
+    store: &Store,
+    tenant: TenantId,
+    name: &Name,
+    generation: u64,
+) -> Option<ClaimView> {
+    let kept = store.index().lifecycle.generations.get(&generation);
+    let kept = kept.map(|id| store.allocation(*id));
+    if let Some((allocation, claim)) =
+        kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
+    {
+        let same = claim.tenant == tenant && claim.name == *name;
+        return same.then(|| claim_view(store, allocation, claim));
     }
-
-    /// The part of a claim's view that needs no other record.
-    pub(crate) fn claim_view_without_pool(
-        &self,
-        allocation: &Allocation,
-        claim: &Claim,
-        named: &ClaimAndPoolNames<'_>,
-        (subnet, gateway): (Prefix, Option<Address>),
-    ) -> ClaimView {
-        let lifecycle = claim.lifecycle.as_deref();
-        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
-        let (lease, kept) = (allocation.lease(), allocation.grace_period());
-        ClaimView {
-            spec: reconstruct_claim_spec(
-                named,
-                allocation.block,
-                claim.asked,
-                claim.extras.as_deref(),
-                claim.requested_lifecycle(),
-            ),
-            pool_tenant: named.pool_tenant.clone(),
-            pool: named.pool.clone(),
-            phase: allocation.phase,
-            block: allocation.block,
-            subnet,
-            gateway,
-            network_config: NetworkConfig::default(),
-            generation: allocation.generation,
-            returned: allocation.returned,
-            allocated_at_ms: allocation.allocated_at_ms,
-            first_allocated_at_ms: past.map_or(allocation.allocated_at_ms, |past| {
-                past.first_allocated_at_ms
-            }),
-            previously_released_at_ms: past
-                .filter(|_| allocation.returned)
-                .map(|past| past.released_at_ms),
-            in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
-            expires_at_ms: lease.map(|lease| self.clock().earliest_wall_ms_at(lease.expires_ms)),
-            expiring_since_ms: lease.and_then(|lease| lease.told_at_ms),
-            released_at_ms: kept.map(|kept| kept.released_at_ms),
-            reclaim_at_ms: self.reclaim_at_ms(kept),
-            revision: allocation.revision,
-            grown_from: allocation.length_before_growth(),
-            moved: kept
-                .filter(|_| self.is_rule_active(VersionedRule::MarksAreTyped))
-                .map(|it| it.moved),
-            taken_in: None,
-            vlan: None,
-            abridged: false,
-            origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
-        }
+    let ended = store
+        .index()
+        .ended
+        .find_by_generation(store.tables(), generation)?;
+    let same = ended.tenant_serial == store.tenant(tenant).serial && ended.holder_name() == name;
+    if same {
+        ended_allocation_claim_view(store, ended)
+    } else {
+        None
     }
+}
 
-    /// The view of a claim's ended allocation; `None` for that of a child pool.
-    pub(crate) fn ended_allocation_claim_view(&self, ended: &EndedAllocation) -> Option<ClaimView> {
-        let tenant = self.interned_name(ended.tenant);
-        let (pool_tenant, pool) = (
-            self.interned_name(ended.pool_tenant),
-            self.interned_name(ended.pool),
-        );
-        let named = ClaimAndPoolNames {
-            tenant: &tenant,
-            name: ended.holder_name(),
-            pool_tenant: &pool_tenant,
-            pool: &pool,
-        };
-        let allocation = ended.to_allocation();
-        let (claim, kept) = (allocation.claim()?, allocation.grace_period());
-        Some(ClaimView {
-            expires_at_ms: None,
-            expiring_since_ms: None,
-            released_at_ms: Some(ended.until_ms),
-            // Its grace period has ended, or the block was returned to its holder.
-            reclaim_at_ms: kept.is_none().then_some(ended.until_ms),
-            moved: kept.and_then(|it| it.moved.then_some(true)),
-            ..self.claim_view_without_pool(&allocation, claim, &named, ended.subnet_and_gateway())
-        })
-    }
-
-    /// The ended allocation with that name and generation, if it is in its grace period or still in the history.
-    pub(crate) fn ended_claim_view(
-        &self,
-        tenant: TenantId,
-        name: &Name,
-        generation: u64,
-    ) -> Option<ClaimView> {
-        let kept = self.index().lifecycle.generations.get(&generation);
-        let kept = kept.map(|id| self.allocation(*id));
-        if let Some((allocation, claim)) =
-            kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
-        {
-            let same = claim.tenant == tenant && claim.name == *name;
-            return same.then(|| self.claim_view(allocation, claim));
-        }
-        let ended = self
-            .index()
-            .ended
-            .find_by_generation(self.tables(), generation)?;
-        let same = ended.tenant_serial == self.tenant(tenant).serial && ended.holder_name() == name;
-        if same {
-            self.ended_allocation_claim_view(ended)
-        } else {
-            None
-        }
-    }
-
-    /// The not-found rejection for a claim, with the last allocation of that name if it is known.
-    pub(crate) fn claim_not_found_rejection(&self, tenant: TenantId, name: &Name) -> Rejection {
-        let serial = self.tenant(tenant).serial;
-        let kept = self
-            .index()
-            .lifecycle
-            .grace_block_by_claim_name(self.tables(), tenant, name)
-            .map(|id| self.claim_view_by_id(id));
-        let ended = self
-            .index()
-            .ended
-            .newest_by_claim_name(self.tables(), serial, name)
-            .and_then(|ended| self.ended_allocation_claim_view(ended));
-        let last = [kept, ended]
-            .into_iter()
-            .flatten()
-            .max_by_key(|view| view.generation);
-        Rejection::ClaimNotFound {
-            tenant: self.tenant_name(tenant).clone(),
-            claim: name.clone(),
-            ended: last.map(Box::new),
-        }
+/// The not-found rejection for a claim, with the last allocation of that name if it is known.
+pub(crate) fn claim_not_found_rejection(store: &Store, tenant: TenantId, name: &Name) -> Rejection {
+    let serial = store.tenant(tenant).serial;
+    let kept = store
+        .index()
+        .lifecycle
+        .grace_block_by_claim_name(store.tables(), tenant, name)
+        .map(|id| claim_view_by_id(store, id));
+    let ended = store
+        .index()
+        .ended
+        .newest_by_claim_name(store.tables(), serial, name)
+        .and_then(|ended| ended_allocation_claim_view(store, ended));
+    let last = [kept, ended]
+        .into_iter()
+        .flatten()
+        .max_by_key(|view| view.generation);
+    Rejection::ClaimNotFound {
+        tenant: tenant_name(store, tenant).clone(),
+        claim: name.clone(),
+        ended: last.map(Box::new),
     }
 }
 

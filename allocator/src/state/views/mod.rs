@@ -15,109 +15,112 @@ use crate::types::{
     AllocationView, Asker, Name, NetworkConfig, ReservedAs, TenantSpec, TenantView, VLAN_KEY,
 };
 
+use super::find::{tenant_and_pool_name, tenant_name};
 use super::store::Store;
 use super::store::index::gateways::pool_and_ancestors;
 use super::store::index::vlans::effective_vlan;
 
-impl Store {
-    /// A name that was interned.
-    pub(super) fn interned_name(&self, id: InternedStringId) -> Name {
-        Name::new(self.tables().text(id)).expect("the text was a name when it was interned")
-    }
+/// A name that was interned.
+pub(super) fn interned_name(store: &Store, id: InternedStringId) -> Name {
+    Name::new(store.tables().text(id)).expect("the text was a name when it was interned")
+}
 
-    pub(super) fn tenant_view(&self, id: TenantId) -> TenantView {
-        let tenant = self.tenant(id);
-        TenantView {
-            spec: TenantSpec::clone(&tenant.spec),
-            usage: self.index().tenant_usage(id).copied().unwrap_or_default(),
-            revision: tenant.revision,
-            created_at_ms: tenant.created_at_ms,
-            updated_at_ms: tenant.updated_at_ms,
+pub(super) fn tenant_view(store: &Store, id: TenantId) -> TenantView {
+    let tenant = store.tenant(id);
+    TenantView {
+        spec: TenantSpec::clone(&tenant.spec),
+        usage: store.index().tenant_usage(id).copied().unwrap_or_default(),
+        revision: tenant.revision,
+        created_at_ms: tenant.created_at_ms,
+        updated_at_ms: tenant.updated_at_ms,
+    }
+}
+
+/// Older nodes could not decode the ID in a result.
+pub(super) fn vlan_for_view<'p>(
+    store: &Store,
+    lineage: impl Iterator<Item = &'p Pool>,
+) -> Option<u16> {
+    effective_vlan(lineage).filter(|_| store.is_rule_active(VersionedRule::PoolsHaveVlans))
+}
+
+/// Why a pool has one of its own reservations.
+pub(super) fn reservation_kind(store: &Store, reservation: &Allocation) -> ReservedAs {
+    let why = store
+        .pool_index(reservation.pool)
+        .policy
+        .reserved(reservation.block);
+    why.map_or(ReservedAs::Exclusion, |it| it.kind)
+}
+
+fn reclaim_at_ms(store: &Store, kept: Option<&GracePeriod>) -> Option<u64> {
+    Some(store.clock().earliest_wall_ms_at(kept?.reclaim_ms?))
+}
+
+pub(super) fn allocation_view(store: &Store, id: AllocationId) -> AllocationView {
+    let allocation = store.allocation(id);
+    let pool = store.pool(allocation.pool);
+    let (claim, child, reason, owner) = match &allocation.holder {
+        Holder::Claim(claim) => {
+            let names = (tenant_name(store, claim.tenant).clone(), claim.name.clone());
+            (Some(names), None, None, claim.owner().cloned())
         }
-    }
-
-    /// Older nodes could not decode the ID in a result.
-    pub(super) fn vlan_for_view<'p>(&self, lineage: impl Iterator<Item = &'p Pool>) -> Option<u16> {
-        effective_vlan(lineage).filter(|_| self.is_rule_active(VersionedRule::PoolsHaveVlans))
-    }
-
-    /// Why a pool has one of its own reservations.
-    pub(super) fn reservation_kind(&self, reservation: &Allocation) -> ReservedAs {
-        let why = self
-            .pool_index(reservation.pool)
-            .policy
-            .reserved(reservation.block);
-        why.map_or(ReservedAs::Exclusion, |it| it.kind)
-    }
-
-    fn reclaim_at_ms(&self, kept: Option<&GracePeriod>) -> Option<u64> {
-        Some(self.clock().earliest_wall_ms_at(kept?.reclaim_ms?))
-    }
-
-    pub(super) fn allocation_view(&self, id: AllocationId) -> AllocationView {
-        let allocation = self.allocation(id);
-        let pool = self.pool(allocation.pool);
-        let (claim, child, reason, owner) = match &allocation.holder {
-            Holder::Claim(claim) => {
-                let names = (self.tenant_name(claim.tenant).clone(), claim.name.clone());
-                (Some(names), None, None, claim.owner().cloned())
-            }
-            Holder::Child { pool } => {
-                let owner = self.pool(*pool).spec.owner.clone();
-                (None, Some(self.tenant_and_pool_name(*pool)), None, owner)
-            }
-            Holder::Reservation { reason } => {
-                let reason = Some(&**reason).filter(|reason| !reason.is_empty());
-                (None, None, reason.map(String::from), None)
-            }
-        };
-        AllocationView {
-            cidr: allocation.block,
-            space: pool.space.clone(),
-            tenant: pool.spec.tenant.clone(),
-            pool: pool.spec.name.clone(),
-            purpose: allocation.purpose(),
-            claim,
-            child,
-            reason,
-            owner,
-            phase: allocation.phase,
-            generation: allocation.generation,
-            allocated_at_ms: allocation.allocated_at_ms,
-            expires_at_ms: allocation
-                .lease()
-                .map(|lease| self.clock().earliest_wall_ms_at(lease.expires_ms)),
-            released_at_ms: allocation.grace_period().map(|kept| kept.released_at_ms),
-            reclaim_at_ms: self.reclaim_at_ms(allocation.grace_period()),
-            revision: allocation.revision,
-            reserved_as: match &allocation.holder {
-                Holder::Reservation { .. }
-                    if self.is_rule_active(VersionedRule::GatewaysAreReserved) =>
-                {
-                    Some(self.reservation_kind(allocation))
-                }
-                _ => None,
-            },
+        Holder::Child { pool } => {
+            let owner = store.pool(*pool).spec.owner.clone();
+            (None, Some(tenant_and_pool_name(store, *pool)), None, owner)
         }
-    }
-
-    /// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
-    /// it.
-    pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
-        inherited_network_config(pool_and_ancestors(self.tables(), pool))
-    }
-
-    /// Who requested an allocation.
-    pub(crate) fn allocation_start_requester(&self, generation: u64) -> Option<Asker> {
-        self.allocation_start_event(generation)
-            .map(|event| self.requester_of_event(event))
-    }
-
-    pub(crate) fn requester_of_event(&self, event: &Event) -> Asker {
-        Asker {
-            actor: Box::from(self.tables().text(event.actor)),
-            source: Box::from(self.tables().text(event.source)),
+        Holder::Reservation { reason } => {
+            let reason = Some(&**reason).filter(|reason| !reason.is_empty());
+            (None, None, reason.map(String::from), None)
         }
+    };
+    AllocationView {
+        cidr: allocation.block,
+        space: pool.space.clone(),
+        tenant: pool.spec.tenant.clone(),
+        pool: pool.spec.name.clone(),
+        purpose: allocation.purpose(),
+        claim,
+        child,
+        reason,
+        owner,
+        phase: allocation.phase,
+        generation: allocation.generation,
+        allocated_at_ms: allocation.allocated_at_ms,
+        expires_at_ms: allocation
+            .lease()
+            .map(|lease| store.clock().earliest_wall_ms_at(lease.expires_ms)),
+        released_at_ms: allocation.grace_period().map(|kept| kept.released_at_ms),
+        reclaim_at_ms: reclaim_at_ms(store, allocation.grace_period()),
+        revision: allocation.revision,
+        reserved_as: match &allocation.holder {
+            Holder::Reservation { .. }
+                if store.is_rule_active(VersionedRule::GatewaysAreReserved) =>
+            {
+                Some(reservation_kind(store, allocation))
+            }
+            _ => None,
+        },
+    }
+}
+
+/// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
+/// it.
+pub(super) fn effective_network_config(store: &Store, pool: &Pool) -> NetworkConfig {
+    inherited_network_config(pool_and_ancestors(store.tables(), pool))
+}
+
+/// Who requested an allocation.
+pub(super) fn allocation_start_requester(store: &Store, generation: u64) -> Option<Asker> {
+    store
+        .allocation_start_event(generation)
+        .map(|event| requester_of_event(store, event))
+}
+
+pub(super) fn requester_of_event(store: &Store, event: &Event) -> Asker {
+    Asker {
+        actor: Box::from(store.tables().text(event.actor)),
+        source: Box::from(store.tables().text(event.source)),
     }
 }
 

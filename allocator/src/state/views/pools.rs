@@ -15,189 +15,190 @@ use crate::types::{
     add_counts, len_to_u64, subtract_counts,
 };
 
-impl Store {
-    pub(crate) fn pool_view(&self, id: PoolId) -> PoolView {
-        let pool = self.pool(id);
-        let index = self.pool_index(id);
-        let capacity = pool_address_capacity(index);
-        let largest = index.largest_free_length();
-        let content = self.tables().pool_statuses.get(id);
-        PoolView {
-            network_config: self.effective_network_config(pool),
-            capacity,
-            blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
-                prefix_length,
-                total: total_block_count(&pool.blocks, prefix_length),
-                available: self.claimable_block_count(id, prefix_length),
-            }),
-            utilization_e4: utilization_e4(&capacity),
-            fragmentation_e4: fragmentation_e4(pool.family.bits(), capacity.available, largest),
-            largest_free_prefix_length: largest,
-            out_of_policy: self.count_policy_violations(id),
-            out_of_policy_since_ms: content.and_then(|content| content.out_of_policy_since_ms),
-            exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
-            children: len_to_u64(index.usage.child_pools.len()),
-            claims: index.usage.claims,
-            content_revision: content.map_or(pool.revision, |content| content.revision),
-            content_changed_at_ms: content.and_then(|content| content.changed_at_ms),
-            leasable_ranges: self.leasable_ranges(id),
-            fullness: self
-                .is_rule_active(VersionedRule::PoolsReportFullness)
-                .then(|| self.pool_fullness(id)),
-            vlan: self.vlan_view(pool),
-            ..self.pool_view_without_usage(pool)
-        }
-    }
+use super::{effective_network_config, reservation_kind, vlan_for_view};
 
-    pub(crate) fn vlan_view(&self, pool: &Pool) -> VlanView {
-        let lineage = || pool_and_ancestors(self.tables(), pool);
-        VlanView {
-            id: self.vlan_for_view(lineage()),
-            domain: effective_vlan_domain(lineage()).cloned(),
-            ranges: effective_vlan_ranges(lineage())
-                .unwrap_or_default()
-                .to_vec(),
-        }
+pub(crate) fn pool_view(store: &Store, id: PoolId) -> PoolView {
+    let pool = store.pool(id);
+    let index = store.pool_index(id);
+    let capacity = pool_address_capacity(index);
+    let largest = index.largest_free_length();
+    let content = store.tables().pool_statuses.get(id);
+    PoolView {
+        network_config: effective_network_config(store, pool),
+        capacity,
+        blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
+            prefix_length,
+            total: total_block_count(&pool.blocks, prefix_length),
+            available: claimable_block_count(store, id, prefix_length),
+        }),
+        utilization_e4: utilization_e4(&capacity),
+        fragmentation_e4: fragmentation_e4(pool.family.bits(), capacity.available, largest),
+        largest_free_prefix_length: largest,
+        out_of_policy: count_policy_violations(store, id),
+        out_of_policy_since_ms: content.and_then(|content| content.out_of_policy_since_ms),
+        exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
+        children: len_to_u64(index.usage.child_pools.len()),
+        claims: index.usage.claims,
+        content_revision: content.map_or(pool.revision, |content| content.revision),
+        content_changed_at_ms: content.and_then(|content| content.changed_at_ms),
+        leasable_ranges: leasable_ranges(store, id),
+        fullness: store
+            .is_rule_active(VersionedRule::PoolsReportFullness)
+            .then(|| pool_fullness(store, id)),
+        vlan: vlan_view(store, pool),
+        ..pool_view_without_usage(store, pool)
     }
+}
 
-    /// How many more claims of this length the pool can serve.
-    pub(crate) fn claimable_block_count(&self, id: PoolId, length: u8) -> Count {
-        let pool = self.pool(id);
-        let skipped = self
-            .skipped_special_addresses(id)
-            .filter(|_| pool.defaults_to_single_address() && length == pool.family.bits())
-            .count();
-        subtract_counts(
-            self.pool_index(id).count_allocatable_blocks(length),
-            Count::from(len_to_u64(skipped)),
-        )
+fn vlan_view(store: &Store, pool: &Pool) -> VlanView {
+    let lineage = || pool_and_ancestors(store.tables(), pool);
+    VlanView {
+        id: vlan_for_view(store, lineage()),
+        domain: effective_vlan_domain(lineage()).cloned(),
+        ranges: effective_vlan_ranges(lineage())
+            .unwrap_or_default()
+            .to_vec(),
     }
+}
 
-    /// The one definition of how full a pool is.
-    pub(crate) fn pool_fullness(&self, id: PoolId) -> Fullness {
-        let (pool, usage) = (self.pool(id), &self.pool_index(id).usage);
-        let (bits, children) = (pool.family.bits(), &self.index().child_blocks);
-        let planned = children.planned_addresses(id, bits);
-        let used = add_counts(usage.allocated, usage.released)
-            .checked_sub(add_counts(planned, usage.placed))
-            .unwrap_or_default();
-        let is_site = !planned.is_zero();
-        // A host whose block is full gets another, so it is the parent that runs out.
-        if pool.is_host_block() || (is_site && used.is_zero()) {
-            return Fullness::default();
-        }
-        // Until a site's claims amount to one default block, that length is only the size of its subnets.
-        let default = pool.default_prefix_length.filter(|length| {
-            !is_site || Count::power_of_two(bits.saturating_sub(*length)) <= Some(used)
-        });
-        let length = children.carved_length(id).or(default).unwrap_or(bits);
-        let free = self
-            .claimable_block_count(id, length)
-            .checked_shl(bits.saturating_sub(length))
-            .expect("the free blocks lie in the address space");
-        Fullness { used, free }
-    }
+/// How many more claims of this length the pool can serve.
+fn claimable_block_count(store: &Store, id: PoolId, length: u8) -> Count {
+    let pool = store.pool(id);
+    let skipped = store
+        .skipped_special_addresses(id)
+        .filter(|_| pool.defaults_to_single_address() && length == pool.family.bits())
+        .count();
+    subtract_counts(
+        store.pool_index(id).count_allocatable_blocks(length),
+        Count::from(len_to_u64(skipped)),
+    )
+}
 
-    /// The part of a pool's view that follows from its own record, which may be a past one.
-    pub(crate) fn pool_view_without_usage(&self, pool: &Pool) -> PoolView {
-        PoolView {
-            spec: PoolSpec::clone(&pool.spec),
-            space: pool.space.clone(),
-            cidrs: pool
-                .blocks
-                .iter()
-                .map(|block| self.cidr_view_with_inherited(block))
-                .collect(),
-            family: pool.family,
-            min_prefix_length: pool.min_prefix_length,
-            max_prefix_length: pool.max_prefix_length,
-            default_prefix_length: pool.default_prefix_length,
-            draining_since_ms: pool.not_allocating_since_ms(),
-            closed_since_ms: pool.closed_since_ms(),
-            revision: pool.revision,
-            content_revision: pool.revision,
-            content_changed_at_ms: None,
-            created_at_ms: pool.created_at_ms,
-            updated_at_ms: pool.updated_at_ms,
-            alias_of: Vec::new(),
-            origin: pool.origins.get(&pool.spec.name).cloned(),
-            former_addresses: self
-                .is_rule_active(VersionedRule::MarksAreTyped)
-                .then(|| self.former_addresses(pool)),
-            network_config: NetworkConfig::default(),
-            capacity: Capacity::default(),
-            blocks: None,
-            utilization_e4: 0,
-            fragmentation_e4: 0,
-            largest_free_prefix_length: None,
-            out_of_policy: 0,
-            out_of_policy_since_ms: None,
-            exhausted_since_ms: None,
-            children: 0,
-            claims: ClaimCounts::default(),
-            leasable_ranges: Vec::new(),
-            fullness: None,
-            vlan: VlanView::default(),
-        }
+/// The one definition of how full a pool is.
+pub(crate) fn pool_fullness(store: &Store, id: PoolId) -> Fullness {
+    let (pool, usage) = (store.pool(id), &store.pool_index(id).usage);
+    let (bits, children) = (pool.family.bits(), &store.index().child_blocks);
+    let planned = children.planned_addresses(id, bits);
+    let used = add_counts(usage.allocated, usage.released)
+        .checked_sub(add_counts(planned, usage.placed))
+        .unwrap_or_default();
+    let is_site = !planned.is_zero();
+    // A host whose block is full gets another, so it is the parent that runs out.
+    if pool.is_host_block() || (is_site && used.is_zero()) {
+        return Fullness::default();
     }
+    // Until a site's claims amount to one default block, that length is only the size of its subnets.
+    let default = pool.default_prefix_length.filter(|length| {
+        !is_site || Count::power_of_two(bits.saturating_sub(*length)) <= Some(used)
+    });
+    let length = children.carved_length(id).or(default).unwrap_or(bits);
+    let free = claimable_block_count(store, id, length)
+        .checked_shl(bits.saturating_sub(length))
+        .expect("the free blocks lie in the address space");
+    Fullness { used, free }
+}
 
-    pub(crate) fn former_addresses(&self, pool: &Pool) -> Vec<FormerAddresses> {
-        let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
-            ExclusionKind::Former(was) => Some(FormerAddresses {
-                range: it.range(),
-                was,
-                reclaim_at_ms: None,
-            }),
-            ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
-        });
-        let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
-            range: it.range,
-            was: FormerUse::DhcpRange,
-            reclaim_at_ms: it.reclaim_ms.map(|ms| self.clock().earliest_wall_ms_at(ms)),
-        });
-        let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
-        all.sort_by_key(|it| it.range);
-        all
+/// The part of a pool's view that follows from its own record, which may be a past one.
+pub(crate) fn pool_view_without_usage(store: &Store, pool: &Pool) -> PoolView {
+    PoolView {
+        spec: PoolSpec::clone(&pool.spec),
+        space: pool.space.clone(),
+        cidrs: pool
+            .blocks
+            .iter()
+            .map(|block| cidr_view_with_inherited(store, block))
+            .collect(),
+        family: pool.family,
+        min_prefix_length: pool.min_prefix_length,
+        max_prefix_length: pool.max_prefix_length,
+        default_prefix_length: pool.default_prefix_length,
+        draining_since_ms: pool.not_allocating_since_ms(),
+        closed_since_ms: pool.closed_since_ms(),
+        revision: pool.revision,
+        content_revision: pool.revision,
+        content_changed_at_ms: None,
+        created_at_ms: pool.created_at_ms,
+        updated_at_ms: pool.updated_at_ms,
+        alias_of: Vec::new(),
+        origin: pool.origins.get(&pool.spec.name).cloned(),
+        former_addresses: store
+            .is_rule_active(VersionedRule::MarksAreTyped)
+            .then(|| former_addresses(store, pool)),
+        network_config: NetworkConfig::default(),
+        capacity: Capacity::default(),
+        blocks: None,
+        utilization_e4: 0,
+        fragmentation_e4: 0,
+        largest_free_prefix_length: None,
+        out_of_policy: 0,
+        out_of_policy_since_ms: None,
+        exhausted_since_ms: None,
+        children: 0,
+        claims: ClaimCounts::default(),
+        leasable_ranges: Vec::new(),
+        fullness: None,
+        vlan: VlanView::default(),
     }
+}
 
-    /// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
-    pub(crate) fn leasable_ranges(&self, id: PoolId) -> Vec<Range> {
-        let pool = self.pool(id);
-        if pool.spec.dhcp_ranges.is_empty() {
-            return Vec::new();
-        }
-        let reservations = self
-            .pool_index(id)
-            .excluded_blocks
-            .values()
-            .map(|id| self.allocation(*id));
-        let leased = reservations.filter(|it| self.reservation_kind(it) == ReservedAs::DhcpRange);
-        Range::coalesce(leased.flat_map(|it| {
-            let around = pool
-                .block_containing(it.block)
-                .expect("an allocation lies in its pool");
-            let unusable = unusable_addresses(around.subnet).map(|(address, _)| address);
-            // A pool of wider blocks does not reserve its gateway.
-            Range::from(it.block).without(unusable.chain(around.gateway).map(Range::single))
-        }))
-    }
+pub(crate) fn former_addresses(store: &Store, pool: &Pool) -> Vec<FormerAddresses> {
+    let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
+        ExclusionKind::Former(was) => Some(FormerAddresses {
+            range: it.range(),
+            was,
+            reclaim_at_ms: None,
+        }),
+        ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
+    });
+    let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
+        range: it.range,
+        was: FormerUse::DhcpRange,
+        reclaim_at_ms: it
+            .reclaim_ms
+            .map(|ms| store.clock().earliest_wall_ms_at(ms)),
+    });
+    let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
+    all.sort_by_key(|it| it.range);
+    all
+}
 
-    /// The view of a CIDR with what it passes on. Older nodes could not decode that.
-    pub(crate) fn cidr_view_with_inherited(&self, block: &PoolBlock) -> PoolCidrView {
-        let mut view = cidr_view(block);
-        if self.is_rule_active(VersionedRule::GatewaysAreReserved) {
-            view.inherited = Inherited {
-                gateway: block.rule,
-                flat: Some(block.flat),
-            };
-        }
-        view
+/// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
+fn leasable_ranges(store: &Store, id: PoolId) -> Vec<Range> {
+    let pool = store.pool(id);
+    if pool.spec.dhcp_ranges.is_empty() {
+        return Vec::new();
     }
+    let reservations = store
+        .pool_index(id)
+        .excluded_blocks
+        .values()
+        .map(|id| store.allocation(*id));
+    let leased = reservations.filter(|it| reservation_kind(store, it) == ReservedAs::DhcpRange);
+    Range::coalesce(leased.flat_map(|it| {
+        let around = pool
+            .block_containing(it.block)
+            .expect("an allocation lies in its pool");
+        let unusable = unusable_addresses(around.subnet).map(|(address, _)| address);
+        // A pool of wider blocks does not reserve its gateway.
+        Range::from(it.block).without(unusable.chain(around.gateway).map(Range::single))
+    }))
+}
 
-    /// The number of holders that violate the pool's current policy.
-    pub(crate) fn count_policy_violations(&self, id: PoolId) -> u64 {
-        self.pool_index(id).policy_violation_count(self.pool(id))
+/// The view of a CIDR with what it passes on. Older nodes could not decode that.
+fn cidr_view_with_inherited(store: &Store, block: &PoolBlock) -> PoolCidrView {
+    let mut view = cidr_view(block);
+    if store.is_rule_active(VersionedRule::GatewaysAreReserved) {
+        view.inherited = Inherited {
+            gateway: block.rule,
+            flat: Some(block.flat),
+        };
     }
+    view
+}
+
+/// The number of holders that violate the pool's current policy.
+fn count_policy_violations(store: &Store, id: PoolId) -> u64 {
+    store.pool_index(id).policy_violation_count(store.pool(id))
 }
 
 pub(crate) fn cidr_view(block: &PoolBlock) -> PoolCidrView {

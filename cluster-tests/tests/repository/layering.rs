@@ -37,16 +37,30 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("state::store", &["state::validation"]),
             ("state::find", &[]),
             ("state::views", &[]),
+            ("state::space_moves", &[]),
+            ("state::managers", &[]),
+            ("state::recovery", &[]),
+            ("state::memory", &[]),
+            ("state::quota", &[]),
+            ("state::class_rules", &[]),
             ("state::settings", &[]),
-            ("state::tenant", &[]),
             ("state::pools", &[]),
             ("state::claims", &[]),
             ("state::classes", &[]),
+            ("state::claim_sources", &[]),
+            ("state::tenant", &[]),
+            ("state::access", &[]),
+            ("state::host_reports", &[]),
             ("state::bulk", &[]),
             ("state::plans", &["state::bulk"]),
             ("state::reads", &["state::claims", "state::bulk"]),
             ("state::history", &["state::claims", "state::bulk"]),
+            ("state::wall_time", &[]),
+            ("state::activation", &[]),
+            ("state::commands", &[]),
+            ("state::restore", &[]),
             ("state::verify", &[]),
+            ("state::facade", &[]),
         ],
     ),
     (
@@ -160,6 +174,49 @@ fn layers_import_only_from_lower_layers() {
         }
     }
     assert!(forbidden.is_empty(), "forbidden imports: {forbidden:#?}");
+}
+
+/// A call of a method needs no import, so the test above sees it only if the method is in the layer that defines its type.
+#[test]
+fn the_state_machine_has_only_listed_layers_and_no_methods_outside_them() {
+    let source = workspace_root().join("allocator/src");
+    let (_, layers) = LAYERS[0];
+    let layer_of = |file: &Path| {
+        let module = file.strip_prefix(&source).expect("a file of the crate");
+        let module = module.with_extension("");
+        let parts: Vec<_> = module.iter().map(|part| part.to_string_lossy()).collect();
+        parts[..2].join("::")
+    };
+    let mut defined = BTreeSet::new();
+    let mut extended = BTreeSet::new();
+    for file in rust_files(&source.join("state")) {
+        let layer = layer_of(&file);
+        assert!(
+            layer == "state::mod" || layers.iter().any(|(listed, _)| *listed == layer),
+            "{layer} is a listed layer"
+        );
+        let text = fs::read_to_string(&file).expect("a source file");
+        for line in text.lines().filter(|line| !line.starts_with([' ', '/'])) {
+            let words: Vec<&str> = line
+                .split(|letter: char| !letter.is_alphanumeric())
+                .filter(|word| word.starts_with(char::is_uppercase))
+                .collect();
+            let Some(name) = words.first().map(|name| (layer.clone(), name.to_string())) else {
+                continue;
+            };
+            if line.starts_with("impl") && !line.contains(" for ") {
+                extended.insert(name);
+            } else if line.contains("struct ") || line.contains("enum ") {
+                defined.insert(name);
+            }
+        }
+    }
+    assert!(extended.contains(&("state::store".to_owned(), "Txn".to_owned())));
+    let foreign: Vec<_> = extended.difference(&defined).collect();
+    assert!(
+        foreign.is_empty(),
+        "methods of another layer's type: {foreign:?}"
+    );
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::types::{
 };
 
 use super::complete::{pool_and_ancestors_after_plan, routes_after_plan};
-use super::relocate::pool_and_ancestors;
+use super::relocate::ids_up_to_root;
 use super::validated::{ValidatedPlan, pool_after_plan};
 
 /// Maximum number of holders that the result of a change lists. A preview lists all.
@@ -144,7 +144,7 @@ fn check_unchanged_since_preview(
         .collect();
     let pools = existing
         .into_iter()
-        .flat_map(|id| pool_and_ancestors(store, Some(id)));
+        .flat_map(|id| ids_up_to_root(store, Some(id)));
     let pools = pools.map(|id| store.pool(id).revision);
     let claims = claims
         .iter()

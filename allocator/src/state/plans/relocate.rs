@@ -39,8 +39,8 @@ pub(super) fn draft_pool_move(
         return Ok(PlanDraft::new(pool.tenant));
     }
     let (old, new) = (
-        pool_and_ancestors(store, pool.parent_id()),
-        pool_and_ancestors(store, parent),
+        ids_up_to_root(store, pool.parent_id()),
+        ids_up_to_root(store, parent),
     );
     pool_move_check(store, id, parent, &new)?;
     let mut resized: Vec<(PoolId, PoolDraft)> = Vec::new();
@@ -240,6 +240,6 @@ fn resolve_parent_and_space(
 }
 
 /// A pool and its ancestors, upwards.
-pub(super) fn pool_and_ancestors(store: &Store, pool: Option<PoolId>) -> Vec<PoolId> {
+pub(super) fn ids_up_to_root(store: &Store, pool: Option<PoolId>) -> Vec<PoolId> {
     iter::successors(pool, |id| store.pool(*id).parent_id()).collect()
 }

@@ -1,6 +1,7 @@
 //! The aliases of pools: validates, narrows, shows and frees them.
 //!
-//! An alias stands for the addresses and the sharing that its pool had when it lost the name. Both can only shrink.
+//! An alias is a former name of a pool. It stands for the addresses and the sharing that the pool had when it lost the
+//! name. These addresses and this sharing can only shrink.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -22,7 +23,8 @@ use crate::types::{
     PoolCidrView, PoolSource, PoolSpec, PoolView, Prefix, Rejection, add_counts, len_to_u64,
 };
 
-/// The aliases that a pool with these CIDRs keeps of the given ones: one for each name, by name.
+/// Clips the aliases to a pool's CIDRs. Drops an alias that has no address left, merges aliases of the same name, and
+/// sorts the result by name.
 pub(crate) fn clip_aliases_to_cidrs(
     aliases: impl IntoIterator<Item = Alias>,
     cidrs: &[Prefix],
@@ -41,11 +43,12 @@ pub(crate) fn clip_aliases_to_cidrs(
             None => kept.push(alias),
         }
     }
-    kept.sort_by(|one, other| one.name.cmp(&other.name));
+    kept.sort_by(|alias, other| alias.name.cmp(&other.name));
     kept
 }
 
-/// Narrows the aliases to an edited pool's CIDRs. If the edit excludes a tenant, they allow only what the pool allows.
+/// Narrows the aliases to an edited pool's CIDRs. If the edit stops sharing the pool with a tenant, it also narrows
+/// each alias to the tenants with which the pool is still shared.
 pub(super) fn narrow_aliases_after_edit(before: &PoolSpec, spec: &mut PoolSpec, cidrs: &[Prefix]) {
     spec.aliases = clip_aliases_to_cidrs(core::mem::take(&mut spec.aliases), cidrs);
     if !before.shared_with.is_subset_of(&spec.shared_with) {
@@ -150,8 +153,8 @@ pub(crate) fn pool_or_alias_view(store: &Store, name: &Name, pools: &[PoolId]) -
     }
 }
 
-/// An alias as a pool: its own name, addresses and sharing, the settings of its first pool, and the sums of the
-/// figures of all.
+/// Shows an alias as if it were a pool. The view has the alias's name, addresses and sharing, the settings of its first
+/// pool, and the summed figures of all its pools.
 fn alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
     let views = pools.iter().map(|id| pool_view(store, *id));
     let mut view = views
@@ -174,7 +177,7 @@ fn alias_view(store: &Store, name: &Name, pools: &[PoolId]) -> PoolView {
         .iter()
         .flat_map(|pool| alias_cidr_views(pool, name))
         .collect();
-    let blocks = coalesce_blocks(view.cidrs.iter().map(|one| one.cidr));
+    let blocks = coalesce_blocks(view.cidrs.iter().map(|cidr_view| cidr_view.cidr));
     let plain = |cidr: &Prefix| PoolCidr {
         cidr: *cidr,
         subnet: None,
@@ -205,7 +208,7 @@ fn alias_cidr_views(pool: &Pool, name: &Name) -> Vec<PoolCidrView> {
     parts.collect()
 }
 
-/// The first view with the figures of both.
+/// Adds the figures and DHCP ranges of `other` to the first view, and returns that view.
 #[expect(clippy::needless_pass_by_value, reason = "the signature of `reduce`")]
 fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
     let (ours, theirs) = (one.capacity, other.capacity);

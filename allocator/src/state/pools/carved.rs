@@ -19,7 +19,7 @@ pub(crate) fn upcoming_generations(store: &Store) -> RangeFrom<u64> {
     store.meta().generation.saturating_add(1)..
 }
 
-/// The record of a block that a child pool gets from its parent now.
+/// Builds the allocation of a block that a child pool gets from its parent in this command.
 pub(crate) fn build_child_pool_allocation(
     txn: &mut Txn<'_>,
     (parent, child): (PoolId, PoolId),

@@ -74,7 +74,8 @@ pub(super) fn metadata_change(change: &PoolChange) -> Option<MetadataChange<'_>>
     }
 }
 
-/// The length and the block that a child was carved by.
+/// The `prefixLength` and the `cidr` with which a child pool was requested; at most one is set. Both are `None` for a
+/// root pool, and for a child pool that lists its CIDRs.
 fn child_length_and_cidr(spec: &PoolSpec) -> (Option<u8>, Option<Prefix>) {
     if !spec.child_cidrs.is_empty() {
         return (None, None);

@@ -2,8 +2,8 @@
 //!
 //! A restore closes every pool, because any of its blocks may have been reallocated after the backup was taken. A
 //! closed pool accepts only releases and recovery claims (for blocks that clients already use), and nothing in it
-//! expires. Until the recovery ends, new root pools start closed, too. So does the pool of a pod network that is
-//! installed under running pods, and a recovered pool that has [controllers](super::controllers).
+//! expires. Until the recovery ends, new root pools start closed, too. The pool of a pod network that is installed
+//! under running pods also starts closed, and so does a recovered pool that has [controllers](super::controllers).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -29,7 +29,8 @@ pub(crate) fn check_pool_open(pool: &Pool) -> Result<(), Rejection> {
     Err(pool_closed_rejection(pool))
 }
 
-/// During a roll call: fails unless the pool was opened. A host's block follows its parent.
+/// Checks that pods may get addresses from the pool during a roll call: the pool must have been opened explicitly. A
+/// host's block only must not be closed, because it opens with its parent.
 pub(crate) fn check_pool_open_to_pods(pool: &Pool) -> Result<(), Rejection> {
     if pool.closure == Closure::Never && !pool.is_host_block() {
         return Err(pool_closed_rejection(pool));
@@ -56,7 +57,8 @@ pub(crate) fn pool_open(
     Ok(Outcome::PoolEdited(Box::new(pool_view(txn.store(), id))))
 }
 
-/// Opens a closed pool and its hosts' blocks.
+/// Opens a closed pool and its hosts' blocks. During a roll call, it also marks a pool that was never closed as opened,
+/// so that pods may use the pool.
 pub(super) fn pool_open_commit(txn: &mut Txn<'_>, id: PoolId) {
     let pool = txn.store().pool(id);
     if pool.closure == Closure::Never && has_roll_call(txn.store(), &pool.spec.tenant) {
@@ -78,7 +80,7 @@ pub(super) fn pool_open_commit(txn: &mut Txn<'_>, id: PoolId) {
     pools_open(txn, pools);
 }
 
-/// Opens all pools. From now on new pools start open.
+/// Ends the recovery and opens all pools. Fails if a closed pool still waits for a controller's report.
 pub(crate) fn recovery_end(txn: &mut Txn<'_>) -> Result<Outcome, Rejection> {
     if txn.store().meta().recovering {
         let store = txn.store();
@@ -99,7 +101,7 @@ pub(crate) fn recovery_end(txn: &mut Txn<'_>) -> Result<Outcome, Rejection> {
     Ok(Outcome::RecoveryEnded(recovery_status(txn.store())))
 }
 
-/// Leaves those closed that wait for a controller.
+/// Opens the given pools, except for any pool that still waits for a controller's report.
 pub(crate) fn pools_open(txn: &mut Txn<'_>, pools: Vec<PoolId>) {
     let at_ms = txn.store().clock().now_ms();
     for id in pools {
@@ -119,7 +121,8 @@ pub(crate) fn pool_closed_state_set(txn: &mut Txn<'_>, id: PoolId, closure: Clos
     pool_change_commit(txn, id, pool);
 }
 
-/// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
+/// Decides whether a new pool starts closed. The lost cluster may have had the same pool, with addresses that are still
+/// in use.
 pub(crate) fn new_pool_closed_state(
     store: &Store,
     spec: &PoolSpec,
@@ -128,10 +131,10 @@ pub(crate) fn new_pool_closed_state(
 ) -> Closure {
     let parent = parent.map(|id| store.pool(id));
     let has_controllers = !spec.controllers.is_empty()
-        || parent.is_some_and(|it| controllers_of(store, it).next().is_some());
+        || parent.is_some_and(|parent| controllers_of(store, parent).next().is_some());
     let is_closed = match parent {
         Some(parent) if parent.is_closed() => true,
-        // A late host's block in a pool that is open again.
+        // This is the block of a host that arrives late, when the parent is open again.
         Some(_) if spec.keep_empty_seconds.is_some() => false,
         Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
         Some(_) | None => {
@@ -160,8 +163,8 @@ pub(crate) fn new_pool_closed_state(
 /// Why a pool is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PoolCreationOrigin {
-    /// It is new.
+    /// The pool is new.
     Request,
-    /// It is in use already, and the backup lacks it.
+    /// The pool is already in use, but the backup lacks it.
     Recovery,
 }

@@ -14,7 +14,7 @@ use crate::types::{
     ClaimSpec, Family, Name, Prefix, RANGES_PER_CLAIM_MAX, Range, Rejection, address_number,
 };
 
-/// Validates the fields that need no state.
+/// Validates a claim's `within` ranges, and checks that its `cidr` lies in them. These checks need no state.
 pub(crate) fn validate_claim_constraints(spec: &ClaimSpec) -> Result<(), Rejection> {
     if spec.within.len() > RANGES_PER_CLAIM_MAX {
         return Err(invalid_field_rejection(
@@ -55,7 +55,8 @@ pub(crate) fn ranges_cover_block(within: &[Range], block: Prefix) -> bool {
         .any(|span| span.first <= first && last <= span.last)
 }
 
-/// The ranges as disjoint spans, by address. Without ranges, the whole pool.
+/// Converts a claim's `within` ranges to disjoint spans, sorted by address. Without ranges, returns one span of all
+/// addresses. Fails if a range has another family than the pool, or if no range overlaps the pool.
 pub(crate) fn ranges_to_spans(
     within: &[Range],
     pool: &Pool,
@@ -84,7 +85,7 @@ pub(crate) fn ranges_to_spans(
     ))
 }
 
-/// Narrows the spans of a request to the addresses of the alias that it names, if it names one.
+/// If `name` is an alias of the pool, narrows the spans of a request to the alias's addresses.
 pub(crate) fn narrow_spans_to_alias(
     spans: Cow<'static, [AddressSpan]>,
     pool: &Pool,
@@ -106,7 +107,7 @@ pub(crate) fn narrow_spans_to_alias(
     Cow::Owned(common.filter(|span| span.first <= span.last).collect())
 }
 
-/// Checks that a block lies in the addresses of the alias that a request names, if it names one.
+/// If `name` is an alias of the pool, checks that the block lies in the alias's addresses.
 pub(crate) fn check_block_in_alias(
     cidr: Prefix,
     pool: &Pool,

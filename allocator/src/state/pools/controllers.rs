@@ -1,6 +1,7 @@
 //! The load balancer controllers that share a pool.
 //!
-//! A backup cannot show a cluster that got its first address afterwards, so pools list their controllers in advance.
+//! Pools list their controllers in advance, because a backup has no trace of a Kubernetes cluster that got its first
+//! address after the backup was taken.
 //!
 //! 1. A claim of the manager `LoadBalancers` needs a pool that lists its controller, or has an ancestor that does.
 //! 2. No command opens a closed pool until each of those controllers has reported without conflicts.
@@ -19,7 +20,7 @@ use crate::state::store::txn::Txn;
 use crate::state::validation::{invalid_field_rejection, plan_blocked_rejection};
 use crate::types::{ClaimSpec, Manager, Name, Rejection};
 
-/// Invariant 1.
+/// Checks that the pool or an ancestor lists the controller of a `LoadBalancers` claim (invariant 1 of this module).
 pub(crate) fn check_controller_listed(
     store: &Store,
     claim: &ClaimSpec,
@@ -40,7 +41,7 @@ pub(crate) fn check_controller_listed(
             allowed,
         ));
     }
-    if controllers_of(store, pool).any(|it| it.as_str() == controller) {
+    if controllers_of(store, pool).any(|listed| listed.as_str() == controller) {
         return Ok(());
     }
     let name = &pool.spec.name;
@@ -51,14 +52,14 @@ pub(crate) fn check_controller_listed(
     ))
 }
 
-/// Invariant 2.
+/// Checks that every controller of a closed pool has reported without conflicts (invariant 2 of this module).
 pub(super) fn check_controllers_reported(store: &Store, pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_closed() {
         return Ok(());
     }
     let reports = &store.tenant(pool.tenant).reports;
     let awaited: BTreeSet<&str> = controllers_of(store, pool)
-        .filter(|name| reports.get(*name).is_none_or(|it| it.conflicts > 0))
+        .filter(|name| reports.get(*name).is_none_or(|report| report.conflicts > 0))
         .map(Name::as_str)
         .collect();
     if awaited.is_empty() {
@@ -73,16 +74,17 @@ pub(super) fn check_controllers_reported(store: &Store, pool: &Pool) -> Result<(
     )))
 }
 
-/// Whether a closed pool waits for the report of this name. Walks through all pools.
+/// Whether `name` is a controller of one of the tenant's closed pools. Walks through all pools.
 pub(crate) fn is_controller_of_closed_pool(store: &Store, tenant: TenantId, name: &Name) -> bool {
     store.tables().pools.iter().any(|(_, pool)| {
         pool.tenant == tenant
             && pool.is_closed()
-            && controllers_of(store, pool).any(|it| it == name)
+            && controllers_of(store, pool).any(|controller| controller == name)
     })
 }
 
-/// A report says nothing about a pool that is created closed after it.
+/// Discards the reports of a new pool's controllers if the pool starts closed. A report says nothing about a pool that
+/// was created after it.
 pub(super) fn discard_reports_of_controllers(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let pool = store.pool(id);
@@ -96,7 +98,7 @@ pub(super) fn discard_reports_of_controllers(txn: &mut Txn<'_>, id: PoolId) {
     txn.tenant_replace(tenant, record);
 }
 
-/// The controllers that a pool or an ancestor lists. A name may repeat.
+/// The controllers that a pool or an ancestor of the same tenant lists. A name may repeat.
 pub(super) fn controllers_of<'s>(
     store: &'s Store,
     pool: &'s Pool,

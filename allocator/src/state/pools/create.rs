@@ -56,7 +56,7 @@ use super::taken_from::annotated_taken_from;
 use super::vlans::{normalize_repeated_vlan, resolve_new_pool_vlan};
 use super::{aliases, dhcp, difference, fields};
 
-/// How long an imported pool waits for its claims, before its `keepEmptySeconds` begin.
+/// How long an empty imported pool waits for its claims before its `keepEmptySeconds` start to count.
 const IMPORTED_POOL_CLAIMS_WAIT_MS: u64 = 3_600_000;
 
 /// The decision for a request to create a pool.
@@ -82,7 +82,7 @@ impl ValidatedNewPool {
         self.fields.blocks.iter().map(|block| block.cidr).collect()
     }
 
-    /// The pool's record, without what only its creation decides.
+    /// Builds the pool's record. Fields such as the revisions, times and next hops are placeholders for later steps.
     fn to_record(&self, spec: PoolSpec) -> Pool {
         let fields = &self.fields;
         Pool {
@@ -135,7 +135,7 @@ pub(crate) fn pool_create_with_origin(
     }
 }
 
-/// The other pools in which creating this pool would reserve a gateway.
+/// The existing pools that would have to reserve a gateway if this pool were created.
 pub(crate) fn pools_that_must_reserve_gateways<'s>(
     store: &'s Store,
     spec: &PoolSpec,
@@ -202,7 +202,7 @@ fn pool_create_decide(
     check_gateway_reservation_access(store, &[], &record)?;
     let mut reserved = make.excluded_blocks;
     dhcp::reserve_dhcp_ranges(&record, &mut reserved)?;
-    // An import and a recovery record what was.
+    // An import or a recovery records a pool that already existed, so it skips these checks.
     if spec.exported.is_empty() && origin == PoolCreationOrigin::Request {
         check_derived_gateways(store, None, &record)?;
         dhcp::check_no_new_exclusion_in_range(None, &record)?;
@@ -211,7 +211,7 @@ fn pool_create_decide(
     Ok(PoolCreateDecision::NewPool(Box::new(record), reserved))
 }
 
-/// Sets the fields that a released client or an old export states as text.
+/// Sets `manager` and `taken_from`, which a released client or an old export states only in labels or annotations.
 fn resolve_new_pool_marks(store: &Store, record: &mut Pool, request: &PoolSpec) {
     if !store.is_rule_active(VersionedRule::MarksAreTyped) {
         return;
@@ -234,20 +234,21 @@ fn pool_repeat_decide(
     origin: PoolCreationOrigin,
 ) -> Result<PoolCreateDecision, Rejection> {
     if let (Some((parent, _)), PoolCreationOrigin::Request) = (store.pool(id).parent, origin) {
-        // Like a repeated claim: the block may have changed hands.
+        // As with a repeated claim, a closed parent refuses the request: the block may have changed hands.
         check_pool_open(store.pool(parent))?;
     }
     let pool = store.pool(id);
     let mut asked = spec.clone();
     asked.exported = Vec::new();
-    // A released client cannot state these fields, so only a new export means their absence.
+    // A released client cannot state these fields, so omitted fields match the pool's. Only a new export, which has
+    // `formerAddresses`, means that they are unset.
     if exported_former.is_none() {
         asked.lifecycle.return_by_name |= pool.spec.lifecycle.return_by_name;
         if asked.dhcp_ranges.is_empty() {
             asked.dhcp_ranges.clone_from(&pool.spec.dhcp_ranges);
         }
     }
-    // No released export has this field either.
+    // No released export has `controllers`, so an empty list matches the pool's.
     if asked.controllers.is_empty() {
         asked.controllers.clone_from(&pool.spec.controllers);
     }
@@ -270,7 +271,8 @@ fn pool_repeat_decide(
     }
 }
 
-/// Decides a child pool in its parent or, if that is an alias, in the first of its pools that has the block.
+/// Validates a new child pool against its parent. If `parent` is an alias, tries the alias's pools in turn, starting
+/// with the pool that contains the requested CIDR. Returns the first rejection if none accepts the child.
 fn child_pool_decide_among_parents(
     store: &Store,
     spec: &PoolSpec,
@@ -311,13 +313,13 @@ fn child_pool_decide(
             ("cidr", cidr.length())
         }
     };
-    // The pool existed, whatever the policy of its parent has become since.
+    // An imported pool already existed, so it is exempt from the current policy of a parent of the same tenant.
     let is_exempt = !spec.exported.is_empty() && parent.tenant == tenant;
     if !is_exempt {
         resolve_pool_prefix_length(field, Some(length), parent)?;
     }
-    // The bounds follow from the length of the block: they are checked before it is chosen.
-    let listed = spec.child_cidrs.iter().map(|one| one.cidr);
+    // The prefix length limits depend only on the block's length, so they are checked before the block is chosen.
+    let listed = spec.child_cidrs.iter().map(|entry| entry.cidr);
     let widest = listed.clone().map(Prefix::length).fold(length, u8::min);
     PrefixLengthBounds::validated_from_spec(spec, parent.family, widest)?;
     check_network_config(&spec.network_config, parent.family)?;
@@ -373,7 +375,7 @@ fn child_pool_decide(
     })
 }
 
-/// A block that is free but for gateways.
+/// Finds a block of this length that contains a gateway and is free except for the reservations of gateways.
 fn find_block_ignoring_gateways(
     store: &Store,
     id: PoolId,
@@ -383,11 +385,11 @@ fn find_block_ignoring_gateways(
     let pool = store.pool(id);
     let mut around = (pool.gateways.keys().copied())
         .chain(pool.blocks.iter().filter_map(|block| block.gateway))
-        .filter_map(|it| Prefix::around(it, length));
+        .filter_map(|gateway| Prefix::around(gateway, length));
     around.find(|block| {
         check_block_in_alias(*block, pool, named).is_ok()
-            && check_exact_block_obtainable(store, id, *block, |it| {
-                is_gateway_reservation(store, it)
+            && check_exact_block_obtainable(store, id, *block, |allocation| {
+                is_gateway_reservation(store, allocation)
             })
             .is_ok()
     })
@@ -429,7 +431,7 @@ fn pool_create_commit(
     spec.aliases = aliases::clip_aliases_to_cidrs(take(&mut spec.aliases), &cidrs);
     let mut carved = Vec::new();
     if let (Some(id), PoolSource::Child { parent, block }) = (parent_id, &mut spec.source) {
-        // The request may have named an alias.
+        // Store the parent's real name, because the request may have named an alias.
         parent.name = tenant_and_pool_name(txn.store(), id).1;
         for cidr in &cidrs {
             unreserve_block(txn, id, *cidr);
@@ -467,7 +469,8 @@ fn pool_create_commit(
         (new_event.generation, new_event.allocation) = (txn.issue_generation(), allocation);
     }
     if carved.len() > 0 {
-        // The history finds the event of an allocation by the generation counter at that event.
+        // The history finds an allocation's event by the generation counter at that event, so this event must be pushed
+        // before further generations are issued.
         txn.event_push(new_event);
         carved.for_each(|allocation| record_child_block_added(txn, allocation));
         reserve_excluded_blocks(txn, pool, reserved);

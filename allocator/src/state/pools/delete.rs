@@ -64,13 +64,13 @@ fn pool_delete_check(
     Ok(id)
 }
 
-/// The first holders of a pool by address.
+/// The first [`REJECTION_HOLDERS_MAX`] holders of a pool, by address.
 pub(crate) fn first_pool_holders(store: &Store, pool: PoolId) -> Vec<AllocationView> {
     first_holders_in_cidrs(store, store.pool_index(pool).tries.iter())
 }
 
-/// The first holders in some of a pool's CIDRs, without reservations. The scan is bounded by the maximum number of
-/// reservations plus the holders returned.
+/// The first [`REJECTION_HOLDERS_MAX`] holders in the given CIDRs of a pool, without the pool's own reservations. The
+/// scan is bounded by the maximum number of reservations plus the holders returned.
 pub(crate) fn first_holders_in_cidrs<'a>(
     store: &Store,
     tries: impl Iterator<Item = &'a CidrTrie>,

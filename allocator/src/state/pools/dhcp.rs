@@ -1,9 +1,9 @@
 //! Validates and edits a pool's DHCP ranges (invariant 23).
 //!
-//! 1. The pool reserves its ranges, so it never chooses an address in one. A claim that was there first stays, and is out of policy
-//!    until an operator confirms it as a fixed host.
-//! 2. ipamd does not know the leases. Addresses that leave a range stay reserved as a former range, and a pool that has a current or
-//!    former range is deleted only by a cascade.
+//! 1. The pool reserves its ranges, so it never chooses an address in a range. A claim that was there first stays, and
+//!    is out of policy until an operator confirms it as a fixed host.
+//! 2. ipamd does not know the leases. So addresses that leave a range stay reserved as a former range, and only a
+//!    cascade deletes a pool that has a current or former range.
 
 use alloc::format;
 use alloc::string::String;
@@ -15,30 +15,35 @@ use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, format_block_list, invalid_field_rejection};
 use crate::types::{DhcpRange, ExclusionKind, Prefix, Range, Rejection, len_to_u64};
 
-/// The former ranges after an edit of the current ones. What leaves them stays for so many seconds, or else until it is
-/// reclaimed.
+/// Returns the former ranges after an edit changes the current ranges from `before` to `after`. Addresses that leave
+/// the current ranges stay reserved for `grace_seconds`, or until they are reclaimed if that is `None`.
 pub(super) fn former_ranges_after_edit(
     store: &Store,
     former: &[FormerDhcpRange],
     (before, after): (&[DhcpRange], &[DhcpRange]),
     grace_seconds: Option<u32>,
 ) -> Vec<FormerDhcpRange> {
-    let mut kept: Vec<Range> = after.iter().map(|it| it.range).collect();
+    let mut kept: Vec<Range> = after.iter().map(|current| current.range).collect();
     let mut former = former_ranges_without(former, &kept);
     if grace_seconds != Some(0) {
-        kept.extend(former.iter().map(|it| it.range));
-        let reclaim_ms =
-            grace_seconds.map(|it| store.clock().now_ms().saturating_add(seconds_to_ms(it)));
+        kept.extend(former.iter().map(|former_range| former_range.range));
+        let reclaim_ms = grace_seconds.map(|seconds| {
+            store
+                .clock()
+                .now_ms()
+                .saturating_add(seconds_to_ms(seconds))
+        });
         let leaving = before
             .iter()
-            .flat_map(|it| it.range.without(kept.iter().copied()));
+            .flat_map(|old| old.range.without(kept.iter().copied()));
         former.extend(leaving.map(|range| FormerDhcpRange { range, reclaim_ms }));
         former.sort_unstable();
     }
     former
 }
 
-/// Checks that no range of an edited pool reaches into one of its child pools, which would choose addresses there.
+/// Checks that no current or former range of an edited pool overlaps a child pool. Otherwise the child could allocate
+/// leased addresses.
 pub(super) fn check_dhcp_ranges_avoid_children(
     store: &Store,
     id: PoolId,
@@ -92,7 +97,7 @@ pub(crate) fn check_dhcp_ranges(pool: &Pool) -> Result<(), Rejection> {
     )?;
     let mut ranges: Vec<Range> = pool.leased_ranges().collect();
     for (index, range) in ranges.iter().enumerate() {
-        let cidrs = pool.blocks.iter().map(|it| it.cidr.into());
+        let cidrs = pool.blocks.iter().map(|block| block.cidr.into());
         if range.is_well_formed() && range.without(cidrs).is_empty() {
             continue;
         }
@@ -120,18 +125,18 @@ pub(crate) fn check_dhcp_ranges(pool: &Pool) -> Result<(), Rejection> {
     match ranges
         .iter()
         .zip(ranges.iter().skip(1))
-        .find(|(one, next)| one.overlaps(**next))
+        .find(|(range, next)| range.overlaps(**next))
     {
-        Some((one, next)) => refuse(
-            format!("{next} overlaps {one}"),
+        Some((range, next)) => refuse(
+            format!("{next} overlaps {range}"),
             String::from("ranges that do not overlap"),
         ),
         None => Ok(()),
     }
 }
 
-/// Checks that a request does not both exclude an address and have it leased. A change of the plan may have left such an
-/// overlap, in which the exclusion wins.
+/// Checks that a request creates no new overlap between an exclusion and a DHCP range. An existing overlap may stay: a
+/// change of the plan can leave one, and the exclusion then wins.
 pub(super) fn check_no_new_exclusion_in_range(
     before: Option<&Pool>,
     after: &Pool,
@@ -168,11 +173,15 @@ pub(super) fn former_ranges_without(
     former: &[FormerDhcpRange],
     holes: &[Range],
 ) -> Vec<FormerDhcpRange> {
-    let parts = former.iter().flat_map(|it| {
-        it.range
+    let parts = former.iter().flat_map(|former_range| {
+        former_range
+            .range
             .without(holes.iter().copied())
             .into_iter()
-            .map(|range| FormerDhcpRange { range, ..*it })
+            .map(|range| FormerDhcpRange {
+                range,
+                ..*former_range
+            })
     });
     parts.collect()
 }
@@ -184,7 +193,9 @@ fn excluded_parts_of_ranges(pool: &Pool) -> impl Iterator<Item = (Range, Range)>
             .spec
             .exclude
             .iter()
-            .filter(|it| it.kind == ExclusionKind::Listed);
-        listed.filter_map(|it| Some((it.range().intersection(leased.range)?, leased.range)))
+            .filter(|exclusion| exclusion.kind == ExclusionKind::Listed);
+        listed.filter_map(|exclusion| {
+            Some((exclusion.range().intersection(leased.range)?, leased.range))
+        })
     })
 }

@@ -34,18 +34,19 @@ pub(super) fn first_differing_pool_field(pool: &Pool, spec: &PoolSpec) -> Option
         .or_else(|| validation::first_differing_field(existing.equality_by_field(spec)))
 }
 
-/// Replaces the block and the gateways that a request states with the pool's own settings, if those resolved to them.
+/// If a request states the block or gateway address that the pool got, replaces that value with the pool's own setting,
+/// such as a prefix length or `first`. The two then compare as equal.
 pub(super) fn normalize_spec_for_comparison(pool: &Pool, asked: &mut PoolSpec) {
     let existing = &*pool.spec;
     let is_gateway_of = |cidr: Prefix, stated: Option<Gateway>| {
         let block = pool.blocks.iter().find(|block| block.cidr == cidr);
-        stated.is_some() && stated == block.and_then(|it| it.gateway.map(Gateway::Address))
+        stated.is_some() && stated == block.and_then(|block| block.gateway.map(Gateway::Address))
     };
     if let [only] = &*pool.blocks {
         if is_gateway_of(only.cidr, asked.gateway) {
             asked.gateway = existing.gateway;
         }
-        // A child's only block is the same as `cidr` and as a list of one.
+        // A request may state a child's only block either as `cidr` or as a list with one entry.
         let list_of_one = [PoolCidr {
             cidr: only.cidr,
             subnet: None,
@@ -122,11 +123,11 @@ fn refer_to_same_pool(one: &PoolRef, other: &PoolRef, tenant: &Name) -> bool {
     one.name == other.name && tenant_of(one) == tenant_of(other)
 }
 
-/// The same CIDRs, in whatever order.
+/// Whether two lists have the same entries, in any order.
 fn same_cidrs(one: &[PoolCidr], other: &[PoolCidr]) -> bool {
     let sorted = |cidrs: &[PoolCidr]| {
         let mut sorted = cidrs.to_vec();
-        sorted.sort_by_key(|one| one.cidr);
+        sorted.sort_by_key(|entry| entry.cidr);
         sorted
     };
     sorted(one) == sorted(other)

@@ -50,9 +50,9 @@ use super::{aliases, dhcp, fields, former, gateways};
 
 /// What an edit says about former addresses.
 struct FormerAddressEdit {
-    /// It states all of them, as an export has them.
+    /// Whether the edit states all former addresses, as an export does.
     is_imported: bool,
-    /// The former DHCP ranges, with those that the edit leaves behind.
+    /// The former DHCP ranges, including the addresses that this edit removes from the current ranges.
     dhcp_ranges: Vec<FormerDhcpRange>,
     reclaim: Vec<Range>,
 }
@@ -60,7 +60,7 @@ struct FormerAddressEdit {
 /// A validated edit.
 struct ValidatedPoolEdit {
     id: PoolId,
-    /// The record, without its new revision and times.
+    /// The pool's record after the edit, without its new revision and times.
     after: Pool,
     /// The reservations to remove.
     reservations_to_free: Vec<AllocationId>,
@@ -196,7 +196,7 @@ fn keep_former_addresses(
     former: &mut FormerAddressEdit,
 ) -> Result<(), Rejection> {
     let pool = store.pool(id);
-    // An empty list frees the former gateways.
+    // An empty `exclude` frees the former gateways, and an import states its own.
     let is_replaced = spec.exclude.is_empty() || former.is_imported;
     if store.is_rule_active(VersionedRule::EditKeepsGateways) {
         gateways::preserve_gateway_addresses(pool, fields);
@@ -229,13 +229,18 @@ fn keep_former_addresses(
     if store.is_rule_active(VersionedRule::GatewaysAreReserved) {
         fields::validate_pool_fields(spec)?;
         if !has_hosts(store, id) {
-            // Those that a removed CIDR leaves behind.
-            let stays = |one: &Exclusion| {
-                excludes_outside_former_gateway(one, &pool.blocks)
-                    || !pool.spec.exclude.iter().any(|old| is_same_entry(old, one))
+            // The pool has no hosts, so drop the former gateways that lay in a CIDR which this edit removes.
+            let stays = |exclusion: &Exclusion| {
+                excludes_outside_former_gateway(exclusion, &pool.blocks)
+                    || !pool
+                        .spec
+                        .exclude
+                        .iter()
+                        .any(|old| is_same_entry(old, exclusion))
             };
-            spec.exclude
-                .retain(|one| !excludes_outside_former_gateway(one, &fields.blocks) || stays(one));
+            spec.exclude.retain(|exclusion| {
+                !excludes_outside_former_gateway(exclusion, &fields.blocks) || stays(exclusion)
+            });
         }
     }
     Ok(())
@@ -308,7 +313,7 @@ fn check_no_other_root_overlap(
     own: PoolId,
 ) -> Result<(), Rejection> {
     let around = store.index().root_overlapping(tenant, space, cidr);
-    // At most the pool's own blocks are passed over.
+    // The search is short: it passes over only the pool's own blocks.
     let inside = store.index().roots_inside(tenant, space, cidr);
     match around
         .into_iter()
@@ -338,11 +343,12 @@ fn check_cidr_has_no_holders(store: &Store, id: PoolId, cidr: Prefix) -> Result<
     })
 }
 
-/// Checks that no claim has addresses that the pool is to reserve at an end. It could not return to them.
+/// Checks that no claim holds or keeps an address that the pool is to reserve at the end of a CIDR. Once released, such
+/// a claim could not get its address back.
 fn check_end_reservation_free(store: &Store, id: PoolId, end: &Exclusion) -> Result<(), Rejection> {
     let first = Prefix::around(end.first, store.pool(id).family.bits());
     let Some((first, trie)) =
-        first.and_then(|it| Some((it, store.pool_index(id).trie_containing(it)?)))
+        first.and_then(|address| Some((address, store.pool_index(id).trie_containing(address)?)))
     else {
         return Ok(());
     };
@@ -370,7 +376,8 @@ fn check_end_reservation_free(store: &Store, id: PoolId, end: &Exclusion) -> Res
     })
 }
 
-/// Fails only for a descendant's sake; the caller then rolls back.
+/// Writes a validated edit. Fails only if new next hops would give a descendant too many exclusions; the caller then
+/// rolls back.
 fn pool_edit_commit(txn: &mut Txn<'_>, edited: ValidatedPoolEdit) -> Result<(), Rejection> {
     let (id, mut after) = (edited.id, edited.after);
     (after.revision, after.updated_at_ms) =
@@ -440,7 +447,8 @@ fn edited_pool_record(before: &Pool, spec: PoolSpec, fields: &ResolvedPoolFields
     }
 }
 
-/// Whether two entries of `exclude` stand for the same thing. The reason of a typed one does not count.
+/// Whether two entries of `exclude` stand for the same thing. Entries that have a kind are compared only by kind and
+/// range.
 fn is_same_entry(one: &Exclusion, other: &Exclusion) -> bool {
     one == other
         || (one.kind != ExclusionKind::Untyped

@@ -28,7 +28,7 @@ pub(crate) const CIDRS_PER_POOL_MAX: usize = 256;
 pub(crate) const POOL_DEPTH_MAX: u8 = 16;
 /// Maximum number of exclusions per pool.
 pub(crate) const EXCLUSIONS_MAX: usize = 1_000;
-/// Maximum number of names that a pool has taken hosts from.
+/// Maximum number of names in a pool's `takenFrom`.
 pub(super) const TAKEN_FROM_MAX: usize = 1_000;
 pub(crate) const CONTROLLERS_MAX: usize = 1_000;
 
@@ -39,7 +39,7 @@ pub(crate) struct ResolvedPoolFields {
     pub(crate) depth: u8,
     pub(crate) blocks: Vec<PoolBlock>,
     pub(crate) bounds: PrefixLengthBounds,
-    /// They depend on the ancestors' routes, so the caller fills them in.
+    /// The next hops of the pool's effective routes. They depend on the ancestors' routes, so the caller fills them in.
     pub(crate) next_hops: Vec<Address>,
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
     let first = spec
         .child_cidrs
         .first()
-        .map(|one| ChildBlock::Cidr(one.cidr));
+        .map(|entry| ChildBlock::Cidr(entry.cidr));
     let is_first = matches!(spec.source, PoolSource::Child { block, .. } if Some(block) == first);
     if spec.child_cidrs.len() > CIDRS_PER_POOL_MAX || (first.is_some() && !is_first) {
         let allowed = &format_args!("1 to {CIDRS_PER_POOL_MAX} blocks of the parent");
@@ -115,7 +115,7 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
         );
     }
     for (place, one) in spec.exported.iter().enumerate() {
-        let is_listed = |it: &PoolCidr| it.cidr == one.cidr;
+        let is_listed = |entry: &PoolCidr| entry.cidr == one.cidr;
         let is_own = match &spec.source {
             PoolSource::Root { cidrs, .. } => cidrs.iter().any(is_listed),
             PoolSource::Child { block, .. } => {
@@ -124,7 +124,7 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
         };
         let fits = one
             .gateway
-            .is_none_or(|it| layout::is_valid_gateway(it, one.subnet));
+            .is_none_or(|gateway| layout::is_valid_gateway(gateway, one.subnet));
         if !is_own || !one.subnet.contains(one.cidr) || !fits {
             let allowed =
                 "a CIDR of the pool, a subnet that contains it, and a gateway in that subnet";
@@ -185,7 +185,7 @@ pub(super) fn resolve_root_fields(
 ) -> Result<ResolvedPoolFields, Rejection> {
     let family = cidrs
         .first()
-        .map(|one| one.cidr.family())
+        .map(|entry| entry.cidr.family())
         .expect("the number of CIDRs was checked");
     check_family_matches_pool("family", spec.family, family)?;
     for (place, one) in cidrs.iter().enumerate() {
@@ -195,7 +195,7 @@ pub(super) fn resolve_root_fields(
     for (place, one) in cidrs.iter().enumerate() {
         check_cidr_private(&format!("cidrs[{place}]"), one.cidr, spec)?;
     }
-    let widest = shortest_prefix_length(cidrs.iter().map(|one| one.cidr));
+    let widest = shortest_prefix_length(cidrs.iter().map(|entry| entry.cidr));
     let bounds = PrefixLengthBounds::validated_from_spec(spec, family, widest)?;
     let mut blocks = Vec::with_capacity(cidrs.len());
     for (place, one) in cidrs.iter().enumerate() {
@@ -234,7 +234,8 @@ pub(super) fn resolve_root_fields(
     })
 }
 
-/// Resolves the fields of a child pool whose blocks lie in the parent. `first` is its only block, unless it lists them.
+/// Resolves the fields of a child pool whose blocks lie in the parent. `first` is the child's only block, unless `spec`
+/// lists its CIDRs.
 pub(super) fn resolve_child_fields(
     spec: &PoolSpec,
     parent: &Pool,
@@ -253,11 +254,11 @@ pub(super) fn resolve_child_fields(
     let bounds = PrefixLengthBounds::validated_from_spec(
         spec,
         parent.family,
-        shortest_prefix_length(cidrs.iter().map(|one| one.cidr)),
+        shortest_prefix_length(cidrs.iter().map(|entry| entry.cidr)),
     )?;
     let blocks = cidrs
         .iter()
-        .map(|one| resolve_child_pool_block(spec, parent, one));
+        .map(|entry| resolve_child_pool_block(spec, parent, entry));
     Ok(ResolvedPoolFields {
         space: parent.space.clone(),
         family: parent.family,
@@ -268,8 +269,8 @@ pub(super) fn resolve_child_fields(
     })
 }
 
-/// Resolves one block of a child pool. It is its own subnet, unless one is specified or the parent is a flat network.
-/// Its gateway defaults to the parent's rule.
+/// Resolves one block of a child pool. The block is its own subnet, unless the request specifies a subnet or the parent
+/// is a flat network. The gateway defaults to the parent's rule.
 fn resolve_child_pool_block(
     spec: &PoolSpec,
     parent: &Pool,
@@ -289,7 +290,7 @@ fn resolve_child_pool_block(
     let subnet = stated.unwrap_or(cidr);
     check_gateway("gateway", subnet, own_rule)?;
     let rule = own_rule.or(above.rule);
-    // A flat network has one gateway, which may have stayed where an edit of the parent left it.
+    // A flat network has one gateway. Copy the parent's address, which after an edit may differ from the rule's result.
     let gateway = match (own_subnet, own_rule) {
         (None, None) if above.flat => above.gateway,
         _ => layout::resolve_gateway(subnet, rule),
@@ -303,27 +304,31 @@ fn resolve_child_pool_block(
     })
 }
 
-/// A block as it was exported, unless the request sets another subnet or gateway for it.
+/// Returns a block with the subnet and gateway that it was exported with. Returns `None` if the request has no export
+/// of this CIDR, or sets another subnet or gateway for it.
 fn block_from_export(spec: &PoolSpec, one: &PoolCidr) -> Option<PoolBlock> {
-    let exported = spec.exported.iter().find(|it| it.cidr == one.cidr)?;
+    let exported = spec
+        .exported
+        .iter()
+        .find(|exported| exported.cidr == one.cidr)?;
     let (subnet, stated) = (one.subnet.or(spec.subnet), one.gateway.or(spec.gateway));
     let address = exported.gateway.map(Gateway::Address);
-    // An export of 0.3.0 has no rules.
+    // An export of 0.3.0 has no gateway rules, so the rule then comes from the request or the exported address.
     let rule = exported.inherited.gateway.or(match address {
-        None => stated.filter(|it| *it == Gateway::Off),
+        None => stated.filter(|gateway| *gateway == Gateway::Off),
         Some(_) => stated
-            .filter(|it| is_positional_gateway(Some(*it)))
+            .filter(|gateway| is_positional_gateway(Some(*gateway)))
             .or(address),
     });
     let is_child = matches!(spec.source, PoolSource::Child { .. });
-    // A change of the plan can leave a block with an address that is outside its subnet. No request can state that rule, so the
-    // export has none for the block, or the one of the pool's other blocks.
+    // A change of the plan can leave a block whose gateway rule is an address outside its subnet. No request can state
+    // that rule, so the export states either no gateway for the block, or that of the pool's other blocks.
     let cannot_be_stated = matches!(rule, Some(Gateway::Address(_)))
         && layout::resolve_gateway(exported.subnet, rule).is_none();
     let is_of_other_block = one.gateway.is_none()
         && (spec.exported.iter()).any(|other| other.inherited.gateway == stated);
-    let agrees = subnet.map_or(is_child || exported.subnet == one.cidr, |it| {
-        it == exported.subnet
+    let agrees = subnet.map_or(is_child || exported.subnet == one.cidr, |subnet| {
+        subnet == exported.subnet
     }) && (stated == rule
         || (stated.is_some() && stated == address)
         || (stated.is_none() && is_child)
@@ -337,8 +342,8 @@ fn block_from_export(spec: &PoolSpec, one: &PoolCidr) -> Option<PoolBlock> {
     })
 }
 
-/// Removes the exported CIDRs from the specification of a new pool. An export shows a gateway that stayed in place as an address,
-/// so this puts its rule back.
+/// Removes the exported CIDRs from the specification of a new pool, and restores the rules `first` and `last`. An
+/// export shows such a rule as an address if the gateway stayed in place during an edit.
 pub(super) fn strip_exported_cidrs(spec: &mut PoolSpec, blocks: &[PoolBlock]) {
     spec.exported = Vec::new();
     let restore = |stated: &mut Option<Gateway>, block: &PoolBlock| {
@@ -408,7 +413,8 @@ impl PrefixLengthBounds {
     }
 }
 
-/// The blocks that the pool reserves. `gateways` is `None` before state version 5, when every exclusion had to lie in the pool.
+/// Validates a pool's exclusions, and returns the blocks that it reserves. `gateways` is `None` before state version 5,
+/// when every exclusion had to lie in the pool.
 pub(super) fn validated_reserved_blocks(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
@@ -500,12 +506,12 @@ pub(crate) fn default_space() -> Name {
     Name::new(SPACE_DEFAULT).expect("the default space has a proper name")
 }
 
-/// Checks that the pool's CIDRs do not overlap. Once they are sorted, only neighbours can.
+/// Checks that the pool's CIDRs do not overlap. After sorting, it is enough to compare neighbours.
 pub(crate) fn check_cidrs_disjoint(cidrs: &[PoolCidr]) -> Result<(), Rejection> {
     let mut sorted: Vec<(Prefix, usize)> = cidrs
         .iter()
         .enumerate()
-        .map(|(place, one)| (one.cidr, place))
+        .map(|(place, entry)| (entry.cidr, place))
         .collect();
     sorted.sort_unstable();
     let mut problems = FieldProblems::default();

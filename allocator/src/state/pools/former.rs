@@ -1,10 +1,12 @@
-//! Decides which of a pool's exclusions are former addresses, and frees former addresses.
+//! Decides which of a pool's exclusions are former addresses, and has the functions that drop former addresses and
+//! commit the changed pool. [`super::edit`] and [`super::former_expiry`] decide when they are freed.
 //!
-//! 1. Only ipamd and an import mark an exclusion as a former address. The mark stays with the address, whatever reason an edit
-//!    gives it, until the address is reclaimed or the list is emptied.
-//! 2. An export of 0.4.0 or earlier has only the reasons. They are read from a new pool with `resolvedCidrs`, and from the new
-//!    entries of a closed pool, which is how `ipamctl cluster recover` of 0.4.0 sends them.
-//!    A saved manifest has no `resolvedCidrs`, so they are also read outside a new pool, where no ordinary exclusion can lie.
+//! 1. Only ipamd and an import mark an exclusion as a former address. The mark stays with the address, whatever reason
+//!    an edit gives it, until the address is reclaimed or `exclude` is emptied.
+//! 2. An export of 0.4.0 or earlier identifies former addresses only by the reasons of its exclusions. The reasons are
+//!    read for a new pool with `resolvedCidrs`, and for the new entries of a closed pool, which is how `ipamctl cluster
+//!    recover` of 0.4.0 sends them. A saved manifest has no `resolvedCidrs`, so the reasons are also read for entries
+//!    outside a new pool's CIDRs, where no ordinary exclusion can lie.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -26,7 +28,7 @@ use super::dhcp::former_ranges_without;
 use super::fields::EXCLUSIONS_MAX;
 use super::reserved::sync_pool_reservations_unlimited;
 
-/// The exclusion of a gateway or unusable address that the pool has reserved so far.
+/// Builds the exclusion that keeps a former gateway, network, broadcast or anycast address reserved.
 pub(crate) fn former_address_exclusion(
     store: &Store,
     address: Address,
@@ -44,7 +46,7 @@ pub(crate) fn former_address_exclusion(
     }
 }
 
-/// No kind is stored before state version 6.
+/// Returns `kind`, or `Untyped` before state version 6, which was the first to store kinds.
 pub(crate) fn exclusion_kind_to_store(store: &Store, kind: ExclusionKind) -> ExclusionKind {
     if store.is_rule_active(VersionedRule::MarksAreTyped) {
         kind
@@ -53,8 +55,8 @@ pub(crate) fn exclusion_kind_to_store(store: &Store, kind: ExclusionKind) -> Exc
     }
 }
 
-/// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of `spec`,
-/// and returns the pool's former DHCP ranges.
+/// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of
+/// `spec`, and returns the pool's former DHCP ranges. `before` is `None` for a new pool.
 pub(super) fn resolve_former_addresses(
     store: &Store,
     before: Option<&Pool>,
@@ -70,7 +72,7 @@ pub(super) fn resolve_former_addresses(
         (None, None) => type_exclusions_by_reason(&mut spec.exclude),
     }
     Ok(before
-        .map(|it| it.former_dhcp_ranges.clone())
+        .map(|pool| pool.former_dhcp_ranges.clone())
         .unwrap_or_default())
 }
 
@@ -108,7 +110,7 @@ fn import_former_addresses(
     for one in stated
         .iter()
         .rev()
-        .filter(|it| it.was != FormerUse::DhcpRange)
+        .filter(|entry| entry.was != FormerUse::DhcpRange)
     {
         if !mark_last_listed(exclude, one.range, one.was) {
             exclude.push(former_exclusion(one.range.first, one.was));
@@ -118,7 +120,8 @@ fn import_former_addresses(
     Ok(leased)
 }
 
-/// Replaces a pool with one that has other former addresses. The caller settles the gateways.
+/// Stores a pool whose former addresses have changed, and updates its reservations. The caller must then call
+/// `sync_gateway_reservations`.
 pub(super) fn commit_former_addresses(txn: &mut Txn<'_>, id: PoolId, after: Pool) {
     pool_change_commit(txn, id, after);
     sync_pool_reservations_unlimited(txn, id);
@@ -135,17 +138,20 @@ pub(super) fn pool_change_commit(txn: &mut Txn<'_>, id: PoolId, mut after: Pool)
     txn.event_push(new_event);
 }
 
-/// Removes the former addresses in a range; `false` if there are none.
+/// Removes the former addresses in a range. Returns `false` if there are none.
 pub(super) fn drop_former_addresses(
     exclude: &mut Vec<Exclusion>,
     leased: &mut Vec<FormerDhcpRange>,
     range: Range,
 ) -> bool {
-    let is_dropped =
-        |it: &Exclusion| matches!(it.kind, ExclusionKind::Former(_)) && range.overlaps(it.range());
-    let is_found =
-        exclude.iter().any(is_dropped) || leased.iter().any(|it| it.range.overlaps(range));
-    exclude.retain(|it| !is_dropped(it));
+    let is_dropped = |exclusion: &Exclusion| {
+        matches!(exclusion.kind, ExclusionKind::Former(_)) && range.overlaps(exclusion.range())
+    };
+    let is_found = exclude.iter().any(is_dropped)
+        || leased
+            .iter()
+            .any(|former_range| former_range.range.overlaps(range));
+    exclude.retain(|exclusion| !is_dropped(exclusion));
     *leased = former_ranges_without(leased, &[range]);
     is_found
 }
@@ -167,10 +173,10 @@ fn type_new_exclusions(spec: &mut PoolSpec) {
         PoolSource::Root { cidrs, .. } => (cidrs, None),
         PoolSource::Child { block, .. } => (&spec.child_cidrs, block.cidr()),
     };
-    let cidrs: Vec<Prefix> = listed.iter().map(|it| it.cidr).chain(first).collect();
+    let cidrs: Vec<Prefix> = listed.iter().map(|entry| entry.cidr).chain(first).collect();
     for one in &mut spec.exclude {
         let is_outside =
-            !cidrs.is_empty() && !cidrs.iter().any(|it| it.contains_address(one.first));
+            !cidrs.is_empty() && !cidrs.iter().any(|cidr| cidr.contains_address(one.first));
         one.kind = if is_outside {
             kind_by_reason(one)
         } else {
@@ -187,10 +193,11 @@ fn type_exclusions_as_listed(exclude: &mut [Exclusion]) {
 
 /// Gives the entries of an edited list the kinds that their addresses had.
 fn keep_exclusion_kinds(before: &Pool, exclude: &mut [Exclusion]) {
-    // From the end, where ipamd adds its own: a list that is sent back keeps its kinds, even if it has an address twice.
+    // Match from the end of the list, where ipamd adds its own entries. A list that a client sends back then keeps its
+    // kinds, even if it has an address twice.
     let mut known: Vec<&Exclusion> = before.spec.exclude.iter().collect();
     for one in exclude.iter_mut().rev() {
-        one.kind = match known.iter().rposition(|it| it.range() == one.range()) {
+        one.kind = match known.iter().rposition(|old| old.range() == one.range()) {
             Some(index) => known.remove(index).kind,
             None if before.is_closed() => kind_by_reason(one),
             None => ExclusionKind::Listed,
@@ -203,13 +210,13 @@ fn keep_exclusion_kinds(before: &Pool, exclude: &mut [Exclusion]) {
     }
 }
 
-/// Marks the last ordinary entry for an address as a former address; `false` if there is none.
+/// Marks the last ordinary entry for an address as a former address. Returns `false` if there is no such entry.
 fn mark_last_listed(exclude: &mut [Exclusion], range: Range, was: FormerUse) -> bool {
     let listed = exclude
         .iter_mut()
-        .rfind(|it| it.kind == ExclusionKind::Listed && it.range() == range);
+        .rfind(|exclusion| exclusion.kind == ExclusionKind::Listed && exclusion.range() == range);
     listed
-        .map(|it| it.kind = ExclusionKind::Former(was))
+        .map(|exclusion| exclusion.kind = ExclusionKind::Former(was))
         .is_some()
 }
 

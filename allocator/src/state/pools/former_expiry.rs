@@ -30,12 +30,12 @@ pub(crate) fn reclaim_former_addresses(
     Ok(())
 }
 
-/// Frees the former DHCP ranges of a pool whose deadline is this one.
+/// Frees the pool's former DHCP ranges whose deadline is `due_ms`.
 pub(crate) fn expire_former_dhcp_ranges(txn: &mut Txn<'_>, id: PoolId, due_ms: u64) {
     let mut after = txn.store().pool(id).clone();
     after
         .former_dhcp_ranges
-        .retain(|it| it.reclaim_ms != Some(due_ms));
+        .retain(|former_range| former_range.reclaim_ms != Some(due_ms));
     commit_freed_addresses(txn, id, after);
 }
 
@@ -45,20 +45,22 @@ fn commit_freed_addresses(txn: &mut Txn<'_>, id: PoolId, after: Pool) {
     former_gateways_expire(txn, id);
 }
 
-/// Drops the former gateways outside a pool whose last host has gone. The hosts of a closed pool have yet to be recovered.
+/// Drops the former gateways that lie outside a pool, once its last host has gone. A closed pool keeps them, because
+/// its hosts have yet to be recovered.
 pub(crate) fn former_gateways_expire(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let pool = store.pool(id);
-    // A role that is limited to pools leaves the reservations of other pools, so that its release succeeds.
-    let may_free = |one: &Exclusion| {
-        let around = pools_containing_address(store, pool.tenant, &pool.space, one.first);
+    // If the caller's role is limited to some pools, keep a former gateway that a pool outside that limit reserves.
+    // Freeing it would make the caller's release fail.
+    let may_free = |exclusion: &Exclusion| {
+        let around = pools_containing_address(store, pool.tenant, &pool.space, exclusion.first);
         around
             .last()
             .is_some_and(|id| is_within_pool_limit(store, txn.pool_limit(), *id))
     };
-    let is_outside = |one: &Exclusion| {
-        excludes_outside_former_gateway(one, &pool.blocks)
-            && (txn.pool_limit().is_none() || may_free(one))
+    let is_outside = |exclusion: &Exclusion| {
+        excludes_outside_former_gateway(exclusion, &pool.blocks)
+            && (txn.pool_limit().is_none() || may_free(exclusion))
     };
     if has_hosts(store, id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {
         return;
@@ -66,7 +68,7 @@ pub(crate) fn former_gateways_expire(txn: &mut Txn<'_>, id: PoolId) {
     let mut after = pool.clone();
     Arc::make_mut(&mut after.spec)
         .exclude
-        .retain(|one| !is_outside(one));
+        .retain(|exclusion| !is_outside(exclusion));
     pool_change_commit(txn, id, after);
     sync_gateway_reservations(txn);
 }

@@ -1,8 +1,10 @@
 //! Keeps gateways and holders apart.
 //!
-//! 1. A gateway that ipamd derives or moves lands on no ordinary claim and in no DHCP range, in any pool that must respect it.
-//!    An address that the user names may, since its holder may be the router.
-//! 2. Nobody takes the place of another tenant's gateway, unless that tenant's pool lies in one of their own.
+//! 1. A gateway that ipamd derives or moves lands on no ordinary claim and in no DHCP range, in any pool that must
+//!    respect the gateway. A gateway whose address the user names may have a holder, since that holder may be the
+//!    router.
+//! 2. A tenant cannot take the address of another tenant's gateway, unless the pool with that gateway lies in one of
+//!    the first tenant's pools.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -20,7 +22,8 @@ use crate::types::{Address, AllocationView, Prefix, Rejection};
 
 use super::gateway_reservations::{gateway_users, must_respect_gateway, pools_containing_address};
 
-/// Checks the gateways that the rules `first` and `last` give to a new or edited pool.
+/// Checks that no new gateway from the rules `first` and `last` lands on an ordinary claim or in a DHCP range. `before`
+/// is `None` for a new pool.
 pub(super) fn check_derived_gateways(
     store: &Store,
     before: Option<&Pool>,
@@ -34,8 +37,8 @@ pub(super) fn check_derived_gateways(
     let derived = after
         .blocks
         .iter()
-        .filter(|it| is_positional_gateway(it.rule))
-        .filter_map(|it| it.gateway);
+        .filter(|block| is_positional_gateway(block.rule))
+        .filter_map(|block| block.gateway);
     for gateway in derived.filter(|new| {
         !before
             .into_iter()
@@ -63,7 +66,8 @@ pub(super) fn check_derived_gateways(
     Ok(())
 }
 
-/// Whether a wider claim of the pool's parent has this address as its own gateway, as on a flat network with per-host blocks.
+/// Whether `held` is an ordinary holder of several addresses in the child's parent, and has this address as its own
+/// gateway. This happens on a flat network with per-host blocks.
 fn is_gateway_of_wider_sibling(
     store: &Store,
     child: &Pool,
@@ -78,11 +82,12 @@ fn is_gateway_of_wider_sibling(
             .pool(held.pool)
             .blocks
             .iter()
-            .any(|it| it.gateway == Some(gateway))
+            .any(|block| block.gateway == Some(gateway))
         && holder_subnet_and_gateway(store.pool(held.pool), held.block).1 == Some(gateway)
 }
 
-/// The allocation that a new gateway of `user` must not land on, in any pool of its space.
+/// Finds an ordinary claim or DHCP range at the address of a new gateway of the pool `user`, in any pool that must
+/// respect the gateway.
 pub(crate) fn holder_under_new_gateway(
     store: &Store,
     user: &Pool,
@@ -96,7 +101,8 @@ pub(crate) fn holder_under_new_gateway(
         .find_map(|id| holder_in_way_of_gateway(store, id, gateway))
 }
 
-/// The pool's ordinary claim or DHCP range at an address, unless that is a gateway already.
+/// The allocation of the pool's ordinary claim or DHCP range at an address. Returns `None` if there is neither, or if
+/// the address is already a gateway.
 pub(crate) fn holder_in_way_of_gateway(
     store: &Store,
     pool: PoolId,
@@ -116,20 +122,22 @@ pub(crate) fn holder_in_way_of_gateway(
 pub(crate) fn is_current_gateway(store: &Store, id: PoolId, address: Address) -> bool {
     let pool = store.pool(id);
     pool.gateways.get(&address) == Some(&GatewayRole::Current)
-        || current_gateways(pool).any(|it| it == address)
+        || current_gateways(pool).any(|gateway| gateway == address)
 }
 
-/// Whether a block of the pool has a gateway of another tenant, whose pool lies in none of this tenant's.
+/// Whether a block of the pool contains a current or former gateway of another tenant's pool. That pool does not count
+/// if it lies in a pool of this pool's tenant.
 pub(crate) fn has_foreign_gateway(store: &Store, id: PoolId, block: Prefix) -> bool {
     let pool = store.pool(id);
     let is_foreign = |user: PoolId| {
-        pool_and_ancestors(store.tables(), store.pool(user)).all(|it| it.tenant != pool.tenant)
+        pool_and_ancestors(store.tables(), store.pool(user))
+            .all(|above| above.tenant != pool.tenant)
     };
     store.is_rule_active(VersionedRule::GatewaysAvoidHolders)
         && gateway_users(store, pool, block).any(|(user, _)| is_foreign(user))
 }
 
-/// The view of an allocation, unless its pool is private to another tenant than `viewer`.
+/// The view of an allocation. Returns `None` if its pool neither belongs to the tenant `viewer` nor is shared with it.
 pub(crate) fn allocation_view_for(
     store: &Store,
     viewer: TenantId,

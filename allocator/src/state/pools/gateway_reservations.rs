@@ -1,10 +1,11 @@
 //! Reserves every gateway in whichever pool contains it (invariant 22).
 //!
-//! 1. The innermost pool that contains a gateway reserves it. If a claim holds the address, the claim stays, counts as out of policy,
-//!    and leaves a reservation when it ends.
-//! 2. A gateway applies to the pools that its tenant may use, to the pool from which that tenant's part was carved, and to their
-//!    descendants, which take over their reservations. An inherited gateway also applies wherever the ancestor's would.
-//! 3. A request may not name a new gateway in one of those pools if its tenant may not use that pool.
+//! 1. The innermost pool that contains a gateway reserves it. If a claim holds the address, the claim stays, counts as
+//!    out of policy, and leaves a reservation when it ends.
+//! 2. A gateway applies to the pools that its tenant may use, and to the other tenant's pool from which its tenant's
+//!    part was carved. It also applies to the descendants of these pools, which take over their reservations. An
+//!    inherited gateway also applies wherever the ancestor's gateway applies.
+//! 3. A request may not name a new gateway in a pool to which the gateway applies, unless its tenant may use that pool.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -25,7 +26,7 @@ use crate::types::{Address, Name, Prefix, Rejection, ReservedAs};
 
 use super::reserved::{sync_address_reservation, sync_pool_reservations_unlimited};
 
-/// Updates the reservations after pools were written.
+/// Updates the reservations of the gateways that writes of pools may have changed since the last call.
 pub(crate) fn sync_gateway_reservations(txn: &mut Txn<'_>) {
     let changed = txn.take_changed_gateways();
     let store = txn.store();
@@ -80,11 +81,14 @@ pub(crate) fn activate_gateway_rules(txn: &mut Txn<'_>) {
     sync_gateway_reservations(txn);
 }
 
-/// The entry that an address of a pool must have in `Pool::gateways`.
+/// The entry that an address of a pool must have in `Pool::gateways`, or `None` if it must have no entry.
 fn expected_gateway_role(store: &Store, id: PoolId, address: Address) -> Option<GatewayRole> {
     let pool = store.pool(id);
     let is_own = pool.defaults_to_single_address()
-        && pool.blocks.iter().any(|it| it.gateway == Some(address));
+        && pool
+            .blocks
+            .iter()
+            .any(|block| block.gateway == Some(address));
     let is_in_child = child_pool_containing(store, id, address).is_some();
     if is_own || is_in_child {
         return (is_own && is_in_child).then_some(GatewayRole::InChild);
@@ -104,14 +108,15 @@ fn expected_gateway_role(store: &Store, id: PoolId, address: Address) -> Option<
     found
 }
 
-/// The pools with a current or former gateway in a block of `pool`, if `pool` must respect it.
+/// The pools that have a current or former gateway in this block of `pool`, each with the gateway's role. Only gateways
+/// that `pool` must respect count.
 pub(super) fn gateway_users<'s>(
     store: &'s Store,
     pool: &'s Pool,
     block: Prefix,
 ) -> impl Iterator<Item = (PoolId, GatewayRole)> {
     let tenants: BTreeSet<TenantId> = pool_and_ancestors(store.tables(), pool)
-        .map(|it| it.tenant)
+        .map(|above| above.tenant)
         .collect();
     let gateways = tenants.into_iter().flat_map(move |tenant| {
         store
@@ -124,7 +129,7 @@ pub(super) fn gateway_users<'s>(
         .map(|(_, user, role)| (user, role))
 }
 
-/// Whether a pool of the same space must respect this gateway of `user`.
+/// Whether this gateway of the pool `user` applies to `pool`, which is in the same space (rule 2 of this module).
 pub(crate) fn must_respect_gateway(
     store: &Store,
     user: &Pool,
@@ -134,17 +139,20 @@ pub(crate) fn must_respect_gateway(
     let is_same_root =
         root_pool_tenant(store.tables(), user) == root_pool_tenant(store.tables(), pool);
     let named_by = iter::once(user).chain(ancestors_with_gateway(store, user, gateway));
-    // That pool may be shared no longer.
+    // The pool from which a guest was carved counts even if it is no longer shared with the guest's tenant.
     let is_carved_from = |guest: &Pool, host: &Pool| {
-        let parent = pool_and_ancestors(store.tables(), guest).find(|it| it.tenant != guest.tenant);
-        parent.is_some_and(|it| (it.tenant, &it.spec.name) == (host.tenant, &host.spec.name))
+        let parent =
+            pool_and_ancestors(store.tables(), guest).find(|above| above.tenant != guest.tenant);
+        parent.is_some_and(|parent| {
+            (parent.tenant, &parent.spec.name) == (host.tenant, &host.spec.name)
+        })
     };
     pool_and_ancestors(store.tables(), pool).any(|above| {
         above.tenant == user.tenant
             || (is_same_root
-                && named_by
-                    .clone()
-                    .any(|it| tenant_may_use_pool(it, above) || is_carved_from(it, above)))
+                && named_by.clone().any(|naming_pool| {
+                    tenant_may_use_pool(naming_pool, above) || is_carved_from(naming_pool, above)
+                }))
     })
 }
 
@@ -156,13 +164,22 @@ fn ancestors_with_gateway<'s>(
 ) -> impl Iterator<Item = &'s Pool> + Clone {
     let ancestors = pool_and_ancestors(store.tables(), pool).skip(1);
     let has_hops = store.is_rule_active(VersionedRule::NextHopsAreGateways);
-    ancestors.filter(move |it| {
-        it.blocks.iter().any(|block| block.gateway == Some(gateway))
-            || (has_hops && it.spec.network_config.next_hops().any(|hop| hop == gateway))
+    ancestors.filter(move |ancestor| {
+        ancestor
+            .blocks
+            .iter()
+            .any(|block| block.gateway == Some(gateway))
+            || (has_hops
+                && ancestor
+                    .spec
+                    .network_config
+                    .next_hops()
+                    .any(|hop| hop == gateway))
     })
 }
 
-/// The existing pools that would have to reserve a gateway which `after` is the first to name.
+/// The gateways that the pool `after` is the first to name, each with an existing pool that would have to reserve it.
+/// `after` replaces the pools `before`, which is empty for a new pool.
 pub(super) fn required_gateway_reservations<'s>(
     store: &'s Store,
     before: &[PoolId],
@@ -177,7 +194,7 @@ pub(super) fn required_gateway_reservations<'s>(
     let known: BTreeSet<Address> = known.map(|(address, _)| address).collect();
     let mut named = Vec::new();
     for (address, _) in current_and_former_gateways(after) {
-        // A new pool has no children.
+        // A new pool has no children, so it reserves a gateway in its own CIDRs itself.
         let is_its_own =
             before.is_empty() && after.block_containing(Prefix::single(address)).is_some();
         let is_known = known.contains(&address)
@@ -211,7 +228,8 @@ pub(super) fn required_gateway_reservations<'s>(
     named
 }
 
-/// Checks that a pool, which replaces the pools `before`, reserves nothing in a pool that its tenant may not use.
+/// Checks that the pool `after`, which replaces the pools `before`, reserves no new gateway in a pool that its tenant
+/// may not use.
 pub(crate) fn check_gateway_reservation_access(
     store: &Store,
     before: &[PoolId],
@@ -242,14 +260,17 @@ pub(crate) fn is_gateway_reservation(store: &Store, id: AllocationId) -> bool {
         && pool.leased_range_overlapping(block).is_none()
         && match reservation_kind(store, allocation) {
             ReservedAs::Gateway => true,
-            ReservedAs::FormerGateway => {
-                pool.spec.exclude.iter().all(|it| it.first != block.first())
-            }
+            ReservedAs::FormerGateway => pool
+                .spec
+                .exclude
+                .iter()
+                .all(|exclusion| exclusion.first != block.first()),
             _ => false,
         }
 }
 
-/// The pools of any tenant that contain an address, below a tenant's roots and below its child pools in shared pools.
+/// The pools that contain an address, whichever tenant owns them. The search descends from the tenant's root pools, and
+/// from its child pools in other tenants' pools. A parent comes before its child.
 pub(super) fn pools_containing_address(
     store: &Store,
     tenant: TenantId,
@@ -266,7 +287,7 @@ pub(super) fn pools_containing_address(
         .cross_tenant
         .allocations_containing(tenant, single)
         .filter_map(|id| match store.allocation(id).holder {
-            Holder::Child { pool } => Some(pool).filter(|it| store.pool(*it).space == *space),
+            Holder::Child { pool } => Some(pool).filter(|child| store.pool(*child).space == *space),
             Holder::Claim(_) | Holder::Reservation { .. } => None,
         });
     let downwards =

@@ -1,8 +1,8 @@
 //! Keeps gateway addresses stable when a pool is edited.
 //!
 //! Routers are configured outside ipamd, so a gateway must not move just because its subnet grew. Former gateway,
-//! network and broadcast addresses become exclusions, so that they are not allocated. A former gateway outside the pool is listed
-//! among its exclusions too, for as long as the pool has hosts.
+//! network and broadcast addresses become exclusions, so that they are not allocated. A former gateway outside the pool
+//! is listed among the pool's exclusions too, for as long as the pool has hosts.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -26,10 +26,12 @@ use super::fields::ResolvedPoolFields;
 use super::former::former_address_exclusion;
 use super::gateway_reservations::{child_pool_containing, pools_containing_address};
 
-/// Maximum number of allocations that are examined to find a host in a block. Beyond that, it is assumed to have one.
+/// Maximum number of allocations that are examined to find a host in a block. If the search reaches this limit, the
+/// block is assumed to have a host.
 const HOST_SEARCH_ALLOCATIONS_MAX: usize = 1_024;
 
-/// Keeps each gateway whose rule is unchanged at its address, as long as that is in the subnet.
+/// Keeps a gateway at its old address if its rule (`first` or `last`) is unchanged and the address is still in the
+/// subnet.
 pub(super) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoolFields) {
     for block in &mut fields.blocks {
         if !is_positional_gateway(block.rule) {
@@ -44,7 +46,7 @@ pub(super) fn preserve_gateway_addresses(before: &Pool, fields: &mut ResolvedPoo
     }
 }
 
-/// Keeps each CIDR as it is if the edit states the same subnet and gateway for it.
+/// Keeps a CIDR's resolved subnet and gateway if the edit changes neither setting for that CIDR.
 pub(super) fn keep_unchanged_blocks(
     before: &Pool,
     spec: &PoolSpec,
@@ -55,10 +57,10 @@ pub(super) fn keep_unchanged_blocks(
             PoolSource::Root { cidrs, .. } => cidrs,
             PoolSource::Child { .. } => &spec.child_cidrs,
         };
-        let own = listed.iter().find(|it| it.cidr == cidr);
+        let own = listed.iter().find(|entry| entry.cidr == cidr);
         (
-            own.and_then(|it| it.subnet).or(spec.subnet),
-            own.and_then(|it| it.gateway).or(spec.gateway),
+            own.and_then(|entry| entry.subnet).or(spec.subnet),
+            own.and_then(|entry| entry.gateway).or(spec.gateway),
         )
     };
     for block in &mut fields.blocks {
@@ -116,8 +118,8 @@ pub(super) fn addresses_losing_reservation(
     .collect()
 }
 
-/// The automatically added exclusions that an edit of the list omits. They are preserved, unless the edit empties the
-/// list.
+/// The exclusions of former addresses in the pool that the edited `exclude` omits, and that the pool must keep. Returns
+/// none if the edit empties the list, which frees them.
 pub(super) fn omitted_automatic_exclusions(
     before: &Pool,
     spec: &PoolSpec,
@@ -126,19 +128,22 @@ pub(super) fn omitted_automatic_exclusions(
     if spec.exclude.is_empty() {
         return Vec::new();
     }
-    let is_left_out = |one: &&Exclusion| {
+    let is_left_out = |exclusion: &&Exclusion| {
         let mut stated = spec.exclude.iter();
-        let (first, last) = (address_number(one.first), address_number(one.last));
-        !stated.any(|other| (other.first, other.last) == (one.first, one.last))
+        let (first, last) = (
+            address_number(exclusion.first),
+            address_number(exclusion.last),
+        );
+        !stated.any(|other| (other.first, other.last) == (exclusion.first, exclusion.last))
             && layout::is_range_within_blocks(&fields.blocks, first, last)
     };
     let left_out = before.spec.exclude.iter().filter(is_left_out);
-    // Released clients know an entry that they did not list by its reason.
+    // Restore the standard reason, by which released clients recognize an entry that ipamd has added.
     left_out
-        .filter_map(|one| {
+        .filter_map(|exclusion| {
             Some(Exclusion {
-                reason: legacy::former_use(one)?.reason().into(),
-                ..one.clone()
+                reason: legacy::former_use(exclusion)?.reason().into(),
+                ..exclusion.clone()
             })
         })
         .collect()
@@ -183,7 +188,8 @@ fn has_host_in_overlap(store: &Store, id: PoolId, own: Prefix, other: Prefix) ->
     found
 }
 
-/// Adds the gateways of `source` to the exclusions of a pool that gets its hosts and has other gateways.
+/// Excludes the gateways that the hosts of the pool `source` still use, but that the pool with `spec` and `fields` does
+/// not have. That pool gets the hosts. `used` lists the gateways of `source` to consider.
 pub(crate) fn carry_over_former_gateways(
     store: &Store,
     source: PoolId,
@@ -206,30 +212,35 @@ pub(crate) fn carry_over_former_gateways(
         .blocks
         .iter()
         .filter(has_host)
-        .map(|it| it.subnet)
+        .map(|block| block.subnet)
         .collect();
     let is_of_hosts = fields.bounds.default == Some(fields.family.bits());
     for (address, role) in used {
         let is_used = subnets
             .iter()
-            .any(|it| role == GatewayRole::Former || it.contains_address(address));
+            .any(|subnet| role == GatewayRole::Former || subnet.contains_address(address));
         let stays = fields.next_hops.contains(&address)
-            || (is_of_hosts && fields.blocks.iter().any(|it| it.gateway == Some(address)));
-        // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. It takes the
-        // place of a former gateway only if an operator has put it there.
+            || (is_of_hosts
+                && fields
+                    .blocks
+                    .iter()
+                    .any(|block| block.gateway == Some(address)));
+        // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. So it replaces
+        // the entry of a former gateway only if the gateway was already a former one and lies in no child pool.
         let is_in_child = child_pool_containing(store, source, address).is_some();
-        let is_listed = spec.exclude.iter().any(|it| {
-            (it.first, it.last) == (address, address)
-                && (is_former_gateway_exclusion(it)
+        let is_listed = spec.exclude.iter().any(|exclusion| {
+            (exclusion.first, exclusion.last) == (address, address)
+                && (is_former_gateway_exclusion(exclusion)
                     || (role == GatewayRole::Former && !is_in_child))
         });
-        // Like a gateway, a next hop in the pool stays reserved even without hosts. Unlike one, it may lie outside their subnet.
+        // Like a gateway, a former next hop in the pool stays reserved even without hosts. Unlike a gateway, a next hop
+        // may lie outside the hosts' subnet.
         let is_own = is_of_hosts
             && !is_in_child
             && fields
                 .blocks
                 .iter()
-                .any(|it| it.cidr.contains_address(address));
+                .any(|block| block.cidr.contains_address(address));
         let is_kept_hop = before.next_hops.contains(&address)
             && (is_own || (!subnets.is_empty() && is_in_space_of(store, before, address)));
         if (is_used || is_kept_hop) && !stays && !is_listed {
@@ -250,7 +261,8 @@ fn is_in_space_of(store: &Store, pool: &Pool, address: Address) -> bool {
             .any(|tenant| !pools_containing_address(store, tenant, &pool.space, address).is_empty())
 }
 
-/// Before state version 6: checks that no address that is allocated in the pool itself becomes a gateway through a rule.
+/// Checks that the rules `first` and `last` put no new gateway on an address that is allocated in the pool itself. From
+/// state version 6 on, `gateway_holders::check_derived_gateways` replaces this check.
 pub(super) fn check_gateways_unallocated(
     store: &Store,
     id: PoolId,

@@ -1,8 +1,8 @@
-//! The guards that protected gateways from commands on pools before state version 5. They remain only to replay older logs: do not
-//! extend them.
+//! The guards that protected gateways from commands on pools before state version 5. They remain only to replay older
+//! logs: do not extend them.
 //!
-//! Only its own pool reserved a gateway then, so commands were refused if another pool could allocate it. From version 5 on, each
-//! guard accepts everything, and `gateway_reservations` reserves the address.
+//! Before version 5, only a gateway's own pool reserved it, so a command was refused if it let another pool allocate
+//! the gateway. From version 5 on, each guard accepts everything, and `gateway_reservations` reserves the address.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -23,7 +23,7 @@ pub(crate) fn gateways_reserved_for_others(store: &Store, id: PoolId) -> Vec<(Ad
     let mut kept = Vec::new();
     for block in blocks_in_wider_subnet(store, pool) {
         let is_inside = |gateway: &Address| block.cidr.contains_address(*gateway);
-        // A former gateway is an exclusion.
+        // The pool can reserve another pool's gateway only as its own gateway, or as an exclusion for a former gateway.
         if !block.gateway.iter().any(is_inside) && pool.spec.exclude.is_empty() {
             continue;
         }
@@ -36,14 +36,15 @@ pub(crate) fn gateways_reserved_for_others(store: &Store, id: PoolId) -> Vec<(Ad
     kept
 }
 
-/// Checks that a pool may be deleted, together with the rest of `top` and its descendants.
+/// Checks that no remaining pool needs a gateway that the pool `id` reserves, when `top` and all its descendants are
+/// deleted.
 pub(crate) fn check_delete_keeps_gateways(
     store: &Store,
     id: PoolId,
     top: PoolId,
 ) -> Result<(), Rejection> {
     let above = |id: &PoolId| store.pool(*id).parent_id();
-    let stays = |user: PoolId| !iter::successors(Some(user), above).any(|it| it == top);
+    let stays = |user: PoolId| !iter::successors(Some(user), above).any(|pool| pool == top);
     let mut kept = gateways_reserved_for_others(store, id).into_iter();
     let lost = kept.find(|(_, user)| stays(*user));
     lost.map_or(Ok(()), |lost| {
@@ -51,7 +52,8 @@ pub(crate) fn check_delete_keeps_gateways(
     })
 }
 
-/// Checks that an edited pool goes on keeping the gateways of other pools, and that others keep its new ones.
+/// Checks that an edited pool still reserves the gateways of other pools, and that other pools reserve its new
+/// gateways.
 pub(super) fn check_edit_keeps_gateways(
     store: &Store,
     id: PoolId,
@@ -61,14 +63,14 @@ pub(super) fn check_edit_keeps_gateways(
 ) -> Result<(), Rejection> {
     let pool = store.pool(id);
     for (gateway, user) in gateways_reserved_for_others(store, id) {
-        let has_it = |it: &Prefix| it.contains_address(gateway);
+        let has_it = |prefix: &Prefix| prefix.contains_address(gateway);
         let subnet = pool
             .block_containing(Prefix::single(gateway))
-            .map(|it| it.subnet);
+            .map(|block| block.subnet);
         let after = blocks.iter().find(|block| has_it(&block.cidr));
         let is_shared = after
             .zip(subnet)
-            .is_some_and(|(it, was)| it.subnet.contains(was));
+            .is_some_and(|(block, was)| block.subnet.contains(was));
         let is_freed =
             store.pool_index(id).excluded_blocks.keys().any(has_it) && !reserved.keys().any(has_it);
         let goes_if_empty =
@@ -77,7 +79,7 @@ pub(super) fn check_edit_keeps_gateways(
             return Err(gateway_unreserved_rejection(store, id, (gateway, user)));
         }
     }
-    let is_new = |block: &&PoolBlock| pool.blocks.iter().all(|it| it.gateway != block.gateway);
+    let is_new = |block: &&PoolBlock| pool.blocks.iter().all(|old| old.gateway != block.gateway);
     let mut new = blocks.iter().filter(is_new);
     new.try_for_each(|block| check_siblings_reserve_gateway(store, id, block))
 }
@@ -93,7 +95,8 @@ pub(super) fn check_siblings_reserve_gateway(
     };
     for part in iter::successors(Some(id), |id| store.pool(*id).parent_id()) {
         let mut shared = blocks_in_wider_subnet(store, store.pool(part));
-        let shared = shared.find(|it| it.cidr.contains(block.cidr) && it.gateway != block.gateway);
+        let shared =
+            shared.find(|wider| wider.cidr.contains(block.cidr) && wider.gateway != block.gateway);
         let others = shared.map(|shared| other_pools_in_subnet(store, part, shared.subnet));
         let mut others = others.into_iter().flatten();
         if let Some(other) = others.find(|other| could_allocate_address(store, *other, gateway)) {
@@ -136,13 +139,13 @@ pub(crate) fn gateway_unreserved_rejection(
     ))
 }
 
-/// The blocks that a change of the plan has left as part of a wider subnet. If the parent has that subnet too, any new child
-/// inherits the gateway and reserves it.
+/// The pool's blocks that a change of the plan has left as part of a wider subnet. A block is omitted if the parent is
+/// a flat network with the same gateway, because any new child then inherits the gateway and reserves it.
 fn blocks_in_wider_subnet<'a>(
     store: &'a Store,
     pool: &'a Pool,
 ) -> impl Iterator<Item = &'a PoolBlock> {
-    // An import carries the aliases, but no revisions.
+    // An imported pool has no `replanned_revision`, so its aliases are the only sign of a change of the plan.
     let is_replanned = pool.replanned_revision != 0 || !pool.spec.aliases.is_empty();
     let parent = pool.parent_id().map(|parent| store.pool(parent));
     pool.blocks.iter().filter(move |block| {

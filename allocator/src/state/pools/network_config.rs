@@ -58,7 +58,10 @@ fn check_routes(routes: &[Route], problems: &mut FieldProblems) {
             let field = format_args!("routes[{index}].mtu");
             check_mtu(&field, mtu, family, problems);
         }
-        if let Some(advmss) = route.advmss.filter(|one| !(1..=ADVMSS_MAX).contains(one)) {
+        if let Some(advmss) = route
+            .advmss
+            .filter(|advmss| !(1..=ADVMSS_MAX).contains(advmss))
+        {
             problems.add(
                 &format_args!("routes[{index}].advmss"),
                 &format!("it is {advmss}"),
@@ -153,7 +156,7 @@ fn check_item_count(field: &str, number: usize, most: usize, problems: &mut Fiel
     }
 }
 
-/// Applies changes to a pool's own DNS configuration.
+/// Applies changes to a pool's own DNS configuration. `None` removes that configuration.
 pub(super) fn apply_dns_changes(there: &mut Option<Arc<Dns>>, changes: Option<&[DnsChange]>) {
     let Some(changes) = changes else {
         *there = None;
@@ -171,7 +174,7 @@ pub(super) fn apply_dns_changes(there: &mut Option<Arc<Dns>>, changes: Option<&[
     *there = Some(Arc::new(dns));
 }
 
-/// Applies a change to a pool's own parameters.
+/// Applies a change to a pool's own parameters. `None` removes them all.
 pub(super) fn apply_parameters_change(
     there: &mut Option<Arc<Labels>>,
     change: Option<&LabelsChange>,

@@ -1,7 +1,8 @@
-//! Keeps each pool's list of next hops equal to those of its effective routes, so that the index of gateways has them.
+//! Keeps each pool's list of next hops equal to the next hops of its effective routes. The index of gateways reads that
+//! list.
 //!
-//! Routes are inherited on each read. The next hops are copied instead, because they decide what is reserved; an edit rewrites
-//! only the descendants whose next hops it changes.
+//! Inherited routes are looked up on each read. The next hops are copied into each pool instead, because they decide
+//! what is reserved. An edit rewrites only the descendants whose next hops it changes.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -18,7 +19,8 @@ use super::fields::{ResolvedPoolFields, validate_pool_fields};
 use super::former::commit_former_addresses;
 use super::gateways::carry_over_former_gateways;
 
-/// The next hops that a pool must list, by the routes that it and its stored ancestors have.
+/// The next hops that a pool must list, from its own routes or the routes that it inherits from its stored ancestors.
+/// Empty unless the pool allocates single addresses by default.
 pub(crate) fn effective_next_hops(store: &Store, pool: &Pool) -> Vec<Address> {
     let routes = effective_network_config(store, pool).routes;
     next_hops_of_routes(
@@ -42,7 +44,8 @@ pub(crate) fn next_hops_of_routes(store: &Store, routes: Option<&[Route]>) -> Ve
         .collect()
 }
 
-/// Gives the descendants that inherit an edited pool's routes their next hops. Fails if one would have too many exclusions.
+/// Updates the next hops of the descendants that inherit an edited pool's routes. Fails if a descendant would get too
+/// many exclusions.
 pub(super) fn pass_on_next_hops(txn: &mut Txn<'_>, edited: PoolId) -> Result<(), Rejection> {
     let mut parents = Vec::from([edited]);
     while let Some(parent) = parents.pop() {
@@ -84,7 +87,8 @@ fn inherit_next_hops(txn: &mut Txn<'_>, id: PoolId) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Excludes the next hops that a pool loses, if nothing else about it changes.
+/// Excludes the next hops that a pool loses, so that they stay reserved as former gateways. Use it only if the pool's
+/// blocks stay the same.
 pub(crate) fn carry_over_former_next_hops(
     store: &Store,
     id: PoolId,

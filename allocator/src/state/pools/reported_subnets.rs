@@ -1,7 +1,8 @@
 //! Reserves the ends of the subnets that hosts report during a recovery.
 //!
-//! When the range of a CNI network grows, its older pods keep the narrower subnet, whose pool reserves their network and
-//! broadcast addresses. After a restore, a host with the wider range may create one pool for all of it first.
+//! When the range of a CNI network grows, its older pods keep the narrower subnet, whose pool reserves their network
+//! and broadcast addresses. After a restore, a host with the wider range may be the first to report, and create one
+//! pool for the whole range. That pool would not reserve the ends of the narrower subnet.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -17,7 +18,8 @@ use crate::types::{
 
 use super::edit::pool_edit;
 
-/// Walks through all pools. The caller rolls back a rejection.
+/// Adds the network and broadcast addresses of the reported subnets to the former addresses of the tenant's closed CNI
+/// root pools that could allocate them. Walks through all pools. The caller must roll back after a rejection.
 pub(crate) fn reserve_ends_of_reported_subnets(
     txn: &mut Txn<'_>,
     tenant: TenantId,
@@ -59,12 +61,12 @@ fn unreserved_ends(pool: &Pool, subnet: Prefix) -> Vec<FormerAddresses> {
     let has_ends = subnet.first().is_ipv4() && subnet.length() < 31;
     let is_allocatable = |address: Address| {
         let block = pool.block_containing(Prefix::single(address));
-        block.is_some_and(|it| ![it.subnet.first(), it.subnet.last()].contains(&address))
+        block.is_some_and(|block| ![block.subnet.first(), block.subnet.last()].contains(&address))
             && !pool
                 .spec
                 .exclude
                 .iter()
-                .any(|it| (it.first..=it.last).contains(&address))
+                .any(|exclusion| (exclusion.first..=exclusion.last).contains(&address))
             && pool
                 .leased_range_overlapping(Prefix::single(address))
                 .is_none()

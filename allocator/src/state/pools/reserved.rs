@@ -1,5 +1,5 @@
-//! Reserves the addresses that a pool excludes from allocation. One that is already allocated is reserved once it is
-//! freed.
+//! Reserves the addresses that a pool excludes from allocation. An address that is already allocated is reserved once
+//! it is freed.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -65,7 +65,7 @@ fn unallocated_parts_up_to(
     for (block, reason) in excluded_blocks {
         let _end = visit_unallocated_parts(*block, &held, &mut |part| {
             reservations.insert(part, reason.clone());
-            // This many are rejected, so there is no need to find more.
+            // The check below rejects this many reservations, so there is no need to find more.
             if reservations.len() > limit {
                 return ControlFlow::Break(());
             }
@@ -97,7 +97,8 @@ pub(crate) fn remove_allocation_reserving_excluded(txn: &mut Txn<'_>, id: Alloca
     }
 }
 
-/// Makes a pool's reservations those that its policy calls for, around its holders. Fails if they would be too many.
+/// Updates a pool's reservations to cover the addresses that its policy excludes, except where a holder has them. Fails
+/// if that takes too many reservations.
 pub(crate) fn sync_pool_reservations(txn: &mut Txn<'_>, id: PoolId) -> Result<(), Rejection> {
     let store = txn.store();
     let wanted = unallocated_parts_to_reserve(store, id, &pool_reserved_blocks(store.pool(id)))?;
@@ -105,7 +106,7 @@ pub(crate) fn sync_pool_reservations(txn: &mut Txn<'_>, id: PoolId) -> Result<()
     Ok(())
 }
 
-/// Like [`Self::sync_pool_reservations`], for a change that cannot be refused.
+/// Like [`sync_pool_reservations`], but without a limit, for a change that cannot be refused.
 pub(super) fn sync_pool_reservations_unlimited(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let wanted =
@@ -158,7 +159,7 @@ pub(super) fn sync_address_reservation(txn: &mut Txn<'_>, pool: PoolId, address:
     }
 }
 
-/// Checks that an exact block lies in the pool, and overlaps only allocations that may give way.
+/// Checks that an exact block lies in the pool, and overlaps only allocations for which `gives_way` returns `true`.
 pub(crate) fn check_exact_block_obtainable(
     store: &Store,
     pool: PoolId,
@@ -232,13 +233,13 @@ pub(super) fn reserve_block(txn: &mut Txn<'_>, pool: PoolId, block: Prefix, reas
     });
 }
 
-/// The largest parts of a block that overlap none of the given disjoint blocks.
+/// Calls `keep` for each of the largest parts of a block that overlap none of the disjoint blocks in `held`.
 fn visit_unallocated_parts(
     block: Prefix,
     held: &BTreeSet<Prefix>,
     keep: &mut impl FnMut(Prefix) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    // Of those that begin at or before the last address only the last one can reach into the block.
+    // The held blocks are disjoint, so it is enough to test the last one that does not begin after this block.
     let last = Prefix::single(block.last());
     let Some(near) = held
         .range(..=last)

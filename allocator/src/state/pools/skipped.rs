@@ -1,4 +1,7 @@
-//! The free addresses that a pool does not choose for a host. Nothing is reserved for them, so a claim can still name one.
+//! Handles changes to the skipped addresses of pools: the name servers, and the ends of subnets that have a gateway.
+//!
+//! A pool does not choose a skipped address for a host. Nothing is reserved for it, so a claim can still name it.
+//! `Store::skipped_special_addresses` lists these addresses.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -14,7 +17,8 @@ use super::former::former_address_exclusion;
 use super::gateway_reservations::child_pool_containing;
 use super::gateways::has_hosts;
 
-/// Corrects the phase of these pools and of the descendants that inherit their name servers, which may have changed.
+/// Updates whether these pools count as exhausted, after their name servers may have changed. Does the same for the
+/// descendants that inherit the name servers.
 pub(crate) fn refresh_exhaustion_below(txn: &mut Txn<'_>, mut pools: Vec<PoolId>) {
     if !txn
         .store()
@@ -24,18 +28,20 @@ pub(crate) fn refresh_exhaustion_below(txn: &mut Txn<'_>, mut pools: Vec<PoolId>
     }
     while let Some(id) = pools.pop() {
         let status = txn.store().tables().pool_statuses.get(id);
-        if status.is_some_and(|it| it.exhausted_since_ms.is_some() != txn.store().is_exhausted(id))
-        {
+        if status.is_some_and(|status| {
+            status.exhausted_since_ms.is_some() != txn.store().is_exhausted(id)
+        }) {
             txn.mark_allocations_changed(id);
         }
         let store = txn.store();
         let children = store.pool_index(id).usage.child_pools.keys();
-        pools.extend(children.filter(|it| store.pool(**it).spec.network_config.dns.is_none()));
+        pools
+            .extend(children.filter(|child| store.pool(**child).spec.network_config.dns.is_none()));
     }
 }
 
-/// Excludes the skipped ends of the sources' subnets that lie inside a wider subnet of `blocks`. Hosts with the old mask
-/// could not reach them.
+/// Excludes the skipped ends of the subnets of the pools `sources`, if they lie inside a wider subnet of `blocks`.
+/// Hosts with the old mask could not reach a host that got such an address.
 pub(crate) fn exclude_former_subnet_ends(
     store: &Store,
     sources: &[PoolId],
@@ -45,7 +51,7 @@ pub(crate) fn exclude_former_subnet_ends(
     if !store.is_rule_active(VersionedRule::WidenedSubnetsKeepTheirEnds) || spec.all_addresses {
         return;
     }
-    // A site may have a gateway rule only for its subnets to inherit.
+    // Ignore a pool such as a site, which may have a gateway rule only so that its child pools inherit it.
     let is_subnet = |id: &&PoolId| {
         has_hosts(store, **id)
             || (store.pool(**id).defaults_to_single_address()
@@ -68,7 +74,7 @@ pub(crate) fn exclude_former_subnet_ends(
                 && !spec
                     .exclude
                     .iter()
-                    .any(|it| it.range().overlaps(Range::single(address)))
+                    .any(|exclusion| exclusion.range().overlaps(Range::single(address)))
                 && !is_held_in_any(store, sources, address)
             {
                 former.insert(address, former_address_exclusion(store, address, kind));
@@ -78,13 +84,13 @@ pub(crate) fn exclude_former_subnet_ends(
     spec.exclude.extend(former.into_values());
 }
 
-/// Whether a claim in one of the pools has the address, or a child pool that is not among them.
+/// Whether the address is held in one of the pools, by a claim or by a child pool that is not in `pools`.
 fn is_held_in_any(store: &Store, pools: &[PoolId], address: Address) -> bool {
     let single = Prefix::single(address);
     let tries = pools
         .iter()
         .filter_map(|id| store.pool_index(*id).trie_containing(single));
-    let mut held = tries.filter_map(|it| it.covering_allocation(&store.index().nodes, single));
+    let mut held = tries.filter_map(|trie| trie.covering_allocation(&store.index().nodes, single));
     held.any(|id| match &store.allocation(id).holder {
         Holder::Claim(_) => true,
         Holder::Child { pool } => !pools.contains(pool),
@@ -92,9 +98,9 @@ fn is_held_in_any(store: &Store, pools: &[PoolId], address: Address) -> bool {
     })
 }
 
-/// Whether the pool itself had the address, in this subnet.
+/// Whether the address lies in a block of the pool that has this subnet, and in none of the pool's children.
 fn had_subnet_at(store: &Store, id: PoolId, address: Address, subnet: Prefix) -> bool {
     let block = store.pool(id).block_containing(Prefix::single(address));
-    block.is_some_and(|it| it.subnet == subnet)
+    block.is_some_and(|block| block.subnet == subnet)
         && child_pool_containing(store, id, address).is_none()
 }

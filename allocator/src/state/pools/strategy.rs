@@ -22,7 +22,7 @@ const SKIPPED_ADDRESSES_SHOWN_MAX: usize = 8;
 #[derive(Debug, Clone, Copy)]
 struct BlockSearchCriteria<'a> {
     length: u8,
-    /// Disjoint, by address.
+    /// The spans are disjoint and sorted by address.
     spans: &'a [AddressSpan],
 }
 
@@ -59,7 +59,8 @@ pub(super) fn next_free_block(
     })
 }
 
-/// The block for a claim that names none: its preferred one or the next free one, but no address that the pool skips.
+/// Chooses the block for a claim that names none: the preferred block if it is free, or else the next free block. An
+/// address that the pool skips is chosen only if the claim prefers it.
 pub(crate) fn choose_preferred_or_next_block(
     store: &Store,
     pool: PoolId,
@@ -68,7 +69,7 @@ pub(crate) fn choose_preferred_or_next_block(
     spans: &[AddressSpan],
 ) -> Result<Prefix, Rejection> {
     let choose = |spans: &[AddressSpan]| match preferred
-        .and_then(|it| next_free_block_from_preferred(store, pool, it, spans))
+        .and_then(|preferred| next_free_block_from_preferred(store, pool, preferred, spans))
     {
         Some(block) => Ok(block),
         None => next_free_block(store, pool, length, spans),
@@ -78,7 +79,7 @@ pub(crate) fn choose_preferred_or_next_block(
         || Some(block) == preferred
         || !store
             .skipped_special_addresses(pool)
-            .any(|it| it == block.first())
+            .any(|address| address == block.first())
     {
         return Ok(block);
     }
@@ -102,7 +103,9 @@ pub(crate) fn choose_preferred_or_next_block(
 fn leased_range_in_spans(store: &Store, pool: PoolId, spans: &[AddressSpan]) -> Option<Range> {
     let found = store.pool(pool).leased_ranges().find(|range| {
         let (first, last) = (address_number(range.first), address_number(range.last));
-        spans.iter().any(|it| it.first <= last && first <= it.last)
+        spans
+            .iter()
+            .any(|span| span.first <= last && first <= span.last)
     });
     found.filter(|_| store.is_rule_active(VersionedRule::ExhaustionNamesDhcpRange))
 }
@@ -129,7 +132,7 @@ fn next_fit_cursor(store: &Store, pool: PoolId) -> Option<u128> {
     Some(address_number(cursor))
 }
 
-/// The spans without some addresses, which are in order.
+/// Removes the addresses, which must be sorted, from the spans.
 fn spans_without_addresses(spans: &[AddressSpan], addresses: &[Address]) -> Vec<AddressSpan> {
     let mut parts = Vec::new();
     for span in spans {

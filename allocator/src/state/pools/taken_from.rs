@@ -1,4 +1,5 @@
-//! The names by which taken-in hosts know their pool. `claims::taken_in` matches requests with them.
+//! Computes a pool's `taken_from`: the pool names that hosts still use in requests after this pool has taken in their
+//! claims. `claims::taken_in` matches requests with these names.
 
 use alloc::collections::BTreeSet;
 
@@ -10,15 +11,15 @@ use crate::types::{Name, PoolSpec, Prefix};
 
 use super::fields::TAKEN_FROM_MAX;
 
-/// The names for a pool that has only the annotation of 0.4.0.
+/// Computes `taken_from` for a pool that has only the annotation of 0.4.0.
 pub(crate) fn annotated_taken_from(store: &Store, pool: &Pool) -> BTreeSet<Name> {
     let annotation = pool.spec.annotations.get(TAKEN_FROM_ANNOTATION);
-    let Some(name) = annotation.and_then(|it| Name::new(it).ok()) else {
+    let Some(name) = annotation.and_then(|text| Name::new(text).ok()) else {
         return BTreeSet::new();
     };
     let mut ancestors = pool_and_ancestors(store.tables(), pool).skip(1);
-    let source = ancestors.find(|it| has_name_or_alias(&it.spec, &name));
-    let names = source.map(|it| names_of_hosts_in(&it.spec, &pool.cidrs()));
+    let source = ancestors.find(|ancestor| has_name_or_alias(&ancestor.spec, &name));
+    let names = source.map(|ancestor| names_of_hosts_in(&ancestor.spec, &pool.cidrs()));
     [name]
         .into_iter()
         .chain(names.into_iter().flatten())
@@ -26,7 +27,8 @@ pub(crate) fn annotated_taken_from(store: &Store, pool: &Pool) -> BTreeSet<Name>
         .collect()
 }
 
-/// The names that the requests of a pool's hosts in these blocks may have.
+/// The names by which a pool's hosts in these blocks may request the pool: its own name, its aliases for these blocks,
+/// and its `taken_from`.
 pub(crate) fn names_of_hosts_in(pool: &PoolSpec, cidrs: &[Prefix]) -> BTreeSet<Name> {
     let aliases = pool.aliases.iter().map(|alias| &alias.name);
     let aliases = aliases.filter(|name| {

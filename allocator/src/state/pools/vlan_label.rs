@@ -1,4 +1,5 @@
-//! Keeps a pool's label and parameter `vlan` in agreement with its field (invariant 25). Selectors and released clients use them.
+//! Keeps a pool's label `vlan` and parameter `vlan` in agreement with its field `vlan` (invariant 25). Selectors and
+//! released clients use the label and the parameter.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -43,12 +44,12 @@ impl<'r> StatedVlan<'r> {
         let mut stated = Self::default();
         for change in changes {
             match change {
-                PoolChange::Vlan(it) => {
-                    stated.field = it.as_ref().map_or(Stated::Remove, Stated::Set);
+                PoolChange::Vlan(choice) => {
+                    stated.field = choice.as_ref().map_or(Stated::Remove, Stated::Set);
                 }
-                PoolChange::Labels(it) => stated.label = named(it).unwrap_or(stated.label),
-                PoolChange::Parameters(Some(it)) => {
-                    stated.parameter = named(it).unwrap_or(stated.parameter);
+                PoolChange::Labels(labels) => stated.label = named(labels).unwrap_or(stated.label),
+                PoolChange::Parameters(Some(parameters)) => {
+                    stated.parameter = named(parameters).unwrap_or(stated.parameter);
                 }
                 _ => {}
             }
@@ -56,9 +57,12 @@ impl<'r> StatedVlan<'r> {
         stated
     }
 
-    /// The ID in a label or parameter that the request changes.
+    /// The ID in the first label or parameter that the request sets to a new text, or `None` if it changes neither.
+    /// Fails if that text is no VLAN ID.
     pub(super) fn changed_id(self, before: Option<&PoolSpec>) -> Result<Option<u16>, Rejection> {
-        let old = before.map_or([None, None], |it| [it.vlan_label(), it.vlan_parameter()]);
+        let old = before.map_or([None, None], |spec| {
+            [spec.vlan_label(), spec.vlan_parameter()]
+        });
         for ((field, stated), old) in self.texts().into_iter().zip(old) {
             if let Stated::Set(text) = stated
                 && Some(text) != old
@@ -87,7 +91,7 @@ impl<'r> StatedVlan<'r> {
         Ok(())
     }
 
-    /// Removes the label and the parameter, unless the request sets them.
+    /// Removes the label and the parameter, each unless the request mentions it.
     pub(super) fn remove_other_texts(self, spec: &mut PoolSpec) {
         if self.label == Stated::Nothing {
             spec.labels.remove(VLAN_KEY);
@@ -106,7 +110,8 @@ impl<'r> StatedVlan<'r> {
     }
 }
 
-/// Writes an ID wherever the pool has one. A pool with the field also gets the label. `Servers (8)` stays as it is for 8.
+/// Writes a VLAN ID to whichever of the field, label and parameter the pool has. A pool with the field also gets the
+/// label. A text that already names the ID, such as `Servers (8)` for 8, stays as it is.
 pub(crate) fn write_vlan_id(spec: &mut PoolSpec, id: u16) {
     if let Some(field) = &mut spec.vlan.id {
         *field = VlanChoice::Id(id);
@@ -114,14 +119,14 @@ pub(crate) fn write_vlan_id(spec: &mut PoolSpec, id: u16) {
     }
     let parameters = spec.network_config.parameters.as_mut().map(Arc::make_mut);
     let both = parameters.into_iter().chain([&mut spec.labels]);
-    for text in both.filter_map(|it| it.get_mut(VLAN_KEY)) {
+    for text in both.filter_map(|entries| entries.get_mut(VLAN_KEY)) {
         if vlan_id_in_text(text) != Some(id) {
             *text = id.to_string().into();
         }
     }
 }
 
-/// Gives `spec` the label of `from`, unless it has one.
+/// Copies the label `vlan` from `from` to `spec`, unless `spec` already has that label.
 pub(super) fn keep_vlan_label(from: &PoolSpec, spec: &mut PoolSpec) {
     if let Some(text) = from.vlan_label() {
         spec.labels

@@ -1,9 +1,10 @@
 //! Gives pools their VLAN IDs.
 //!
-//! 1. No write gives a pool an ID that another pool of its domain has, unless the request shares it, splits a pool, imports
-//!    one, or gives pools their first domain.
-//! 2. That holds for the label and the parameter too, so a new domain adopts them without a write.
-//! 3. Without the field and without a domain, the label and the parameter are not checked. No earlier state version has either.
+//! 1. No write gives a pool an ID that another pool of its domain has, unless the request shares the ID, splits a pool,
+//!    imports a pool, or gives pools their first domain.
+//! 2. Rule 1 also holds for an ID in the label or parameter `vlan`, so a new domain adopts such IDs without a write.
+//! 3. The label and the parameter are not checked if a pool has neither the field `vlan` nor a domain. Neither exists
+//!    before state version 7.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -35,12 +36,12 @@ use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
 struct PoolWrite<'s> {
     store: &'s Store,
     pool_limit: Option<&'s PoolLimit>,
-    /// `None` for a new pool.
+    /// The edited pool, or `None` for a new pool.
     id: Option<PoolId>,
     /// The pool with its new domain and ranges.
     pool: &'s Pool,
     stated: StatedVlan<'s>,
-    /// The request records what a pool had, or what its class gives it.
+    /// Whether the request only records what a pool had before an import or recovery, or what its class gives it.
     is_copy: bool,
 }
 
@@ -74,7 +75,7 @@ pub(super) fn resolve_new_pool_vlan(
     Ok(())
 }
 
-/// Completes `spec`, to which the changes were applied.
+/// Resolves and checks the VLAN ID of an edited pool. The changes have already been applied to `spec`.
 pub(super) fn resolve_edited_vlan(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -97,30 +98,31 @@ pub(super) fn resolve_edited_vlan(
         is_copy: before.is_closed() && !matches!(stated.field, Stated::Set(_)),
     };
     write.resolve(spec)?;
-    if vlan_domain_of(store, before).is_none_or(|it| Some(it) == write.domain_of(pool)) {
+    if vlan_domain_of(store, before).is_none_or(|domain| Some(domain) == write.domain_of(pool)) {
         return Ok(());
     }
     let is_checked = write.is_shared()
         || matches!(stated.field, Stated::Set(VlanChoice::SameAs(_)))
         || spec.own_vlan() != before.spec.own_vlan();
-    let duplicates = new_vlan_duplicates(store, pool.tenant, |_, it| {
+    let duplicates = new_vlan_duplicates(store, pool.tenant, |_, holder| {
         write
-            .domain_of(write.pool_after(it))
-            .filter(|_| it != id || !is_checked)
+            .domain_of(write.pool_after(holder))
+            .filter(|_| holder != id || !is_checked)
     });
     check_no_duplicates(&duplicates)
 }
 
-/// Gives a repeated request the pool's VLAN fields where it omits them, or asks for what the pool has.
+/// Copies the pool's VLAN fields into a repeated request that omits them or asks for what the pool has, so that they
+/// compare as equal.
 pub(super) fn normalize_repeated_vlan(store: &Store, pool: &Pool, asked: &mut PoolSpec) {
     let (own, id) = (&pool.spec.vlan, pool.spec.own_vlan());
     let is_match = match &asked.vlan.id {
         None => own.id.is_some(),
-        Some(VlanChoice::Id(it) | VlanChoice::Shared(it)) => id == Some(*it),
+        Some(VlanChoice::Id(vlan) | VlanChoice::Shared(vlan)) => id == Some(*vlan),
         Some(VlanChoice::Next) => id.is_some(),
         Some(VlanChoice::SameAs(name)) => {
             let other = pool_find(store, pool.tenant, name);
-            id.is_some() && other.is_none_or(|it| vlan_of(store, store.pool(it)) == id)
+            id.is_some() && other.is_none_or(|other| vlan_of(store, store.pool(other)) == id)
         }
     };
     if is_match {
@@ -190,7 +192,7 @@ impl<'s> PoolWrite<'s> {
         }
     }
 
-    /// The ID to write, if any. Applies the removals.
+    /// The VLAN ID to write, or `None` if the request sets no ID. Also applies the request's removals to `spec`.
     fn requested_id(&self, spec: &mut PoolSpec) -> Result<Option<u16>, Rejection> {
         let (stated, before) = (self.stated, self.before());
         let is_typed =
@@ -249,7 +251,8 @@ impl<'s> PoolWrite<'s> {
             let allowed = "a number, or next after you give this pool or its site a vlanDomain (--vlan-domain)";
             invalid_field_rejection("vlan", "is next, but the pool is in no VLAN domain", allowed.into())
         })?;
-        // The backup lacks the IDs that were assigned after it.
+        // The backup lacks the IDs that were assigned after it, so `next` is refused while the domain has a closed
+        // pool.
         if is_recovering(self.store) {
             if self.id.is_none() && self.pool.parent.is_none() {
                 let problem = "is next, but a new root pool starts closed until the recovery ends";
@@ -265,9 +268,11 @@ impl<'s> PoolWrite<'s> {
                 .pools
                 .iter()
                 .map(|(id, _)| self.pool_after(id));
-            all.filter(|it| it.tenant == self.pool.tenant && self.domain_of(it) == Some(domain))
-                .chain(self.lineage(self.pool).nth(1).filter(|_| self.id.is_none()))
-                .try_for_each(check_pool_open)?;
+            all.filter(|pool| {
+                pool.tenant == self.pool.tenant && self.domain_of(pool) == Some(domain)
+            })
+            .chain(self.lineage(self.pool).nth(1).filter(|_| self.id.is_none()))
+            .try_for_each(check_pool_open)?;
         }
         let ranges = ranges_or_all(self.lineage(self.pool));
         let free = ids_in(ranges).find(|id| self.other_holders(*id).next().is_none());
@@ -277,12 +282,12 @@ impl<'s> PoolWrite<'s> {
         })
     }
 
-    /// Checks an ID that is new to the pool.
+    /// Checks that the pool may take a VLAN ID that it did not have before.
     fn check_available(&self, vlan: u16) -> Result<(), Rejection> {
         let is_inherited = || effective_vlan(self.lineage(self.pool).skip(1)) == Some(vlan);
         match self.stated.field {
             Stated::Set(VlanChoice::Next | VlanChoice::SameAs(_)) => return Ok(()),
-            // A released client cannot say `sameAs`.
+            // A released client cannot send `sameAs`, so its label or parameter may repeat the inherited ID.
             Stated::Nothing if self.pool.spec.vlan.domain.is_none() && is_inherited() => {
                 return Ok(());
             }
@@ -291,7 +296,7 @@ impl<'s> PoolWrite<'s> {
         if self.is_shared() {
             return self
                 .other_holders(vlan)
-                .try_for_each(|it| self.check_within_limit(it));
+                .try_for_each(|holder| self.check_within_limit(holder));
         }
         self.check_not_taken(vlan)
     }
@@ -310,17 +315,17 @@ impl<'s> PoolWrite<'s> {
         }
     }
 
-    /// Checks who may set the three fields.
+    /// Validates `vlan`, `vlanDomain` and `vlanRanges`, and checks that this pool and the caller's role may set them.
     fn check_settings(&self) -> Result<(), Rejection> {
         let unset = VlanSettings::default();
         let (old, new) = (
-            self.before().map_or(&unset, |it| &it.vlan),
+            self.before().map_or(&unset, |spec| &spec.vlan),
             &self.pool.spec.vlan,
         );
         check_vlan_settings(new)?;
         if self
             .lineage(self.pool)
-            .any(|it| it.tenant != self.pool.tenant)
+            .any(|pool| pool.tenant != self.pool.tenant)
         {
             let fields = [
                 ("vlan", new.id.is_some()),
@@ -340,7 +345,7 @@ impl<'s> PoolWrite<'s> {
             let inherited = ranges_or_all(self.lineage(self.pool).skip(1));
             self.pool
                 .parent_id()
-                .is_some_and(|it| is_within_pool_limit(self.store, self.pool_limit, it))
+                .is_some_and(|parent| is_within_pool_limit(self.store, self.pool_limit, parent))
                 && ids_in(&new.ranges).all(|id| has_id(inherited, id))
         };
         if old.domain == new.domain && (old.ranges == new.ranges || is_narrowed()) {
@@ -368,14 +373,15 @@ impl<'s> PoolWrite<'s> {
         self.is_copy || matches!(self.stated.field, Stated::Set(VlanChoice::Shared(_)))
     }
 
-    /// The other pools of the domain that have an ID.
+    /// The other pools of the domain that have this VLAN ID.
     fn other_holders(&self, vlan: u16) -> impl Iterator<Item = PoolId> {
         self.domain_of(self.pool)
             .into_iter()
             .flat_map(move |domain| {
                 let all = self.store.index().vlans.pools_with(self.pool.tenant, vlan);
-                all.filter(move |it| {
-                    Some(*it) != self.id && self.domain_of(self.pool_after(*it)) == Some(domain)
+                all.filter(move |holder| {
+                    Some(*holder) != self.id
+                        && self.domain_of(self.pool_after(*holder)) == Some(domain)
                 })
             })
     }
@@ -393,7 +399,9 @@ impl<'s> PoolWrite<'s> {
     }
 
     fn lineage(&self, pool: &'s Pool) -> impl Iterator<Item = &'s Pool> {
-        iter::successors(Some(pool), |it| Some(self.pool_after(it.parent_id()?)))
+        iter::successors(Some(pool), |child| {
+            Some(self.pool_after(child.parent_id()?))
+        })
     }
 
     fn domain_of(&self, pool: &'s Pool) -> Option<&'s Name> {
@@ -408,7 +416,12 @@ pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<()
     };
     let shown = duplicates.iter().take(SHOWN_MAX);
     let mut pairs: Vec<String> = shown
-        .map(|it| format!("{} ({} and {})", it.vlan, it.arriving, it.other))
+        .map(|duplicate| {
+            format!(
+                "{} ({} and {})",
+                duplicate.vlan, duplicate.arriving, duplicate.other
+            )
+        })
         .collect();
     pairs.extend(duplicates.get(SHOWN_MAX).map(|_| String::from("…")));
     Err(plan_blocked_rejection(format!(
@@ -420,15 +433,16 @@ pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<()
 
 fn check_vlan_settings(settings: &VlanSettings) -> Result<(), Rejection> {
     let is_id = |id| VlanRange::ALL.contains(id);
-    if let Some(id) = settings.number().filter(|it| !is_id(*it)) {
+    if let Some(id) = settings.number().filter(|id| !is_id(*id)) {
         return Err(invalid_field_rejection(
             "vlan",
             &format!("is {id}"),
             String::from("1 to 4094"),
         ));
     }
-    let is_range = |it: &VlanRange| is_id(it.first) && is_id(it.last) && it.first <= it.last;
-    let problem = match settings.ranges.iter().find(|it| !is_range(it)) {
+    let is_range =
+        |range: &VlanRange| is_id(range.first) && is_id(range.last) && range.first <= range.last;
+    let problem = match settings.ranges.iter().find(|range| !is_range(range)) {
         Some(range) => format!("has {range}"),
         None if settings.ranges.len() <= VlanRange::PER_POOL_MAX => return Ok(()),
         None => format!("has {} entries", settings.ranges.len()),
@@ -444,11 +458,11 @@ fn ranges_or_all<'p>(lineage: impl Iterator<Item = &'p Pool>) -> &'p [VlanRange]
     effective_vlan_ranges(lineage).unwrap_or(&[VlanRange::ALL])
 }
 
-/// In ascending order, each once.
+/// The VLAN IDs in the ranges, in ascending order and without duplicates.
 fn ids_in(ranges: &[VlanRange]) -> impl Iterator<Item = u16> {
     (VlanRange::ALL.first..=VlanRange::ALL.last).filter(|id| has_id(ranges, *id))
 }
 
 fn has_id(ranges: &[VlanRange], id: u16) -> bool {
-    ranges.iter().any(|it| it.contains(id))
+    ranges.iter().any(|range| range.contains(id))
 }

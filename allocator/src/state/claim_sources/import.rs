@@ -1,10 +1,11 @@
-//! Imports an exported claim: records a holder that has its block already.
+//! Imports an exported claim, which records a holder that already uses its block.
 //!
-//! 1. The pool's policy does not apply: its prefix lengths, exclusions, gateways, draining and limits on leases. A holder that
-//!    violates it counts as out of policy.
+//! 1. The pool's policy (its prefix lengths, exclusions, gateways, draining and limits on leases) does not apply. A
+//!    holder that violates the policy counts as out of policy.
 //! 2. Only an operator of the pool's tenant may import (`Command::permission`).
-//! 3. An import never overlaps or replaces another holder, except that a recovery replaces the backup's claims, as any recovery does.
-//! 4. Outside a recovery, it does not take the gateway of another tenant (see `pools::gateway_holders`).
+//! 3. An import never overlaps or replaces another holder, except that an import with `recovery` replaces the backup's
+//!    claims, as any recovery claim does.
+//! 4. Outside a recovery, an import does not take the gateway of another tenant (see `pools::gateway_holders`).
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -47,7 +48,7 @@ use crate::types::{
     PoolLifecycle, Prefix, Rejection,
 };
 
-/// Imports an exported claim. The caller rolls back a rejection.
+/// Imports an exported claim. A rejection can follow a write, so the caller must roll back.
 pub(super) fn claim_import(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -91,7 +92,8 @@ pub(super) fn claim_import(
         evict_backup_allocations(txn, pool, cidr)?;
     }
     let store = txn.store();
-    // The holder in a recovery may have been there before the gateway.
+    // A recovery may take another tenant's gateway, because the holder may have had the address before it became a
+    // gateway.
     let is_foreign =
         !(spec.recovery && is_recovering(store)) && has_foreign_gateway(store, pool, cidr);
     check_exact_block_obtainable(store, pool, cidr, |id| {
@@ -105,8 +107,9 @@ pub(super) fn claim_import(
     ))))
 }
 
-/// A range holds a whole pool and has no deadlines, so it is claimed as usual. Only its confirmation is imported, and in a
-/// recovery its labels, annotations and description.
+/// Imports a range claim. Such a claim holds a whole pool and has no deadlines, so it is created like any range claim.
+/// Of its exported status, only the phase `InUse` is imported. A recovery also replaces the manager, labels,
+/// annotations and description of the backup's claim.
 fn range_claim_import(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -185,7 +188,10 @@ fn validate_claim_import(
         )
     };
     let names_pool = match &spec.from {
-        ClaimFrom::Pool(pool) => pool.tenant.as_ref().is_none_or(|it| *it == spec.tenant),
+        ClaimFrom::Pool(pool) => pool
+            .tenant
+            .as_ref()
+            .is_none_or(|pool_tenant| *pool_tenant == spec.tenant),
         ClaimFrom::Class(choice) => choice.pool.is_some(),
         ClaimFrom::Selector(_) => false,
     };
@@ -230,7 +236,8 @@ fn validate_claim_import(
     Ok((pool, cidr))
 }
 
-/// The claim of that name. Several blocks in a grace period may have one name, so those are found by their address.
+/// Finds the existing claim that the import refers to. A live claim is found by its name. A released claim is found by
+/// its block, because several blocks in a grace period may have the same name.
 fn import_find_existing_claim(
     store: &Store,
     spec: &ClaimSpec,
@@ -251,7 +258,7 @@ fn import_find_existing_claim(
         .then_some(id)
 }
 
-/// Gives a claim from the backup the exported fields. It keeps its generation.
+/// Updates a claim from the backup with the exported fields. The claim keeps its generation.
 fn import_update_restored_claim(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -317,7 +324,8 @@ fn import_commit(
             txn.store()
                 .build_claim_event(EventKind::Released, id, false),
         );
-        // Watch clients know claims by name, and would take this one for released.
+        // Watch clients know claims by name, so the event above looks like the release of a live claim with the same
+        // name. Another event shows them that the live claim still exists.
         if let Some(namesake) = claim_find(txn.store(), tenant, &spec.name) {
             txn.event_push(
                 txn.store()
@@ -328,7 +336,7 @@ fn import_commit(
     id
 }
 
-/// The record of an imported claim, always with its lifecycle fields.
+/// Builds the record of an imported claim. Its `lifecycle` is always `Some`, even if it has only default values.
 fn build_imported_claim_record(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -353,7 +361,10 @@ fn build_imported_claim_record(
     }
     if status.phase == Phase::Released {
         let (key, value) = legacy::MOVED_ANNOTATION;
-        let is_annotated = spec.annotations.get(key).is_some_and(|it| &**it == value);
+        let is_annotated = spec
+            .annotations
+            .get(key)
+            .is_some_and(|annotation| &**annotation == value);
         lifecycle.kept = Some(GracePeriod {
             released_at_ms: wall_ms,
             expired: false,
@@ -363,7 +374,7 @@ fn build_imported_claim_record(
                 && store.is_rule_active(VersionedRule::MarksAreTyped),
         });
     } else {
-        // The holder may have renewed its lease since the export, so it gets at least a full one.
+        // The holder may have renewed its lease since the export, so it gets at least a full lease.
         let left = left_ms.map(|left| {
             u32::try_from(left.div_ceil(1_000))
                 .unwrap_or(u32::MAX)

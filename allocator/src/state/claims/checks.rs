@@ -21,7 +21,7 @@ use super::decision::BlockRequest;
 use super::lifecycle::claim_lifecycle_check;
 use super::placement::validate_placement;
 
-/// Checks the claim against the pool's constraints.
+/// Checks the claim against the pool's constraints, and returns the prefix length and ranges that its block must fit.
 pub(super) fn check_claim_against_pool(
     store: &Store,
     spec: &ClaimSpec,
@@ -53,7 +53,9 @@ pub(super) fn check_claim_against_pool(
     } else {
         "prefixLength"
     };
-    let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
+    let block = spec
+        .cidr
+        .or(spec.preferred.filter(|preferred| !preferred.is_single()));
     let asked = block.map(Prefix::length).or(spec.prefix_length);
     let length = if spec.reservation || spec.placement == Placement::Router {
         reservation_prefix_length(field, asked, pool)?
@@ -65,7 +67,7 @@ pub(super) fn check_claim_against_pool(
     Ok(BlockRequest { length, spans })
 }
 
-/// Validates the fields that need no state.
+/// Runs the checks of a claim's fields that do not depend on the state.
 pub(crate) fn validate_claim_fields(spec: &ClaimSpec) -> Result<(), Rejection> {
     if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
         && cidr.length() != length

@@ -126,8 +126,8 @@ fn claim_decide(
         .unwrap_or_else(|| Err(no_matching_pool_rejection(spec)))
 }
 
-/// Rejects a claim that is, or could be, in a closed pool. A selector does not skip a closed pool, because the
-/// holder may have got a block there after the backup.
+/// Runs `check` on the pool of the existing claim or, for a new claim, on every pool that could serve it. A selector
+/// does not skip a closed pool, because the holder may have got a block there after the backup.
 fn check_claim_pools_open(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -149,7 +149,7 @@ fn check_claim_pools_open(
     pools.try_for_each(|id| check(store.pool(id)))
 }
 
-/// Decides a claim in one pool.
+/// Decides a new claim in one pool: it gets its holder's block back from a grace period, or else a free block.
 pub(super) fn claim_decide_in_pool(
     store: &Store,
     spec: &ClaimSpec,
@@ -187,8 +187,9 @@ fn claim_decide_new_block(
         claim_quota_check(store, tenant, sample_block_for_quota(pool, wanted.length))?;
         let preferred = spec
             .preferred
-            .filter(|it| pool.block_containing(*it).is_some());
-        let preferred = preferred.and_then(|it| Prefix::around(it.first(), wanted.length));
+            .filter(|preferred| pool.block_containing(*preferred).is_some());
+        let preferred =
+            preferred.and_then(|preferred| Prefix::around(preferred.first(), wanted.length));
         choose_preferred_or_next_block(store, id, wanted.length, preferred, &wanted.spans)?
     };
     Ok(ClaimDecision::Allocate {
@@ -233,8 +234,8 @@ fn claim_commit(
 }
 
 /// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
-/// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
-/// first error. `None` if there are no pools.
+/// period. If all pools reject the claim, the error is that of the first full pool, else the first quota error, else
+/// the first error. Returns `None` if there are no candidates.
 fn claim_decide_among_pools(
     store: &Store,
     spec: &ClaimSpec,
@@ -243,7 +244,8 @@ fn claim_decide_among_pools(
 ) -> Option<Result<ClaimDecision, Rejection>> {
     let mut refused = None;
     let mut open = Vec::new();
-    // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
+    // If the claim names a pool or alias and an exact block, only the first candidate is tried.
+    // `move_preferred_pool_first` has put the pool that contains the block first, so its rejection is the most useful.
     let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
     let tried = if is_exact { 1 } else { usize::MAX };
     for id in candidates.into_iter().take(tried) {
@@ -266,7 +268,7 @@ fn claim_decide_among_pools(
     for (id, wanted) in open {
         match claim_decide_new_block(store, spec, tenant, id, &wanted) {
             Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-            // The block's size, and so its quota usage, differs between pools: another may fit.
+            // The block's size, and so its quota usage, differs between pools, so another pool's block may fit.
             Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
             Err(refusal) => refused = refused.or(Some(refusal)),
             decision => return Some(decision),
@@ -287,7 +289,7 @@ fn no_matching_pool_rejection(spec: &ClaimSpec) -> Rejection {
     }
 }
 
-/// A sample block of that length for the quota check, since all such blocks count the same.
+/// Returns a block of this length to pass to the quota check. All blocks of one family and length count the same.
 fn sample_block_for_quota(pool: &Pool, length: u8) -> Prefix {
     let first = pool.blocks.first().expect("a pool has a block").cidr;
     Prefix::around(first.first(), length).unwrap_or(first)

@@ -6,7 +6,7 @@ use crate::free::AddressSpan;
 use crate::record::{AllocationId, PoolId, TenantId};
 use crate::types::Prefix;
 
-/// The decision for a claim.
+/// How a claim request is served.
 pub(crate) enum ClaimDecision {
     /// The request is a retry of this existing claim.
     Existing(AllocationId),
@@ -15,7 +15,7 @@ pub(crate) enum ClaimDecision {
         tenant: TenantId,
         grace_block: AllocationId,
     },
-    /// This free block is allocated.
+    /// The claim gets this free block.
     Allocate {
         tenant: TenantId,
         pool: PoolId,

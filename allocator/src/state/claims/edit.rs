@@ -1,4 +1,4 @@
-//! Applies edits to tenants and claims, and rejects changes to their immutable fields.
+//! Applies edits to claims, and rejects changes to their immutable fields.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -145,7 +145,7 @@ fn claim_fields_after_edit(
                 let of_class = || class_of_claim(store, pool.tenant, class?)?.reclaim_policy;
                 spec.lifecycle.reclaim_policy = policy.or_else(of_class);
             }
-            // See `edit_claim_marks`.
+            // `edit_claim_marks` applies these changes.
             ClaimChange::Labels(_)
             | ClaimChange::Annotations(_)
             | ClaimChange::Manager(_)
@@ -229,8 +229,9 @@ fn check_edited_lifecycle(
     Ok(())
 }
 
-/// Whether an immutable field is unchanged: it may repeat the original request or the resolved value. One manifest thus
-/// fits a claim whether it was imported by block or requested by length.
+/// Whether an edit leaves an immutable field unchanged. The edit's value (`stated`) may repeat the original request
+/// (`asked`) or the resolved value (`existing`). One manifest thus fits a claim whether the claim was imported by block
+/// or requested by length.
 fn is_immutable_field_unchanged<T: PartialEq + Copy>(
     stated: Option<T>,
     asked: Option<T>,

@@ -1,4 +1,5 @@
-//! Expires leases and grace periods by the replicated clock, and lets an operator reclaim a released block early.
+//! Expires leases and grace periods by the log clock, and lets an operator reclaim a released block early. The command
+//! that expires them also deletes empty pools and frees former DHCP ranges when their deadlines have passed.
 //!
 //! Nothing expires before its deadline. An overdue allocation stays in effect until a command processes it.
 
@@ -29,12 +30,12 @@ use super::lifecycle::update_allocation_lifecycle;
 use super::pool_selection::claim_candidate_pools;
 use super::release::{allocation_free_commit, is_freed_at_next_deadline, release_commit};
 
-/// Maximum number of overdue allocations that a claim on a full pool ends before it is rejected.
+/// Maximum number of overdue allocations that a request ends in one full pool to make room. This is called a *sweep*.
 const EXPIRY_SWEEP_ENDED_MAX: usize = 64;
-/// Maximum number of overdue allocations examined to find those. An expired lease frees nothing if a grace period
-/// follows.
+/// Maximum number of a pool's allocations that are examined to find blocks that their next deadline frees. Not every
+/// deadline frees a block, because a grace period may follow an expired lease.
 const EXPIRY_SWEEP_EXAMINED_MAX: usize = 1_000;
-/// Maximum number of allocations that one command may end and then roll back because that did not help.
+/// Maximum number of allocations that one command may end in sweeps that make no room and are therefore rolled back.
 const EXPIRY_SWEEP_ROLLED_BACK_MAX: usize = 256;
 
 /// The minimum time by which a closed pool postpones the end of a lease or grace period.
@@ -46,6 +47,7 @@ const EXPIRY_ACTOR: RequestActor<'static> = RequestActor {
     source: "clock",
 };
 
+/// Returns the earliest deadline of an allocation, an empty pool or a former DHCP range, or `None` if there is none.
 /// Implements [`State::next_due_ms`](crate::State::next_due_ms).
 pub(crate) fn next_due_ms(store: &Store) -> Option<u64> {
     let allocation = store
@@ -62,7 +64,8 @@ pub(crate) fn next_due_ms(store: &Store) -> Option<u64> {
     [allocation, pool, range].into_iter().flatten().min()
 }
 
-/// Processes up to `holds_max` overdue deadlines, the earliest first.
+/// Processes up to `holds_max` overdue deadlines: first those of allocations, then of empty pools, then of former DHCP
+/// ranges. Within each kind, the earliest deadline comes first.
 pub(crate) fn process_overdue_deadlines(txn: &mut Txn<'_>, holds_max: u32) -> Outcome {
     for _ in 0..holds_max.min(EXPIRE_HOLDS_MAX) {
         if let Some(id) = first_overdue_allocation(txn.store()) {
@@ -102,7 +105,7 @@ fn first_overdue_empty_pool(store: &Store) -> Option<PoolId> {
     has_deadline_passed(store, *due_ms).then_some(*id)
 }
 
-/// The deadline and the pool of the former DHCP range that is next, if it is due now.
+/// The earliest deadline of a former DHCP range, and the range's pool. `None` if no such deadline has passed.
 fn first_overdue_dhcp_range(store: &Store) -> Option<(u64, PoolId)> {
     store
         .index()
@@ -131,6 +134,7 @@ fn freeable_overdue_allocations(store: &Store, pool: PoolId) -> impl Iterator<It
         .take(EXPIRY_SWEEP_ENDED_MAX)
 }
 
+/// Estimates when a full pool will have a free block of this length again, and counts its blocks in a grace period.
 /// Implements [`State::coming_free`](crate::State::coming_free).
 pub(crate) fn coming_free(
     store: &Store,
@@ -146,14 +150,15 @@ pub(crate) fn coming_free(
     })
 }
 
-/// The log clock time at which a block of this length becomes free, possibly by merging smaller ones.
+/// The log clock time at which a block of this length becomes free, possibly because several smaller blocks do. `None`
+/// if the examined deadlines free no such block.
 fn next_block_free_at_ms(store: &Store, pool: PoolId, length: u8) -> Option<u64> {
     let ends = store
         .index()
         .lifecycle
         .pool_allocations_by_expiry(store.tables(), pool);
     let ends = ends.take(EXPIRY_SWEEP_EXAMINED_MAX);
-    // Blocks of that length, each with the number of allocations that must end first and the latest deadline.
+    // Maps each large enough block to the number of allocations that end in it, and to their latest deadline.
     let mut rooms: BTreeMap<Prefix, (usize, u64)> = BTreeMap::new();
     for id in ends.filter(|id| is_freed_at_next_deadline(store, *id)) {
         let allocation = store.allocation(id);
@@ -168,7 +173,7 @@ fn next_block_free_at_ms(store: &Store, pool: PoolId, length: u8) -> Option<u64>
             *ends = ends.saturating_add(1);
             *last_ms = end_ms.max(*last_ms);
         }
-        // The following ones end later.
+        // The remaining allocations end no earlier, so they cannot free a block sooner.
         if is_enough {
             break;
         }
@@ -191,7 +196,8 @@ fn is_allocation_expired(store: &Store, id: AllocationId) -> bool {
     end_ms.is_some_and(|end_ms| has_deadline_passed(store, end_ms))
 }
 
-/// Processes one overdue allocation. A lease that has already expired gets no expiry warning.
+/// Processes an allocation whose deadline has passed: postpones its end, warns that its lease is expiring, or ends its
+/// lease or grace period. A lease that has already expired gets no warning.
 fn process_overdue_allocation(txn: &mut Txn<'_>, id: AllocationId) {
     txn.with_actor(EXPIRY_ACTOR, |txn| {
         if let Some(end_ms) = postponed_expiry_ms(txn.store(), id) {
@@ -217,8 +223,9 @@ fn process_overdue_allocation(txn: &mut Txn<'_>, id: AllocationId) {
     });
 }
 
-/// The later end of a due lease or grace period, if a restore postpones it. Nothing ends in a closed pool. Holders could not
-/// renew meanwhile, so each lease lasts at least its full length from the opening.
+/// Returns the new end of a due lease or grace period, or `None` if no restore postpones the end. Nothing ends in a
+/// closed pool. Holders cannot renew while the pool is closed, so each lease lasts at least its full length from the
+/// time at which the pool opens.
 fn postponed_expiry_ms(store: &Store, id: AllocationId) -> Option<u64> {
     let allocation = store.allocation(id);
     let ttl_ms = allocation
@@ -237,7 +244,7 @@ fn postponed_expiry_ms(store: &Store, id: AllocationId) -> Option<u64> {
     }
 }
 
-/// Moves the end of a lease or grace period. This is no event, and the allocation keeps its revision.
+/// Moves the end of a lease or grace period. No event is recorded, and the allocation keeps its revision.
 fn postpone_expiry(txn: &mut Txn<'_>, id: AllocationId, end_ms: u64) {
     txn.ensure_command_revision();
     let mut allocation = txn.store().allocation(id).clone();
@@ -256,8 +263,8 @@ fn postpone_expiry(txn: &mut Txn<'_>, id: AllocationId, end_ms: u64) {
     txn.allocation_replace(id, allocation);
 }
 
-/// Runs an attempt and, if the pool is full, ends the pool's overdue allocations and retries. If that does not
-/// help, they are restored, so the rejection changes nothing.
+/// Runs `attempt` and, if it finds a pool full, ends that pool's overdue allocations and retries. If the retry fails
+/// too, the allocations are restored, so the rejection changes nothing.
 pub(crate) fn with_expiry_sweep(
     txn: &mut Txn<'_>,
     attempt: impl Fn(&mut Txn<'_>) -> Result<Outcome, Rejection>,
@@ -275,8 +282,8 @@ pub(crate) fn with_expiry_sweep(
     sweep_expired_and_retry(txn, pool, refused, &attempt)
 }
 
-/// Like `with_expiry_sweep`, for a claim that may have tried several pools. They are swept in the same order, until one
-/// has space.
+/// Like `with_expiry_sweep`, for a claim that may have tried several pools. The pools are swept in the order of
+/// `claim_candidate_pools`, until the claim succeeds.
 pub(super) fn claim_with_expiry_sweep(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -290,8 +297,8 @@ pub(super) fn claim_with_expiry_sweep(
     sweep_expired_and_retry(txn, pools, refused, &attempt)
 }
 
-/// Ends overdue allocations pool by pool, in deadline order, until the retry succeeds. Those with the same deadline
-/// end together.
+/// Ends overdue allocations pool by pool, in deadline order, until `attempt` succeeds. Allocations with the same
+/// deadline end together. If the sweep of a pool does not help, it is rolled back. Returns `refused` if no sweep helps.
 fn sweep_expired_and_retry(
     txn: &mut Txn<'_>,
     pools: impl IntoIterator<Item = PoolId>,
@@ -309,7 +316,7 @@ fn sweep_expired_and_retry(
         let savepoint = txn.savepoint();
         let end_ms = |id: &AllocationId| txn.store().allocation(*id).lease_or_grace_end_ms();
         let moments: Vec<&[AllocationId]> = allocations
-            .chunk_by(|one, next| end_ms(one) == end_ms(next))
+            .chunk_by(|previous, next| end_ms(previous) == end_ms(next))
             .collect();
         for moment in moments {
             for id in moment {
@@ -346,8 +353,8 @@ pub(crate) fn allocation_reclaim(
     Ok(Outcome::AllocationReclaimed(Box::new(view)))
 }
 
-/// Finds the allocation to reclaim. A block can be allocated at several levels of the pool tree, so the generation
-/// selects one.
+/// Finds the allocation to reclaim. A block can be allocated at several levels of the pool tree, so the request's
+/// generation selects the allocation.
 fn find_allocation_to_reclaim(
     store: &Store,
     reclaim: &AllocationReclaim,
@@ -377,7 +384,8 @@ fn find_allocation_to_reclaim(
     Ok(id)
 }
 
-/// The pool's tenant may reclaim any block. Another tenant may reclaim its own, if the pool keeps it only because it has moved.
+/// Whether the tenant may reclaim the allocation. The pool's tenant may reclaim any block. Another tenant may reclaim
+/// the old block of its own moved claim, if only the move keeps that block from being free.
 fn tenant_may_reclaim(store: &Store, tenant: TenantId, allocation: &Allocation) -> bool {
     let pool = store.pool(allocation.pool);
     let lifecycle = &pool.spec.lifecycle;
@@ -394,13 +402,14 @@ fn tenant_may_reclaim(store: &Store, tenant: TenantId, allocation: &Allocation) 
                 .is_some_and(|claim| claim.tenant == tenant))
 }
 
-/// Whether the pool reserves a block as one of its own former addresses.
+/// Whether the allocation is the pool's reservation of a former DHCP range or a former address, such as a gateway.
 fn is_former_address(store: &Store, allocation: &Allocation) -> bool {
     let mut exclusions = store.pool(allocation.pool).spec.exclude.iter();
     allocation.is_pool_reservation()
         && (reservation_kind(store, allocation) == ReservedAs::FormerDhcpRange
-            || exclusions.any(|it| {
-                matches!(it.kind, ExclusionKind::Former(_)) && it.range() == allocation.block.into()
+            || exclusions.any(|exclusion| {
+                matches!(exclusion.kind, ExclusionKind::Former(_))
+                    && exclusion.range() == allocation.block.into()
             }))
 }
 

@@ -15,10 +15,11 @@ use crate::types::{ClaimFrom, ClaimSpec, Name, Placement, PoolRef, PoolSelector}
 use super::placement::placement_field;
 use super::taken_in::{is_claim_in_referenced_pool, pools_claim_was_taken_from};
 
-/// Each field's name, and whether it matches.
+/// Each field's name in the API, and whether the request matches the existing claim in that field.
 type FieldComparisons = [(&'static str, bool); 10];
 
-/// The first field, in the API's order, in which the existing claim differs from the request.
+/// Returns the name of the first field in which the existing claim differs from the request, or `None` if the request
+/// is a retry. The placement, the manager and the fields about classes are compared before the other fields.
 pub(crate) fn first_differing_claim_field(
     store: &Store,
     id: AllocationId,
@@ -44,13 +45,14 @@ pub(crate) fn first_differing_claim_field(
         return first_differing_class_field(claim, spec)
             .or_else(|| validation::first_differing_field(fields));
     }
-    // The recovery may have known only the claim's name, block and owner.
+    // The recovery may have known only the claim's name, block and owner, so the request may differ in the fields that
+    // `is_unknown` accepts.
     let (asked, block) = (claim.requested_lifecycle(), allocation.block);
     let pools = iter::successors(Some(allocation.pool), |id| store.pool(*id).parent_id());
     let may_have_grown = claim
         .lifecycle
         .as_ref()
-        .is_none_or(|it| it.grown_from.is_none());
+        .is_none_or(|lifecycle| lifecycle.grown_from.is_none());
     let is_unknown = |field: &str| match field {
         "pool" => {
             spec.node_block.is_some()
@@ -75,13 +77,14 @@ pub(crate) fn first_differing_claim_field(
     })
 }
 
-/// Whether a recovery created the allocation, because the backup lacked it.
+/// Whether the last recovery created the allocation, because the backup lacked it. `false` until its pool has reopened.
 fn is_created_by_recovery(store: &Store, allocation: &Allocation) -> bool {
     let Some(restore) = store.meta().restores.last() else {
         return false;
     };
     let opened = match store.pool(allocation.pool).closure {
-        // In a closed pool, one recovery claim must not pass for another.
+        // In a closed pool the comparison stays strict, so that a recovery claim is not taken for a retry of a
+        // different recovery claim.
         Closure::Never | Closure::Closed { .. } => return false,
         Closure::Reopened { revision, .. } => revision,
     };
@@ -158,7 +161,8 @@ fn compare_specified_fields(
     ]
 }
 
-/// Compares all fields with those of the original request.
+/// Compares all fields with those of the original request, as state version 1 does. Omitting a field that the original
+/// request set is a difference too.
 fn compare_with_original_request(
     store: &Store,
     allocation: &Allocation,
@@ -211,7 +215,7 @@ fn compare_with_original_request(
     ]
 }
 
-/// Whether the allocation lies in this host's block of the pool that the caller refers to.
+/// Whether the allocation's pool belongs to the host `node`, and is a child of the pool that `asked` refers to.
 fn is_in_node_block(
     store: &Store,
     allocation: &Allocation,
@@ -234,7 +238,7 @@ fn is_in_node_block(
         && pool.parent_id().is_some_and(is_in)
 }
 
-/// Whether the selector matches the allocation's pool, or one that it was taken in from.
+/// Whether the selector matches the allocation's pool, or a pool from which the claim was taken in (see `taken_in`).
 fn is_pool_matched_by_selector(
     store: &Store,
     allocation: &Allocation,
@@ -248,7 +252,8 @@ fn is_pool_matched_by_selector(
         .any(|pool| pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels))
 }
 
-/// The first field about classes in which the claim differs. A request may name the pool of a class's block instead.
+/// Returns the first of `class`, `scope` and `target` in which the claim differs from the request, or `None` if they
+/// match. A request without a class may repeat a claim of a class, unless that claim is a range claim.
 fn first_differing_class_field(claim: &Claim, spec: &ClaimSpec) -> Option<&'static str> {
     match (claim.class_choice(), spec.class()) {
         (None, None) => None,

@@ -87,7 +87,7 @@ pub(crate) fn claim_renew(txn: &mut Txn<'_>, renew: &ClaimRenew) -> Result<Outco
     ))))
 }
 
-/// Finds the claim, and checks the owner and generation that the caller gave.
+/// Finds the claim, and checks that its pool is open and that it has the owner and generation that the caller gave.
 fn find_claim_checking_holder(
     store: &Store,
     tenant: &Name,
@@ -136,7 +136,7 @@ pub(super) fn update_allocation_lifecycle(
     txn.event_push(txn.store().build_claim_event(kind, id, false));
 }
 
-/// The lifecycle fields of a new allocation; `None` if it needs none.
+/// The lifecycle fields of a new allocation; `None` if they all have their default values.
 pub(super) fn initial_lifecycle(
     store: &Store,
     spec: &ClaimSpec,
@@ -210,7 +210,8 @@ pub(crate) fn claim_lifecycle_check(
     Ok(())
 }
 
-/// Checks that a range claim has neither a lease nor a grace period, since its release can be refused.
+/// Checks that a range claim requests no lease, grace period or reclaim policy. Such a claim cannot end by the clock,
+/// because its release can be refused.
 pub(crate) fn check_range_claim_lifecycle(asked: &ClaimLifecycle) -> Result<(), Rejection> {
     let stated = first_differing_field([
         ("ttlSeconds", asked.ttl_seconds.is_none()),

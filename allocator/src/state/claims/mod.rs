@@ -1,5 +1,5 @@
-//! Commands on a single claim: create, edit, confirm, renew, rename, move, release and expire. The search for a free
-//! block is in `pools`.
+//! Commands on a single claim: create, recover, edit, confirm, renew, rename, move, grow, hand over, release and
+//! expire. `claim_sources` routes a new claim here, and the search for a free block is in `pools`.
 
 pub(super) mod checks;
 pub(super) mod create;

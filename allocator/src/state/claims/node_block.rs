@@ -1,4 +1,5 @@
-//! Claims with `nodeBlock`: allocates from child pools that belong to one host, and creates another when they are full.
+//! Serves claims with `nodeBlock` from a *host's blocks*, which are child pools that belong to one host. Creates
+//! another such pool when they are full.
 
 use alloc::format;
 use alloc::string::String;
@@ -18,8 +19,8 @@ use super::create::claim_decide_and_execute;
 use super::expiry::{claim_with_expiry_sweep, with_expiry_sweep};
 use super::pool_selection::{claim_candidate_pools, node_block_owner};
 
-/// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
-/// write.
+/// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same write,
+/// unless the host already has `blocks_max` blocks.
 pub(super) fn claim_from_node_blocks(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -51,7 +52,7 @@ pub(super) fn claim_from_node_blocks(
         Err(refused) => {
             txn.savepoint_rollback(&savepoint);
             Err(match refused {
-                // The new block was rolled back, so nobody ever had it.
+                // The new block was rolled back, so the rejection must not name it as a full pool.
                 Rejection::PoolExhausted { pool, .. } if pool == block.name => {
                     invalid_field_rejection(
                         "nodeBlock.prefixLength",
@@ -65,8 +66,8 @@ pub(super) fn claim_from_node_blocks(
     }
 }
 
-/// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
-/// holders share a link, the network and broadcast addresses are excluded.
+/// The specification of a host's next block. The block inherits the parent's grace period and lease settings. If the
+/// parent has a gateway or subnet, the block gets `usable_only`, which reserves the network and broadcast addresses.
 pub(super) fn next_node_block_spec(
     store: &Store,
     spec: &ClaimSpec,
@@ -81,7 +82,7 @@ pub(super) fn next_node_block_spec(
         .first()
         .expect("a reference that resolves has a pool");
     let record = store.pool(*first);
-    // The generation of its allocation, which is unique.
+    // The name ends with the generation that the new block's allocation will get, because generations are unique.
     let number = store.meta().generation.saturating_add(1);
     let name = [
         format!("{}.{}.{number}", parent.name, node.node),
@@ -121,7 +122,7 @@ fn node_block_selector_rejection() -> Rejection {
     )
 }
 
-/// Validates the fields that need no state.
+/// Checks the limit `blocksMax`, and that the claim sets no field that conflicts with `nodeBlock`.
 pub(super) fn validate_node_block_fields(
     spec: &ClaimSpec,
     node: &NodeBlock,

@@ -1,6 +1,7 @@
 //! Lets a router or a fixed host in a DHCP range hold an address that its pool reserves.
 //!
-//! The claim takes the place of the reservation, which returns when the claim ends.
+//! A claim's *placement* says which of the two it is. The claim takes the place of the reservation, which returns when
+//! the claim ends.
 
 use alloc::format;
 use alloc::string::String;
@@ -13,7 +14,8 @@ use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::types::{ClaimSpec, Placement, Prefix, Rejection, len_to_u64};
 
-/// Checks that a block of the pool is what a claim's placement says.
+/// Checks that the block suits the claim's placement: a router needs a gateway or next hop, and a fixed host needs an
+/// address in a DHCP range. Both need a pool of their own tenant.
 pub(super) fn check_placement(
     store: &Store,
     spec: &ClaimSpec,
@@ -66,7 +68,8 @@ pub(super) fn check_block_obtainable_with_placement(
     };
     check_exact_block_obtainable(store, pool, cidr, gives_way)?;
     check_placement(store, spec, pool, cidr)?;
-    // The claim divides a reservation, and a pool with too many of those or of holders in them could not be edited.
+    // The claim splits a reservation into smaller blocks. The reserved blocks and the claims with a placement are
+    // limited together, because a pool with too many of them could not be edited.
     let parts = len_to_u64(
         index
             .excluded_blocks

@@ -1,4 +1,5 @@
-//! Chooses the pool for a claim with a label selector. Matching pools are tried in order of priority, then name.
+//! Lists the pools that may serve a claim, by its pool or alias, label selector, class or host. The pools that match a
+//! selector are tried in order of priority, then name.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,10 +15,11 @@ use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimFrom, ClaimSpec, Name, Owner, PoolRef, PoolSelector, Rejection};
 
-/// Maximum number of pools that a claim tries.
+/// Maximum number of pools that a claim with a selector tries. It also limits how many of an owner's released blocks
+/// `returns::grace_blocks_of_holder` lists.
 pub(crate) const CANDIDATE_POOLS_MAX: usize = 64;
-/// Maximum number of pools examined to find them. If the selector requires a label with a single value, only the pools
-/// with that label count; otherwise all of the tenant's.
+/// Maximum number of pools that are compared with a selector. If the selector requires a label with a single value,
+/// only the pools with that label count; otherwise all of the tenant's pools count.
 const SELECTOR_POOLS_EXAMINED_MAX: usize = 2_000;
 
 /// Maximum number of a host's child pools that are examined.
@@ -41,7 +43,8 @@ pub(crate) fn claim_candidate_pools(
             let tenant = tenant_find_or_reject(store, &spec.tenant)?;
             let mut pools =
                 resolve_pools_for_block(store, (tenant, &spec.tenant), pool, spec.cidr)?;
-            // An exact block decides among the pools of an alias.
+            // The pool limit filters nothing if the claim names an exact block, because that block determines which
+            // pool of an alias is used.
             pools.retain(|id| spec.cidr.is_some() || is_within_pool_limit(store, pool_limit, *id));
             Ok(pools)
         }
@@ -55,7 +58,8 @@ pub(crate) fn claim_candidate_pools(
     }
 }
 
-/// Puts the pool first that has the claim's preferred block or, among the pools of an alias, its exact block.
+/// Moves to the front the pools that contain the claim's preferred block or, if the claim names a pool or alias, its
+/// exact block. Rejects a preferred block that lies in none of the pools, unless `pools` is empty.
 pub(super) fn move_preferred_pool_first(
     store: &Store,
     spec: &ClaimSpec,
@@ -82,6 +86,7 @@ pub(super) fn move_preferred_pool_first(
     Ok(())
 }
 
+/// Returns the tenant and name of each pool that matches the selector.
 /// Implements [`State::pools_selected`](crate::State::pools_selected).
 pub(crate) fn pools_selected(
     store: &Store,
@@ -122,7 +127,7 @@ fn pools_matching_selector(
         .collect()
 }
 
-/// A host's blocks of a pool, oldest first.
+/// The child pools of `parent` that belong to the host `node`, oldest first.
 fn node_block_pools(store: &Store, tenant: TenantId, parent: &PoolRef, node: &Name) -> Vec<PoolId> {
     let owned =
         store
@@ -138,7 +143,7 @@ fn node_block_pools(store: &Store, tenant: TenantId, parent: &PoolRef, node: &Na
     blocks
 }
 
-/// The owner key of a host's blocks.
+/// The owner of a host's blocks, which is the host's name.
 pub(super) fn node_block_owner(node: &Name) -> Owner {
     Owner::new(node.as_str()).expect("a name can be an owner")
 }

@@ -40,7 +40,7 @@ pub(crate) fn build_claim_record(
     }
 }
 
-/// The claim's optional fields; `None` if it has none.
+/// Builds the record of the claim's optional fields, such as its owner and labels. Returns `None` if it has none.
 pub(super) fn optional_fields_from_spec(spec: &ClaimSpec) -> Option<Arc<Extras>> {
     let plain = spec.owner.is_none()
         && spec.within.is_empty()

@@ -1,13 +1,14 @@
 //! Recovery claims, with which a client re-registers a block that it still uses after a restore from a backup.
 //!
-//! A restore closes every pool to ordinary claims, because the backup may be out of date.
+//! A restore closes every pool to ordinary claims, because the backup may be out of date. This module also recovers
+//! pools, and `claim_create_or_recover` routes a claim to the ordinary path or to the recovery path.
 //!
 //! Invariants:
 //! 1. In a closed pool, a recovery claim replaces the backup's claims that overlap its block or have its name. It never
 //!    replaces another recovered claim, a reservation or a child pool, except another host's block in which nothing was
 //!    recovered.
-//! 2. In an open pool it is an ordinary claim for an exact block, and replaces nothing, except that a load balancer
-//!    controller ends the grace period of an address that it has released itself.
+//! 2. In an open pool, a recovery claim is an ordinary claim for an exact block. It replaces nothing, except that a
+//!    load balancer controller ends the grace period of an address that the same controller has released.
 //! 3. A rejected recovery claim changes nothing.
 
 use alloc::boxed::Box;
@@ -56,7 +57,8 @@ fn claim_recover(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome, Rejecti
     txn.with_rollback_on_rejection(|txn| claim_recover_attempt(txn, spec))
 }
 
-/// Creates a pool that is in use and that the backup lacks. In a closed parent it replaces the backup's claims.
+/// Creates a pool that is in use and that the backup lacks. In a closed parent, the new pool replaces the backup's
+/// claims that overlap its CIDRs.
 pub(crate) fn pool_recover(txn: &mut Txn<'_>, spec: &PoolSpec) -> Result<Outcome, Rejection> {
     txn.with_rollback_on_rejection(|txn| {
         if let PoolSource::Child { parent, block } = &spec.source {
@@ -71,7 +73,11 @@ pub(crate) fn pool_recover(txn: &mut Txn<'_>, spec: &PoolSpec) -> Result<Outcome
             if let (None, Some(parent)) =
                 (pool_find(txn.store(), tenant, &spec.name), parents.first())
             {
-                let further = spec.child_cidrs.iter().skip(1).map(|one| one.cidr);
+                let further = spec
+                    .child_cidrs
+                    .iter()
+                    .skip(1)
+                    .map(|child_cidr| child_cidr.cidr);
                 for cidr in [cidr].into_iter().chain(further) {
                     evict_backup_allocations(txn, *parent, cidr)?;
                 }
@@ -124,7 +130,8 @@ fn claim_recover_attempt(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome,
     }
 }
 
-/// Another Service of the cluster has the address by now, so keeping it for the former one would protect nothing.
+/// Ends the grace period of `cidr` if another claim of the same load balancer controller has released it. Another
+/// Service of the cluster already uses the address, so keeping it for the former Service would protect nothing.
 fn end_grace_period_of_controller(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -138,7 +145,7 @@ fn end_grace_period_of_controller(
         let is_of_controller = kept.claim().is_some_and(|claim| {
             *tenant_name(store, claim.tenant) == spec.tenant
                 && Manager::controller(claim.asked.marks.manager, claim.owner()) == controller
-                // Its own block returns to a claim, even in a draining pool.
+                // The claim's own released block stays, because it returns to the claim even in a draining pool.
                 && (&claim.name, claim.owner()) != (&spec.name, spec.owner.as_ref())
         });
         if is_of_controller && kept.block == cidr && kept.grace_period().is_some() {
@@ -154,8 +161,9 @@ pub(crate) fn is_unrecovered_backup_claim(store: &Store, id: AllocationId) -> bo
     store.pool(allocation.pool).is_closed() && !is_confirmed_since_restore(store, allocation)
 }
 
-/// Marks a claim from the backup as recovered, by a new revision. It keeps its generation. If the request states a longer
-/// lease than the backup has, the lost cluster granted it, whatever the restored pool allows.
+/// Marks a claim from the backup as recovered, by giving it a new revision. The claim keeps its generation. If the
+/// request states a longer lease than the backup has, the claim gets that lease whatever the restored pool allows,
+/// because the lost cluster granted it.
 fn claim_confirm_recovered(txn: &mut Txn<'_>, id: AllocationId, spec: &ClaimSpec) {
     let now_ms = txn.store().clock().now_ms();
     update_allocation_lifecycle(txn, id, EventKind::ClaimChanged, |_, lifecycle| {
@@ -168,7 +176,7 @@ fn claim_confirm_recovered(txn: &mut Txn<'_>, id: AllocationId, spec: &ClaimSpec
     });
 }
 
-/// The innermost of the claim's pools that contains the block.
+/// The innermost of the claim's candidate pools that contains the block; `None` if no candidate contains it.
 pub(crate) fn claim_pool_containing(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -178,7 +186,8 @@ pub(crate) fn claim_pool_containing(
     let pools = claim_candidate_pools(store, pool_limit, spec)?
         .into_iter()
         .rev();
-    // A pool of an alias may have the same block in another space, or from another pool.
+    // If the claim names an alias, the alias must cover the block. A pool of the alias may also have these addresses in
+    // another space, or have got them from another pool.
     let named = spec.pool().filter(|_| spec.node_block.is_none());
     let around = pools.filter(|id| {
         let pool = store.pool(*id);
@@ -188,7 +197,7 @@ pub(crate) fn claim_pool_containing(
     Ok(around.max_by_key(|id| store.pool(*id).depth))
 }
 
-/// The host's block around an address, which is created if the backup lacks it.
+/// Returns the host's block (a child pool) that contains `cidr`, and creates that pool if the backup lacks it.
 fn host_block_recover(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -225,7 +234,8 @@ fn host_block_recover(
     Ok(id.expect("the block was just created"))
 }
 
-/// In a closed pool, ends the backup's allocations that overlap a block. Fails if one of them must stay.
+/// In a closed pool, ends the backup's allocations that overlap `cidr`. Fails if an overlapping allocation must stay
+/// (invariant 1). Does nothing in an open pool.
 pub(crate) fn evict_backup_allocations(
     txn: &mut Txn<'_>,
     pool: PoolId,
@@ -235,7 +245,7 @@ pub(crate) fn evict_backup_allocations(
         return Ok(());
     }
     for id in allocations_overlapping(txn.store(), pool, cidr)? {
-        // A child pool that was deleted for an earlier block took its other blocks along.
+        // The allocation is gone if it belonged to a child pool that an earlier iteration deleted.
         let Some(allocation) = txn.store().tables().allocations.get(id) else {
             continue;
         };
@@ -249,7 +259,7 @@ pub(crate) fn evict_backup_allocations(
                 }
                 pool_delete_commit(txn, child);
             }
-            // The request that follows decides whether it may take the place of a reservation.
+            // The pool's reservation stays. The caller decides whether its request may take the reservation's place.
             Holder::Reservation { .. }
                 if txn
                     .store()
@@ -268,7 +278,7 @@ fn is_replaceable_by_recovery(store: &Store, id: AllocationId) -> bool {
     allocation.purpose() == Purpose::Claim && !is_confirmed_since_restore(store, allocation)
 }
 
-/// Whether this is a host's block from the backup in which that host has recovered nothing.
+/// Whether the pool is a host's block from the backup in which that host has recovered nothing.
 fn is_abandoned_host_block(store: &Store, id: PoolId) -> Result<bool, Rejection> {
     let pool = store.pool(id);
     if !pool.is_host_block() || !pool.is_closed() {
@@ -290,7 +300,8 @@ fn child_pool_allocations(store: &Store, id: PoolId) -> Result<Vec<AllocationId>
     Ok(allocations)
 }
 
-/// Ends a claim without a grace period: its holder had given it up before the cluster was lost.
+/// Ends a claim that a recovery replaces. The block gets no grace period, because its holder had given it up before the
+/// cluster was lost.
 pub(crate) fn end_replaced_claim(txn: &mut Txn<'_>, id: AllocationId) {
     let kind = match txn.store().allocation(id).grace_period() {
         Some(_) => EventKind::Reclaimed,
@@ -327,7 +338,8 @@ fn allocations_overlapping(
     Ok(allocations)
 }
 
-/// Creates a claim, after the pools of its class have been carved.
+/// Creates an ordinary claim, a claim with `nodeBlock` or a recovery claim. For a claim of a class, the caller must
+/// already have carved the class's pools.
 pub(crate) fn claim_create_or_recover(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,

@@ -30,7 +30,7 @@ use crate::types::{
     Outcome, Phase, PoolLifecycle, ReclaimPolicy, Rejection, len_to_u64,
 };
 
-/// The decision for a release.
+/// What a release request does.
 enum ReleaseDecision {
     /// This allocation ends.
     Release(AllocationId),
@@ -79,7 +79,8 @@ fn release_decide(store: &Store, release: &ClaimRelease) -> Result<ReleaseDecisi
     Err(claim_not_found_rejection(store, tenant, &release.name))
 }
 
-/// Updates the view of a claim that was just released to its current or final state.
+/// Updates the view of a claim that was just released. If the block is in a grace period, the view is rebuilt from its
+/// record. Otherwise the record is gone, and the view's fields are set to show that the block is free.
 fn refresh_released_claim_view(store: &Store, id: AllocationId, view: &mut ClaimView) {
     let allocation = store.tables().allocations.get(id);
     let kept = allocation.filter(|allocation| allocation.generation == view.generation);
@@ -111,7 +112,8 @@ pub(crate) fn release_commit(txn: &mut Txn<'_>, id: AllocationId, kind: EventKin
     }
 }
 
-/// Ends a claim's allocation, and keeps its block for so many seconds, or else until it is reclaimed.
+/// Ends a claim's allocation, and keeps its block for `kept_for` seconds. With `None`, the block is kept until it is
+/// reclaimed.
 pub(super) fn grace_period_begin(
     txn: &mut Txn<'_>,
     id: AllocationId,
@@ -155,7 +157,8 @@ pub(super) fn grace_period_begin(
     txn.event_push(txn.store().build_claim_event(kind, id, false));
 }
 
-/// Whether the allocation's next deadline frees its block: the end of a grace period, or of a lease without one.
+/// Whether the allocation's block becomes free when its time is up: the allocation is in a grace period, or no grace
+/// period follows its lease.
 pub(super) fn is_freed_at_next_deadline(store: &Store, id: AllocationId) -> bool {
     let allocation = store.allocation(id);
     let pool = store.pool(allocation.pool);
@@ -253,10 +256,11 @@ pub(super) fn grace_period_seconds(store: &Store, claim: &Claim, pool: &Pool) ->
     }
 }
 
-/// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
+/// Ends a range claim, and deletes its pool and the carved pools below that pool. The release is rejected if any of
+/// these pools holds anything else.
 fn range_claim_release(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Rejection> {
     let store = txn.store();
-    // Each pool comes after its parent.
+    // Each pool is listed after its parent, so deleting in reverse order removes the children first.
     let mut pools = Vec::from([store.allocation(id).pool]);
     let mut next = 0_usize;
     while let Some(pool) = pools.get(next).copied() {
@@ -274,10 +278,11 @@ fn range_claim_release(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Reject
     Ok(())
 }
 
-/// The child pools of a pool that has nothing but carved pools in it.
+/// Returns the pool's children. Rejects a pool that is closed, or has a DHCP range, a claim, a released block, or a
+/// child that is not a carved pool of the same tenant.
 fn carved_children_or_reject(store: &Store, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
     let (pool, held) = (store.pool(id), &store.pool_index(id).usage);
-    // The backup may lack blocks that are in use.
+    // A closed pool must not be deleted, because the backup may lack blocks that are in use.
     check_pool_open(pool)?;
     check_no_leased_range(pool)?;
     let children: Vec<PoolId> = held.child_pools.keys().copied().collect();

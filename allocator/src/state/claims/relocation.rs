@@ -1,10 +1,12 @@
 //! Renames a claim, and moves it to another block.
 //!
-//! 1. Both start a new generation in one write, so a late release of the old generation frees nothing.
-//! 2. Their events are a release and an allocation, because watch clients know a claim by its name and block.
+//! 1. A rename and a move each start a new generation in one write, so a late release of the old generation frees
+//!    nothing.
+//! 2. Each is recorded as a release and an allocation, because watch clients know a claim by its name and block.
 //! 3. The host uses the old block for a while after a move. Nobody gets that block until it is freed: a name and
 //!    an owner do not prove that a claim is the same host's.
-//! 4. A claim that a program repeats and releases by name is neither renamed nor moved by others.
+//! 4. If a program manages a claim, others can neither rename nor move the claim, because the program repeats and
+//!    releases it by name.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -45,7 +47,7 @@ const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     start_event: EventKind::Allocated,
 };
 
-/// The claim keeps its block, phase, lease and the time of its first allocation.
+/// Renames a claim. The claim keeps its block, phase, lease and the time of its first allocation.
 pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Outcome, Rejection> {
     let store = txn.store();
     let tenant = tenant_find_or_reject(store, &rename.tenant)?;
@@ -102,7 +104,8 @@ pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Ou
     Ok(claim_edited_outcome(txn.store(), id))
 }
 
-/// The new block is an ordinary allocation: it has a full lease, and its use has yet to be confirmed.
+/// Moves a claim to another block. The new block is an ordinary allocation: it has a full lease, and its use has yet to
+/// be confirmed.
 pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outcome, Rejection> {
     let store = txn.store();
     let tenant = tenant_find_or_reject(store, &request.tenant)?;
@@ -116,7 +119,7 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
             .is_none_or(|pool| is_claim_at_move_target(store, before, pool, &request.tenant));
     // A retry names the generation that its first attempt replaced.
     let replaced = ended_claim_view(store, tenant, &request.name, request.generation);
-    if !(is_there && replaced.is_some_and(|it| it.revision == before.allocated_revision())) {
+    if !(is_there && replaced.is_some_and(|ended| ended.revision == before.allocated_revision())) {
         check_generation(before, request.generation)?;
     }
     if is_there {
@@ -152,11 +155,13 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
     })
 }
 
-/// A claim keeps its age, by which the older of two duplicate hosts is published.
+/// Returns the times that a renamed or moved claim keeps of its previous allocation. The time of the first allocation
+/// is kept because it decides which of two duplicate hosts is published: the older host.
 fn previous_allocation_times(store: &Store, before: &Allocation) -> PreviousAllocationTimes {
-    let past = before.lifecycle().and_then(|it| it.returned);
+    let past = before.lifecycle().and_then(|lifecycle| lifecycle.returned);
     PreviousAllocationTimes {
-        first_allocated_at_ms: past.map_or(before.allocated_at_ms, |it| it.first_allocated_at_ms),
+        first_allocated_at_ms: past
+            .map_or(before.allocated_at_ms, |times| times.first_allocated_at_ms),
         released_at_ms: store.clock().wall_ms(),
     }
 }
@@ -176,7 +181,8 @@ fn is_result_of_rename(store: &Store, id: AllocationId, rename: &ClaimRename) ->
     })
 }
 
-/// Checks that a claim holds a block in an open pool, and that no program manages it but the Terraform resource with this marker.
+/// Checks that a claim holds a block in an open pool, and that no program manages the claim, except the Terraform
+/// resource that has this `marker`.
 fn check_claim_may_move_or_rename<'s>(
     store: &'s Store,
     id: AllocationId,
@@ -230,7 +236,8 @@ fn is_name_of_cni_plugin(store: &Store, name: &Name) -> bool {
     }
 }
 
-/// The request for the new block. It lacks what chose the old one: the class, the selector and the ranges.
+/// Builds the request for the claim's new block. The request omits the fields that chose the old block: the class, the
+/// selector and `within`.
 fn claim_spec_after_move(
     store: &Store,
     tenant: TenantId,
@@ -268,14 +275,17 @@ fn move_target_pool(store: &Store, tenant: TenantId, id: AllocationId, cidr: Pre
     let own = store.pool(store.allocation(id).pool);
     let (around, _) = containment_chain(store, tenant, &own.space, cidr);
     let innermost = around.last().map(|id| store.pool(*id));
-    let pool = innermost.filter(|it| it.tenant == tenant).unwrap_or(own);
+    let pool = innermost
+        .filter(|candidate| candidate.tenant == tenant)
+        .unwrap_or(own);
     PoolRef {
         tenant: (pool.tenant != tenant).then(|| pool.spec.tenant.clone()),
         name: pool.spec.name.clone(),
     }
 }
 
-/// Releases the block that a claim moves from. If it would have no grace period, it is retained.
+/// Releases the block that a claim moves from, and marks the block as moved. If the claim has no grace period, the
+/// block is kept for the pool's grace period or, if the pool has none either, as under the policy `Retain`.
 fn release_block_after_move(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), Rejection> {
     let store = txn.store();
     let mut spec = claim_view_by_id(store, id).spec;

@@ -1,7 +1,8 @@
 //! Gives a block in its grace period back to its previous holder.
 //!
-//! The holder is the claim's owner or, without one, its name. Among an owner's blocks, a claim gets the one of its own name first,
-//! and in a pool that returns by name no other.
+//! The holder is the claim's owner or, if the claim has no owner, its name. Among an owner's released blocks, a claim
+//! first gets the block that was released under its own name. In a pool with `returnByName`, it gets no other block of
+//! the owner.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -29,7 +30,8 @@ use super::record::build_claim_record;
 use super::release::build_ended_allocation;
 use super::taken_in::is_taken_in_block_requested;
 
-/// The block that a claim of this name and owner has released, in whichever pool the request may use.
+/// Finds a block in its grace period that a claim of this name and owner has released, in any pool that the request may
+/// use. Always returns `None` for a claim without an owner.
 pub(super) fn own_grace_block(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -60,7 +62,8 @@ fn is_returned_by_its_pool(
     })
 }
 
-/// The blocks in a grace period with the claim's name and owner. A claim without an owner has no others to prefer them to.
+/// The blocks in a grace period that have the claim's name and owner, the most recently released first. Empty for a
+/// claim without an owner: its name is its holder, so there are no other blocks of the holder to rank below these.
 fn grace_blocks_of_claim<'s>(
     store: &'s Store,
     spec: &'s ClaimSpec,
@@ -78,9 +81,10 @@ fn grace_blocks_of_claim<'s>(
         .filter(|id| store.allocation(*id).claim().and_then(Claim::owner) == spec.owner.as_ref())
 }
 
-/// The block in its grace period that a claim gets back: the exact block that it names, or else its own or the
-/// holder's most recently released block of that length within its ranges. A block that the pool now excludes is not
-/// returned, nor is one that a claim has moved from.
+/// Finds the block in its grace period that a claim gets back from this pool. A claim with `cidr` can get only that
+/// block. Any other claim gets the block of its own name and owner, or else the holder's most recently released block,
+/// if the block has the wanted length and lies in the wanted ranges. A block does not return if the pool excludes it,
+/// or if a claim has moved from it.
 pub(super) fn find_reusable_grace_block(
     store: &Store,
     tenant: TenantId,
@@ -88,7 +92,7 @@ pub(super) fn find_reusable_grace_block(
     spec: &ClaimSpec,
     wanted: &BlockRequest,
 ) -> Option<AllocationId> {
-    // Reservations have no grace period.
+    // A reservation never gets a block back, because reservations have no grace period.
     if spec.reservation {
         return None;
     }
@@ -192,9 +196,9 @@ pub(super) fn grace_block_reuse_commit(
             .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
     };
     let mut claim = build_claim_record(store, tenant, pool, spec, Some(past));
-    let names_own_pool = spec
-        .pool()
-        .is_some_and(|it| is_block_in_referenced_pool(store, (pool, kept.block), it, &spec.tenant));
+    let names_own_pool = spec.pool().is_some_and(|named| {
+        is_block_in_referenced_pool(store, (pool, kept.block), named, &spec.tenant)
+    });
     claim.asked.marks.taken_in = !names_own_pool && !store.pool(pool).spec.taken_from.is_empty();
     if let (Some(length), Some(lifecycle)) = (kept.length_before_growth(), &mut claim.lifecycle) {
         Arc::make_mut(lifecycle).grown_from = Some(length);
@@ -217,7 +221,8 @@ pub(super) fn grace_block_reuse_commit(
     id
 }
 
-/// The holder's block in its grace period, if it was taken in from a pool that the claim may use.
+/// Finds the holder's block in its grace period, if an inserted pool took that block in from a pool that the claim may
+/// use (see `taken_in`).
 pub(super) fn grace_block_in_inserted_pool(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -237,8 +242,8 @@ pub(super) fn grace_block_in_inserted_pool(
         })
 }
 
-/// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
-/// whose labels do not match.
+/// Finds the block in its grace period that the holder got by this selector, if the block's pool has since been merged
+/// into another pool. The labels of the merged pool need not match the selector.
 pub(super) fn grace_block_in_merged_pool(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -276,7 +281,8 @@ fn is_merged_block_requested(
         && pool.spec.aliases.iter().any(allows)
 }
 
-/// Some blocks in a grace period, in any pool: those of the claim's owner or, without one, the latest of its name.
+/// Lists the holder's blocks in a grace period, in any pool: up to `CANDIDATE_POOLS_MAX` blocks of the claim's owner
+/// or, if the claim has no owner, the block that was last released under its name.
 fn grace_blocks_of_holder(store: &Store, spec: &ClaimSpec, tenant: TenantId) -> Vec<AllocationId> {
     let (index, tables) = (store.index(), store.tables());
     match &spec.owner {
@@ -295,8 +301,9 @@ fn grace_blocks_of_holder(store: &Store, spec: &ClaimSpec, tenant: TenantId) -> 
     }
 }
 
-/// Checks a claim against the pool of a block that it may get back. The name by which a taken-in block is requested can
-/// also be an alias of that pool, whose addresses then do not limit the claim.
+/// Checks a claim against the pool of `kept`, a block that the claim may get back. If the block was taken in, the pool
+/// name in the request can also be an alias of the block's pool. The claim is then not limited to the alias's
+/// addresses.
 fn check_claim_for_return(
     store: &Store,
     pool_limit: Option<&PoolLimit>,

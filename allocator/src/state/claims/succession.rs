@@ -1,7 +1,7 @@
 //! Grows a claim in place, and hands it to another owner.
 //!
-//! Both replace the allocation with a new generation in one write, so the block is never free, and a late release of
-//! the old generation frees nothing.
+//! Both commands replace the allocation with a new generation in one write, so the block is never free, and a late
+//! release of the old generation frees nothing.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -91,7 +91,7 @@ pub(crate) fn claim_grow(txn: &mut Txn<'_>, grow: &ClaimGrow) -> Result<Outcome,
     ))))
 }
 
-/// The new owner starts a full lease, and has yet to confirm its use.
+/// Hands a claim to another owner. The new owner starts a full lease, and has yet to confirm that it uses the block.
 pub(crate) fn claim_handover(
     txn: &mut Txn<'_>,
     handover: &ClaimHandover,
@@ -114,7 +114,9 @@ pub(crate) fn claim_handover(
         let now_ms = store.clock().now_ms();
         let lifecycle = Lifecycle {
             asked: claim.requested_lifecycle(),
-            lease: before.lease().map(|it| Lease::new(it.ttl_seconds, now_ms)),
+            lease: before
+                .lease()
+                .map(|lease| Lease::new(lease.ttl_seconds, now_ms)),
             grown_from: before.length_before_growth(),
             ..Lifecycle::default()
         };
@@ -135,7 +137,7 @@ pub(crate) fn claim_handover(
     ))))
 }
 
-/// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
+/// Finds a claim by name. Rejects a claim in a closed pool, and a range claim, whose rejection names `field`.
 fn find_block_claim_in_open_pool(
     store: &Store,
     tenant: &Name,
@@ -153,8 +155,9 @@ fn find_block_claim_in_open_pool(
     Ok(id)
 }
 
-/// Whether there is something to do. `done` is set if the claim already is as requested; the request may then be a
-/// retry, and name the generation that its first attempt replaced.
+/// Checks the request's generation (`given`), and returns whether the claim still has to be changed. `done` is the kind
+/// of change if the claim already is as requested, and otherwise `None`. If it is set, the request may be a retry, and
+/// may name the generation that its first attempt replaced.
 fn is_change_needed_at_generation(
     store: &Store,
     id: AllocationId,
@@ -181,7 +184,7 @@ fn is_change_needed_at_generation(
     })
 }
 
-/// The block of this length around a claim, if the claim may have it.
+/// Returns the block of this length that contains the claim's block, or the reason why the claim cannot grow to it.
 fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Prefix, Rejection> {
     let allocation = store.allocation(id);
     let claim = allocation
@@ -230,7 +233,7 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
         ));
     }
     let trie = check_block_in_pool(store, "prefixLength", allocation.pool, block)?;
-    // The halves that the block gains, from the nearest.
+    // Each doubling of the block gains a sibling block. The siblings must be free, and the nearest is checked first.
     let steps = iter::successors(Some(now), |part| part.parent());
     let gained = steps
         .take_while(|part| *part != block)
@@ -245,7 +248,8 @@ fn decide_grown_block(store: &Store, id: AllocationId, length: u8) -> Result<Pre
     Ok(block)
 }
 
-/// Replaces an allocation with its next generation.
+/// Replaces an allocation with `after`, under a new generation, and records the history and events. Returns the new
+/// allocation's ID.
 pub(super) fn replace_with_next_generation(
     txn: &mut Txn<'_>,
     id: AllocationId,

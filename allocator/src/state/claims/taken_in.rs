@@ -1,9 +1,12 @@
-//! Keeps the requests of hosts working after an inserted pool has taken in their claims.
+//! Keeps the requests of hosts working after an inserted pool has *taken in* their claims, that is, after a new child
+//! pool has taken over claims of its parent.
 //!
-//! The pool that they name still exists, so its name cannot be an alias. The inserted pool lists such names in `taken_from`.
+//! The pool that the requests name still exists, so its name cannot become an alias. The inserted pool lists such names
+//! in `taken_from` instead.
 //!
-//! 1. Every claim of that pool also matches the requests for its ancestors. New claims never get a block from it that way.
-//! 2. A claim that was taken in matches those names wherever its pool is moved.
+//! 1. Every claim of the inserted pool also matches requests that name an ancestor of that pool. Such a request never
+//!    gets a free block of the inserted pool.
+//! 2. A claim that was taken in matches the names in `taken_from`, wherever its pool is moved.
 
 use alloc::vec::Vec;
 use core::iter;
@@ -18,7 +21,7 @@ use crate::types::{ClaimSpec, Name, PoolRef};
 
 use super::pool_selection::claim_candidate_pools;
 
-/// Whether a caller's reference names a claim's pool, or one from which the claim may have been taken in.
+/// Whether `asked` names the claim's pool, or a pool from which the claim may have been taken in.
 pub(super) fn is_claim_in_referenced_pool(
     store: &Store,
     allocation: &Allocation,
@@ -31,7 +34,8 @@ pub(super) fn is_claim_in_referenced_pool(
         || was_taken_from_referenced_pool(store, allocation, asked, caller)
 }
 
-/// Whether a move to this pool has nothing to do: the claim is in it, or was taken in from it and still lies below it.
+/// Whether a move to the pool `target` has nothing to do: the claim is in that pool, or was taken in from that pool and
+/// still lies below it.
 pub(super) fn is_claim_at_move_target(
     store: &Store,
     allocation: &Allocation,
@@ -44,7 +48,8 @@ pub(super) fn is_claim_at_move_target(
             && ancestors_of_inserted_pool(store, allocation.pool).any(is_named))
 }
 
-/// Whether a block of an inserted pool lies below a pool that the claim may use, or is the claim's own and came from one.
+/// Whether the request reaches `kept`, a released block of an inserted pool. It does if the claim may use an ancestor
+/// of the inserted pool, or if the block has the claim's name and was taken in from a pool that the claim may use.
 pub(super) fn is_taken_in_block_requested(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -64,10 +69,11 @@ pub(super) fn is_taken_in_block_requested(
         && (pool.tenant == tenant || pool.spec.shared_with.allows(&spec.tenant))
         && spec
             .pool()
-            .is_none_or(|it| is_claim_in_referenced_pool(store, kept, it, &spec.tenant))
+            .is_none_or(|named| is_claim_in_referenced_pool(store, kept, named, &spec.tenant))
 }
 
-/// The pools that now have the names by which a taken-in claim knows its pool; none for another claim.
+/// The pools that the names in `taken_from` of the claim's pool currently refer to. Empty if the claim was not taken
+/// in.
 pub(super) fn pools_claim_was_taken_from(
     store: &Store,
     allocation: &Allocation,
@@ -94,7 +100,7 @@ fn was_taken_from_referenced_pool(
             || pools_claim_was_taken_from(store, allocation).any(has_name_now))
 }
 
-/// The ancestors of a pool that has taken in claims; none for another pool.
+/// The pool's ancestors, the nearest first, if the pool has taken in claims. Empty for any other pool.
 fn ancestors_of_inserted_pool(store: &Store, id: PoolId) -> impl Iterator<Item = PoolId> {
     let pool = store.pool(id);
     let has_taken_in = if store.is_rule_active(VersionedRule::MarksAreTyped) {

@@ -74,7 +74,7 @@ pub(crate) fn check_class_allows_length(
 }
 
 /// How long a claim's block is kept under `Retain`: the shorter of the class's retention and the pool's
-/// `maxRetentionSeconds`. `None` if neither is set.
+/// `maxRetentionSeconds`. `None` if neither is set, in which case the block is kept until it is reclaimed.
 pub(crate) fn retain_policy_seconds(
     store: &Store,
     choice: Option<&ClassChoice>,
@@ -86,8 +86,9 @@ pub(crate) fn retain_policy_seconds(
     of_class.into_iter().chain(of_pool).min()
 }
 
-/// The pool's limits for a claim. Unless the pool decides, a claim of a class may also request `Retain` if that is
-/// the class's policy or the retention ends.
+/// The pool's limits on a claim's lease, grace period and reclaim policy. If the pool does not set `allow_retain`, a
+/// claim of a class may request `Retain` if that is the class's policy, or if the class or the pool limits how long a
+/// block is retained.
 pub(crate) fn lifecycle_limits(
     store: &Store,
     choice: Option<&ClassChoice>,
@@ -117,8 +118,8 @@ pub(crate) fn check_no_range_claim(store: &Store, pool: PoolId) -> Result<(), Re
     }
 }
 
-/// The requested prefix length or the class's default, checked against the class's bounds. `None` leaves it to the pool,
-/// which only a class without bounds does.
+/// Returns the requested prefix length or else the class's default, checked against the class's bounds. Returns `None`
+/// if there is neither and the class has no bounds; the pool then chooses the length.
 pub(crate) fn resolve_class_prefix_length(
     class: &ClassSpec,
     asked: Option<u8>,

@@ -1,4 +1,4 @@
-//! Finds classes, their relatives and their carved pools.
+//! Finds classes, their ancestors and children, the scope roles that they need, and their carved pools.
 
 use alloc::vec::Vec;
 use core::iter;
@@ -31,7 +31,7 @@ pub(super) fn class_named<'s>(
     Some(&store.tables().class(id).spec)
 }
 
-/// The class of a stored claim.
+/// The class that a stored claim's `choice` names; `None` if it names no existing class.
 pub(crate) fn class_of_claim<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -50,7 +50,7 @@ pub(crate) fn ancestor_classes<'s>(
     iter::successors(Some(class), parent).skip(1)
 }
 
-/// The classes that have this one as their parent.
+/// The classes whose parent is the class named `parent`.
 pub(crate) fn child_classes<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -61,7 +61,7 @@ pub(crate) fn child_classes<'s>(
         .filter(move |class| class.parent.as_ref() == Some(parent))
 }
 
-/// The roles that identify a carved pool of the class: its own `poolPer` and those of its ancestors.
+/// The roles that identify a carved pool of the class: the roles in `poolPer` of the class and of its ancestors.
 pub(crate) fn carved_pool_scope_roles(
     store: &Store,
     tenant: TenantId,
@@ -70,7 +70,7 @@ pub(crate) fn carved_pool_scope_roles(
     with_ancestor_scope_roles(store, tenant, class, &class.pool_per)
 }
 
-/// The roles that a claim for a block of the class must state.
+/// The roles that a claim for a block of the class must state: the class's `uniqueWithin` and its ancestors' `poolPer`.
 pub(crate) fn required_claim_scope_roles(
     store: &Store,
     tenant: TenantId,
@@ -118,7 +118,7 @@ pub(crate) fn carved_pool_scope(
     let roles = carved_pool_scope_roles(store, tenant, class);
     let values = roles
         .iter()
-        .filter_map(|it| scope.get_key_value(it.as_str()));
+        .filter_map(|role_name| scope.get_key_value(role_name.as_str()));
     values
         .map(|(role, value)| (role.clone(), value.clone()))
         .collect()

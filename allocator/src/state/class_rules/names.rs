@@ -7,7 +7,7 @@ use crate::types::{
     LABEL_KEY_BYTES_MAX, Labels, Name, ROLE_TENANT, ROLES_MAX, SCOPE_VALUE_BYTES_MAX,
 };
 
-/// Checks that a list of names is within its limit and has no name twice.
+/// Checks that a list has at most `most` names, and no name twice.
 pub(crate) fn check_name_list(
     field: &str,
     names: &[Name],

@@ -15,8 +15,9 @@ use crate::types::{
 use super::lookup::{carved_pool_scope_roles, class_find_or_reject, class_named};
 use super::names::{check_name_list, check_scope_roles};
 
-/// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
-/// `cidr`, only those.
+/// The pools that offer a class, in order of priority and name. A pool counts only if the claim's `scope` has every
+/// role of the pool's scope, with the same value. If some of these pools contain `cidr`, the others are left out.
+/// Rejects the claim if no pool counts.
 pub(crate) fn pools_offering_class(
     store: &Store,
     tenant: TenantId,
@@ -47,7 +48,8 @@ pub(crate) fn pools_offering_class(
     Ok(pools)
 }
 
-/// Checks `classes`, `scope` and `carvedFor` of a new pool, or of one that had the specification `before`.
+/// Checks a pool's fields `classes`, `scope` and `carvedFor`. `before` is the pool's specification before an edit, or
+/// `None` for a new pool.
 pub(crate) fn pool_classes_check(
     store: &Store,
     tenant: TenantId,
@@ -122,7 +124,7 @@ fn check_new_carved_pool(
     }
 }
 
-/// Why a pool of this family cannot offer the class.
+/// Why a pool of this family cannot offer the class, as a phrase whose subject is the class. `None` if it can.
 pub(crate) fn class_offer_problem(class: &ClassSpec, family: Family) -> Option<&'static str> {
     if class.family == family {
         let has_parent = class.parent.is_some();

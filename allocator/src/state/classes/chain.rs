@@ -1,4 +1,4 @@
-//! Finds or carves the pools of a chain of classes for a scope.
+//! Finds or carves the pools that a class and its ancestor classes (its *chain*) have for a scope.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -25,21 +25,21 @@ use crate::types::{
     Rejection,
 };
 
-/// The bytes that the hash takes at the end of a carved pool's name, with its hyphen.
+/// The length of the suffix of a carved pool's name: a hyphen and a hash of eight hexadecimal digits.
 const NAME_HASH_SUFFIX_BYTES: usize = 9;
 
-/// The parts of a claim that decide about its carved pools.
+/// The fields of a claim that determine which carved pools it uses, and how missing pools are carved.
 #[derive(Clone, Copy)]
 pub(super) struct CarvedPoolRequest<'a> {
     pub(super) tenant: TenantId,
     pub(super) scope: &'a Labels,
-    /// Missing pools are carved around this block.
+    /// The claim's exact block, around which missing pools are carved. With `None`, each parent pool chooses a block.
     pub(super) cidr: Option<Prefix>,
     pub(super) recovery: bool,
 }
 
-/// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
-/// failure. The recursion is as deep as the chain.
+/// Returns the class's carved pool for a claim's scope. If the pool is missing, carves it and the missing pools above
+/// it. After a rejection, the caller must roll back. The function recurses at most once per ancestor class.
 pub(super) fn find_or_carve_pool_chain(
     txn: &mut Txn<'_>,
     class: &Name,
@@ -87,8 +87,9 @@ pub(super) fn find_or_carve_pool_chain(
     Err(full.or(refused).expect("a parent was tried"))
 }
 
-/// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and
-/// excludes the network and broadcast addresses if its holders share a link.
+/// The specification of a new carved pool. Like a host's block, the pool inherits the parent's lifecycle settings. If
+/// it allocates single addresses and the parent has a gateway or subnet, it gets `usable_only`, which reserves the
+/// network and broadcast addresses.
 fn new_carved_pool_spec(
     store: &Store,
     class: &ClassSpec,
@@ -100,7 +101,8 @@ fn new_carved_pool_spec(
     let block = match place.cidr {
         None => ChildBlock::Length(length),
         Some(cidr) => {
-            let around = Prefix::around(cidr.first(), length).filter(|it| it.contains(cidr));
+            let around =
+                Prefix::around(cidr.first(), length).filter(|pool_cidr| pool_cidr.contains(cidr));
             ChildBlock::Cidr(around.ok_or_else(|| {
                 let allowed = format!("a block inside a /{length}");
                 invalid_field_rejection("cidr", "is larger than the pools of the class", allowed)
@@ -114,7 +116,9 @@ fn new_carved_pool_spec(
         },
         block,
     };
-    // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
+    // The pool's default prefix length is the longest that a child class uses. The default matters because only a pool
+    // of single addresses reserves its gateway. If a pool of wider blocks reserved it, the first pool of the next level
+    // could not be carved.
     let children = child_classes(store, place.tenant, &class.name);
     let below = children.map(|child| child.length().unwrap_or(bits)).max();
     let scope = carved_pool_scope(store, place.tenant, class, place.scope);
@@ -137,7 +141,8 @@ fn new_carved_pool_name(store: &Store, tenant: TenantId, class: &Name, scope: &L
     // A value such as `Location.example.com/fra` contributes its last part.
     let values = scope.values().filter_map(|value| value.rsplit('/').next());
     let parts = [class.as_str()].into_iter().chain(values);
-    let words = parts.flat_map(|part| part.split(|it: char| !it.is_ascii_alphanumeric()));
+    let words =
+        parts.flat_map(|part| part.split(|character: char| !character.is_ascii_alphanumeric()));
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     let mut stem: String = words.join("-").to_ascii_lowercase();
     stem.truncate(NAME_BYTES_MAX.saturating_sub(NAME_HASH_SUFFIX_BYTES));

@@ -1,4 +1,4 @@
-//! Claims of a class: resolves the class, the prefix length and the reclaim policy, and provides the pool.
+//! Creates claims of a class: resolves the class, the prefix length and the reclaim policy, and carves missing pools.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -60,7 +60,8 @@ pub(crate) fn claim_create_from_class(
         let resolved = claim_with_class_defaults(store, tenant, spec, choice, class)?;
         let (name, parent) = (class.name.clone(), class.parent.clone());
         if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
-            // Only a pool that serves the class allows what the class allows.
+            // A class can allow `Retain` only in a pool that serves the class. In any other pool that the claim names,
+            // the pool's own limits apply.
             let pool = &store
                 .pool(pool_find_or_reject(store, &spec.tenant, pool)?)
                 .spec;
@@ -85,7 +86,8 @@ pub(crate) fn claim_create_from_class(
     })
 }
 
-/// Checks the class of an imported claim, if it has one. The class may have changed since the claim was made.
+/// Checks that the class of an imported claim exists, if the claim has one. The claim is not checked against the
+/// class's rules, because the class may have changed since the claim was made.
 pub(crate) fn imported_class_check(
     store: &Store,
     tenant: TenantId,
@@ -100,8 +102,8 @@ pub(crate) fn imported_class_check(
     class_find_or_reject(store, tenant, choice.name.as_ref().ok_or_else(missing)?).map(drop)
 }
 
-/// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
-/// keeps them when the class is edited.
+/// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim keeps
+/// these values if the class is edited later.
 fn claim_with_class_defaults(
     store: &Store,
     tenant: TenantId,
@@ -143,11 +145,11 @@ fn claim_with_class_defaults(
     };
     let retained = find_class_retained_allocation(store, tenant, &resolved)?;
     if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
-        // The pool may have ceased to serve the scope.
+        // The claim is directed to the retained block's pool by name, because that pool may no longer serve the scope.
         chosen.pool = Some(store.pool(kept.pool).spec.name.clone());
     }
     if !choice.range {
-        let preferred = spec.preferred.filter(|it| !it.is_single());
+        let preferred = spec.preferred.filter(|wanted| !wanted.is_single());
         let block = spec.cidr.or(retained.map(|kept| kept.block)).or(preferred);
         let length =
             resolve_class_prefix_length(class, spec.prefix_length.or(block.map(Prefix::length)))?;
@@ -157,8 +159,9 @@ fn claim_with_class_defaults(
     Ok(resolved)
 }
 
-/// The block that a class retains under the claim's name. A request on other terms is rejected, because a second
-/// block would leave the first one retained for a name that means something else.
+/// Finds the block that a class retains under the claim's name, or returns `None` if there is none. A request that
+/// contradicts the released claim is rejected. If it got a second block, the first block would stay retained under a
+/// name that means something else.
 fn find_class_retained_allocation<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -182,7 +185,7 @@ fn find_class_retained_allocation<'s>(
         return Ok(None);
     };
     let is_in_reach =
-        || class_candidate_pools(store, spec, asked).is_ok_and(|it| it.contains(&kept.pool));
+        || class_candidate_pools(store, spec, asked).is_ok_and(|pools| pools.contains(&kept.pool));
     let field = first_differing_field([
         ("class", existing.name == asked.name),
         ("target", !asked.range),
@@ -193,7 +196,8 @@ fn find_class_retained_allocation<'s>(
         ),
         (
             "prefixLength",
-            spec.prefix_length.is_none_or(|it| kept.has_had_length(it)),
+            spec.prefix_length
+                .is_none_or(|length| kept.has_had_length(length)),
         ),
         ("scope", existing.scope == asked.scope || is_in_reach()),
     ]);
@@ -210,12 +214,12 @@ fn find_class_retained_allocation<'s>(
 fn is_retained_by_class(store: &Store, kept: &Allocation) -> bool {
     let asked = kept
         .claim()
-        .and_then(|it| it.requested_lifecycle().reclaim_policy);
+        .and_then(|claim| claim.requested_lifecycle().reclaim_policy);
     let of_pool = store.pool(kept.pool).spec.lifecycle.policy();
     asked.unwrap_or(of_pool) == ReclaimPolicy::Retain
 }
 
-/// Validates the fields that need no state.
+/// Runs the checks of a claim of a class that do not depend on the state.
 fn validate_class_choice(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), Rejection> {
     validate_claim_fields(spec)?;
     if spec.recovery && spec.cidr.is_none() {

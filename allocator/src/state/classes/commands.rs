@@ -148,7 +148,7 @@ fn check_class_relations(
             problems.add(&"family", "differs from the parent's", &parent.family);
         } else if let Some(length) = parent
             .length()
-            .filter(|it| prefix_length_needed_in_parent(spec) < *it)
+            .filter(|parent_length| prefix_length_needed_in_parent(spec) < *parent_length)
         {
             let allowed = format_args!("{length} to {}", spec.family.bits());
             let problem = "asks for blocks that are larger than the parent's pools";
@@ -171,7 +171,7 @@ fn check_class_relations(
         let allowed = format_args!("at most {ROLES_MAX}, with those of the classes above");
         problems.add(&"poolPer", "has too many roles", &allowed);
     }
-    if let Some(role) = spec.unique_within.iter().find(|it| !roles.contains(it)) {
+    if let Some(role) = spec.unique_within.iter().find(|role| !roles.contains(role)) {
         problems.add(
             &"uniqueWithin",
             &format!("has {role}, but the blocks of one pool never overlap"),
@@ -191,7 +191,8 @@ fn check_class_relations(
     problems.into_result()
 }
 
-/// The prefix length that a parent's pools must hold: the class's default, or else its smallest block.
+/// The prefix length of a block that must fit into the carved pools of the class's parent: the class's default length,
+/// or else the length of its smallest allowed block.
 fn prefix_length_needed_in_parent(class: &ClassSpec) -> u8 {
     class.length().unwrap_or(class.bounds().1)
 }

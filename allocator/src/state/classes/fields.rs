@@ -1,5 +1,4 @@
-//! Validates the fields of a class and of a scope, compares two classes, and applies an edit. These functions do not read
-//! the state.
+//! Validates the fields of a class, compares two classes, and applies an edit. These functions do not read the state.
 
 use crate::state::class_rules::names::{check_name_list, is_valid_scope_role};
 use crate::state::pools::fields::check_end_reservations;
@@ -9,7 +8,7 @@ use crate::types::{
     same_name_set,
 };
 
-/// Validates the fields that need no state.
+/// Validates the roles, prefix lengths, reservations and retention of a class.
 pub(super) fn validate_class_fields(spec: &ClassSpec) -> Result<(), Rejection> {
     let mut problems = FieldProblems::default();
     for (field, roles) in [
@@ -59,7 +58,7 @@ pub(super) fn validate_class_fields(spec: &ClassSpec) -> Result<(), Rejection> {
     problems.into_result()
 }
 
-/// The first field in which the existing class differs from the request.
+/// The first field in which the existing class differs from the request; `None` if the request is a retry.
 pub(super) fn first_differing_class_field(
     existing: &ClassSpec,
     spec: &ClassSpec,

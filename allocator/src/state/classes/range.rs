@@ -1,7 +1,7 @@
 //! Range claims (`target: ScopeRange`), which hold a class's carved pool instead of a block.
 //!
-//! The pool's addresses are allocated to the pool, so the claim's record takes no space. It is an allocation record only
-//! so that range claims are found, listed, edited and watched like other claims.
+//! The parent pool has already allocated these addresses to the carved pool, so the claim's record takes no space. The
+//! record is an allocation only so that range claims are found, listed, edited and watched like other claims.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -61,15 +61,15 @@ pub(super) fn range_claim_create(
     }
     let tenant = pool.tenant;
     let replaced = store.index().classes.range_claim_of_pool(id);
-    if let Some(replaced) =
-        replaced.filter(|it| spec.recovery && is_unrecovered_backup_claim(txn.store(), *it))
-    {
+    if let Some(replaced) = replaced.filter(|range_claim| {
+        spec.recovery && is_unrecovered_backup_claim(txn.store(), *range_claim)
+    }) {
         allocation_free_commit(txn, replaced, EventKind::Released);
     }
     let store = txn.store();
     check_no_range_claim(store, id)?;
     let claim = Claim {
-        // The pool's lease applies to the blocks in it.
+        // A range claim has no lease. The pool's lease settings apply only to the blocks in the pool.
         lifecycle: None,
         ..build_claim_record(store, tenant, id, spec, None)
     };

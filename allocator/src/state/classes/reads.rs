@@ -8,6 +8,7 @@ use crate::state::find::tenant_find_or_reject;
 use crate::state::store::Store;
 use crate::types::{ClassView, LabelSelector, Name, Page, Rejection, len_to_u64};
 
+/// Returns a page of the tenant's classes whose labels match, in order of name.
 /// Implements [`State::classes`](crate::State::classes).
 pub(crate) fn classes_list(
     store: &Store,

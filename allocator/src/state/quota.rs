@@ -79,7 +79,7 @@ pub(super) fn pool_quota_check(store: &Store, tenant: TenantId) -> Result<(), Re
     check_usage_within_quota("pools", limit, used.pools.into(), 1)
 }
 
-/// Checks that the current usage plus the request is within a limit.
+/// Checks that `used` plus `asked` is within `limit`; `None` means no limit. `quota` names the quota in the rejection.
 pub(super) fn check_usage_within_quota(
     quota: &str,
     limit: Option<u128>,

@@ -106,7 +106,7 @@ pub(super) fn tenant_edit(txn: &mut Txn<'_>, edit: &TenantEdit) -> Result<Outcom
     ))))
 }
 
-/// The first field in which the existing tenant differs from the request.
+/// The first field in which the existing tenant differs from the request; `None` if the request is a retry.
 fn first_differing_tenant_field(existing: &TenantSpec, spec: &TenantSpec) -> Option<&'static str> {
     let fields = [
         ("labels", existing.labels == spec.labels),

@@ -1,6 +1,7 @@
 //! Remembers the moves of pools between spaces, so that the history shows an allocation in the space that it was in.
 //!
-//! A move rewrites no allocation and creates no event for one. A record's earlier space is therefore found by undoing the moves.
+//! A move rewrites no allocation, and creates no event for an allocation. A record's earlier space is therefore found
+//! by undoing the moves.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 use super::store::Store;
 use super::store::txn::Txn;
 
-/// Adds a move, and forgets those that are older than the retained events.
+/// Records a move. Forgets the moves that are older than the retained events, and keeps at most [`SPACE_MOVES_MAX`].
 pub(super) fn record_space_move(txn: &mut Txn<'_>, latest: SpaceMove) {
     let store = txn.store();
     let oldest = store.meta().dropped.map_or(0, |dropped| dropped.revision);
@@ -29,12 +30,13 @@ pub(super) fn space_moves_in_revisions(
     revisions: Range<u64>,
 ) -> impl DoubleEndedIterator<Item = &SpaceMove> {
     let moves = store.meta().space_moves.as_deref().unwrap_or_default();
-    let first = moves.partition_point(|it| it.revision < revisions.start);
-    let end = moves.partition_point(|it| it.revision < revisions.end);
+    let first = moves.partition_point(|moved| moved.revision < revisions.start);
+    let end = moves.partition_point(|moved| moved.revision < revisions.end);
     moves.get(first..end).unwrap_or_default().iter()
 }
 
-/// A space, and those to which a part of the block has moved from it after a revision.
+/// Returns `space`, and every space to which a part of `block` has moved from there after `revision`, in one move or in
+/// several.
 pub(super) fn spaces_block_moved_through<'a>(
     store: &'a Store,
     space: &'a Name,
@@ -43,7 +45,7 @@ pub(super) fn spaces_block_moved_through<'a>(
 ) -> BTreeSet<&'a Name> {
     let mut spaces = BTreeSet::from([space]);
     for moved in space_moves_in_revisions(store, revision.saturating_add(1)..u64::MAX) {
-        if spaces.contains(&moved.from) && moved.cidrs.iter().any(|it| it.overlaps(block)) {
+        if spaces.contains(&moved.from) && moved.cidrs.iter().any(|cidr| cidr.overlaps(block)) {
             spaces.insert(&moved.to);
         }
     }

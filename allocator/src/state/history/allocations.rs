@@ -27,6 +27,7 @@ use super::retention::events_reach;
 
 type HistoryPageBuilder = ListPageBuilder<HoldingView, HistoryKey>;
 
+/// Lists the ended allocations that match a filter, and then the current allocations.
 /// Implements [`State::history`](crate::State::history).
 pub(crate) fn history_list(
     store: &Store,
@@ -58,6 +59,7 @@ pub(crate) fn history_list(
     builder.into_page(flow.is_break())
 }
 
+/// Returns the key after which the history lists the blocks freed at `revision` or later; `None` means from the start.
 /// Implements [`State::history_before`](crate::State::history_before).
 pub(crate) fn history_before(store: &Store, revision: u64) -> Option<HistoryKey> {
     let first = store
@@ -76,7 +78,7 @@ fn list_ended_history(
     let ring = &store.tables().ended;
     let after = revision_before(store, filter.since);
     for number in
-        first.max(ring.partition_point(|it| it.gone <= after))..ring.next_sequence_number()
+        first.max(ring.partition_point(|ended| ended.gone <= after))..ring.next_sequence_number()
     {
         let Some(ended) = ring.get(number) else {
             break;
@@ -98,7 +100,7 @@ fn ended_allocation_matches(
     filter: &HistoryFilter,
 ) -> bool {
     let is = |id, name: &Name| store.tables().text(id) == name.as_str();
-    // Filters do not match another tenant's names and owners.
+    // A filter does not match the names and owners of another tenant's holders.
     let seen = passes_optional_filter(filter.tenant.as_ref(), |name| is(ended.tenant, name));
     let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
     let owner = ended
@@ -120,7 +122,8 @@ fn ended_allocation_matches(
         && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
 }
 
-/// Whether an alias joins the name of an ended allocation's pool and the given one, at its block.
+/// Whether one current pool has both `name` and the name of the ended allocation's pool, each as its own name or as an
+/// alias that covers the allocation's block.
 fn alias_matches_ended_pool(store: &Store, ended: &EndedAllocation, name: &Name) -> bool {
     if store.index().aliases.is_empty() {
         return false;
@@ -150,7 +153,7 @@ fn list_live_history(
         },
         None => None,
     };
-    // Allocations in other tenants' pools follow those in its own; their keys name the other tenant.
+    // A tenant's allocations in other tenants' pools come last. A key that names another tenant points into that part.
     let elsewhere = own.and_then(|own| {
         let (tenant, _, cidr) = after?;
         (tenant != tenant_name(store, own)).then_some((own, cidr))
@@ -294,7 +297,7 @@ fn list_pool_history(
 }
 
 fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &HistoryFilter) -> bool {
-    // Filters do not match another tenant's names and owners.
+    // A filter does not match the names and owners of another tenant's holders.
     let seen =
         |tenant: &Name| passes_optional_filter(filter.tenant.as_ref(), |name| name == tenant);
     let claim = allocation
@@ -319,7 +322,8 @@ fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &Hist
         && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
 }
 
-/// An allocation with its last and earlier values, if it has the phase and the period that the filter asks for.
+/// Builds the history item of an allocation, with its last and earlier values. Returns `None` for a pool's reservation,
+/// or if the allocation does not match the filter's phase, `since` or labels.
 fn history_item(
     store: &Store,
     record: AllocationRecord<'_>,
@@ -333,34 +337,37 @@ fn history_item(
             Moment::Time(since) => at_ms < since,
         });
     let phase = match record {
-        AllocationRecord::Live(it) => it.phase,
+        AllocationRecord::Live(allocation) => allocation.phase,
         AllocationRecord::Ended(_) => Phase::Released,
     };
-    if is_older || !passes_optional_filter(filter.phase, |it| it == phase) {
+    if is_older || !passes_optional_filter(filter.phase, |wanted| wanted == phase) {
         return None;
     }
     let view = holding_view(store, &allocation_at(store, record, store.meta().revision)?)?;
-    let is_seen = passes_optional_filter(filter.tenant.as_ref(), |it| *it == view.holder.0);
+    let is_seen = passes_optional_filter(filter.tenant.as_ref(), |tenant| *tenant == view.holder.0);
     let matches = filter.labels.requirements.is_empty()
         || (is_seen && filter.labels.matches_labels(&view.labels));
     matches.then(|| with_earlier_values(store, view, revision_before(store, filter.since)))
 }
 
-/// The last revision before a point.
+/// Returns the last revision before `moment`; 0 if `moment` is `None`, or is a time before which no event is retained.
 fn revision_before(store: &Store, moment: Option<Moment>) -> u64 {
     let ring = &store.tables().events;
     match moment {
         None => 0,
         Some(Moment::Revision(revision)) => revision.saturating_sub(1),
         Some(Moment::Time(at_ms)) => {
-            let last = ring.partition_point(|it| it.at_ms < at_ms).checked_sub(1);
+            let last = ring
+                .partition_point(|event| event.at_ms < at_ms)
+                .checked_sub(1);
             last.and_then(|number| ring.get(number))
-                .map_or(0, |it| it.revision)
+                .map_or(0, |event| event.revision)
         }
     }
 }
 
-/// An allocation with the values of one time, and with its end even if that came later; `None` for a pool's reservation.
+/// Builds the view of a past allocation. The view includes the allocation's end, even if the end came later. Returns
+/// `None` for a pool's reservation.
 pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<HoldingView> {
     let (record, then) = (past.record, &past.then);
     let (labels, description) = match (past.child, then.claim()) {
@@ -369,8 +376,10 @@ pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<H
         (None, None) => claim_values(record.optional_fields()),
     };
     let (reason, gone_revision, freed) = match record {
-        AllocationRecord::Ended(it) => (it.reason, Some(it.gone), it.freed),
-        AllocationRecord::Live(it) if it.grace_period().is_some_and(|it| it.expired) => {
+        AllocationRecord::Ended(ended) => (ended.reason, Some(ended.gone), ended.freed),
+        AllocationRecord::Live(allocation)
+            if allocation.grace_period().is_some_and(|grace| grace.expired) =>
+        {
             (EndReason::Expired, None, None)
         }
         AllocationRecord::Live(_) => (EndReason::Released, None, None),
@@ -389,8 +398,8 @@ pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<H
         generation: then.generation,
         phase: then.phase,
         from_ms: then.allocated_at_ms,
-        from_revision: start.map(|it| it.revision),
-        from_by: start.map(|it| requester_of_event(store, it)),
+        from_revision: start.map(|event| event.revision),
+        from_by: start.map(|event| requester_of_event(store, event)),
         end: record.end().map(|(revision, at_ms)| HoldingEnd {
             at_ms,
             revision,
@@ -406,7 +415,7 @@ pub(super) fn holding_view(store: &Store, past: &PastAllocation<'_>) -> Option<H
     })
 }
 
-/// Who requested the end of an allocation at that revision.
+/// Returns who requested the end of an allocation at `revision`; `None` if it expired, or if the event is not found.
 fn allocation_end_requester(store: &Store, revision: u64, generation: u64) -> Option<Asker> {
     let mut events = events_of_revision(store, revision).take(LIST_ROWS_EXAMINED_MAX);
     let event = events.find(|event| event.generation == generation)?;
@@ -456,8 +465,8 @@ pub(super) fn resolve_history_point(store: &Store, moment: Moment) -> Result<u64
     }
 }
 
-/// A limited number of the allocations of exactly this block that ended after a revision, in the tenant's own pools
-/// or in pools shared with it.
+/// Returns the allocations of exactly `block` that ended after `revision`: those in the tenant's own pools, and those
+/// that the tenant had in other tenants' pools. Examines at most [`LIST_ROWS_EXAMINED_MAX`] of each kind.
 pub(super) fn allocations_ended_after<'s>(
     store: &'s Store,
     tenant: &Name,

@@ -1,7 +1,7 @@
 //! The change log of one claim or pool: who changed what and when, newest first.
 //!
-//! The log follows a rename to the former name, but not to other hosts that had it. It omits renewals, and
-//! all that is older than the tenant.
+//! The log follows a renamed object back to its former name, but leaves out other hosts that had the former name
+//! earlier. It omits renewals, and all changes from before the tenant was created.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -31,6 +31,7 @@ use super::past_pools::{PoolAt, pool_at, pool_named_at, values_known_from};
 
 pub(crate) type ChangeLog = Result<Page<ObjectChange, ChangeLogKey>, Rejection>;
 
+/// Lists the changes of the claims that have had a name, newest first.
 /// Implements [`State::claim_changes`](crate::State::claim_changes).
 pub(crate) fn claim_changes(
     store: &Store,
@@ -48,14 +49,18 @@ pub(crate) fn claim_changes(
     let mut builder = ListPageBuilder::new(limit);
     'names: loop {
         let records: Vec<_> = records_of_claim(store, tenant, &name).collect();
-        let generations: BTreeSet<u64> = records.iter().map(|it| it.generation()).collect();
+        let generations: BTreeSet<u64> = records.iter().map(|record| record.generation()).collect();
         let (mut revisions, mut replanned) = (BTreeSet::new(), Vec::new());
         for record in records.iter().copied() {
             add_revisions_of_claim(store, record, &range, limit, &mut revisions);
             let plans = plan_revisions_of_claim(store, record, &range);
-            replanned.extend(plans.take(limit.saturating_add(1)).map(|it| (it, record)));
+            replanned.extend(
+                plans
+                    .take(limit.saturating_add(1))
+                    .map(|revision| (revision, record)),
+            );
         }
-        revisions.extend(replanned.iter().map(|(it, _)| it));
+        revisions.extend(replanned.iter().map(|(revision, _)| revision));
         for (examined, revision) in revisions.into_iter().rev().enumerate() {
             if builder.is_full() || examined >= limit {
                 return Ok(builder.into_page(true));
@@ -68,10 +73,13 @@ pub(crate) fn claim_changes(
                 None,
             );
             let events = events_of_revision(store, revision)
-                .filter(|it| generations.contains(&it.generation));
-            let transfers = replanned.iter().filter(|(it, _)| *it == revision);
-            let transfers = transfers.filter_map(|(_, it)| change_of_pool(store, *it, revision));
-            let changes = events.rev().filter_map(|it| claim_change(store, it));
+                .filter(|event| generations.contains(&event.generation));
+            let transfers = replanned
+                .iter()
+                .filter(|(replanned_at, _)| *replanned_at == revision);
+            let transfers =
+                transfers.filter_map(|(_, record)| change_of_pool(store, *record, revision));
+            let changes = events.rev().filter_map(|event| claim_change(store, event));
             for change in changes.chain(transfers) {
                 let is_first = name != *asked && begins_another_host(&change, &records);
                 let former = match &change.before {
@@ -98,6 +106,7 @@ pub(crate) fn claim_changes(
     }
 }
 
+/// Lists the changes of the pools that have had a name, newest first.
 /// Implements [`State::pool_changes`](crate::State::pool_changes).
 pub(crate) fn pool_changes(
     store: &Store,
@@ -121,17 +130,17 @@ pub(crate) fn pool_changes(
             return Ok(builder.into_page(true));
         }
         let (revision, earlier) = (last.revision, known_revision_before(store, last));
-        let [before, after] = earlier.map_or([None, None], |it| {
-            pool_before_and_after(store, tenant, &name, it)
+        let [before, after] = earlier.map_or([None, None], |previous| {
+            pool_before_and_after(store, tenant, &name, previous)
         });
-        name = before.map_or(name, |(_, it)| it.spec.name.clone());
-        // The first event names the change of the plan.
+        name = before.map_or(name, |(_, pool)| pool.spec.name.clone());
+        // A change of the plan may give the pool several events in one revision. The first event names the change.
         let event = pool_events(store, tenant, &name, revision..range.end)
             .next()
             .unwrap_or(last);
         let object = |pool: Option<PoolAt<'_>>| {
-            pool.map_or(WatchedObject::Gone, |(_, it)| {
-                WatchedObject::Pool(Box::new(pool_view_without_usage(store, it)))
+            pool.map_or(WatchedObject::Gone, |(_, pool)| {
+                WatchedObject::Pool(Box::new(pool_view_without_usage(store, pool)))
             })
         };
         let is_same = before
@@ -141,7 +150,7 @@ pub(crate) fn pool_changes(
             change: pool_change_view(
                 store,
                 event,
-                before.map(|it| it.1.cidrs()) != after.map(|it| it.1.cidrs()),
+                before.map(|pool| pool.1.cidrs()) != after.map(|pool| pool.1.cidrs()),
             ),
             before: object(before),
             after: object(after),
@@ -159,14 +168,15 @@ pub(crate) fn pool_changes(
     Ok(builder.into_page(false))
 }
 
-/// The event of a pool, with the cause that the first event of its revision has.
+/// Builds the audit entry for a pool's event. If the pool's CIDRs changed in a revision that begins with a split or
+/// merge, the entry has the kind of that first event.
 fn pool_change_view(store: &Store, event: &Event, has_other_cidrs: bool) -> ChangeView {
     let mut view = audit_change_view(store, event);
     let first = events_of_revision(store, event.revision)
         .next()
         .unwrap_or(event);
     if first.tenant != event.tenant && event.kind == EventKind::PoolChanged {
-        // A guest does not learn who works in the tenant of a shared pool.
+        // Another tenant made this change. A guest of a shared pool must not learn who works in the pool's tenant.
         view.by = Asker::default();
     } else if has_other_cidrs && matches!(first.kind, EventKind::PoolSplit | EventKind::PoolMerged)
     {
@@ -175,7 +185,7 @@ fn pool_change_view(store: &Store, event: &Event, has_other_cidrs: bool) -> Chan
     view
 }
 
-/// The allocations of a claim name: the active one, those in a grace period, and the latest that have ended.
+/// Returns the allocations of a claim name: active, then in a grace period, then the most recently ended.
 pub(super) fn records_of_claim<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -197,7 +207,7 @@ pub(super) fn records_of_claim<'s>(
         )
 }
 
-/// The name and the revisions with which a log continues.
+/// Returns the name and the range of revisions that the page of a change log after the key `after` examines.
 fn change_log_range(
     store: &Store,
     tenant: TenantId,
@@ -207,15 +217,16 @@ fn change_log_range(
     let oldest = store
         .meta()
         .dropped
-        .map_or(0, |it| it.revision.saturating_add(1));
-    let (name, end) = after.map_or((name, u64::MAX), |it| (&it.name, it.revision));
+        .map_or(0, |dropped| dropped.revision.saturating_add(1));
+    let (name, end) = after.map_or((name, u64::MAX), |key| (&key.name, key.revision));
     (
         name.clone(),
         oldest.max(store.tenant(tenant).created_revision)..end,
     )
 }
 
-/// Adds the revisions in a range at which an allocation changed, with more than `limit` of its last edits.
+/// Adds the revisions in `range` at which an allocation changed. Of its edits, only the last `limit + 1` are added,
+/// which is enough to fill a page and to tell whether more follow.
 fn add_revisions_of_claim(
     store: &Store,
     record: AllocationRecord<'_>,
@@ -229,26 +240,28 @@ fn add_revisions_of_claim(
         .index()
         .edits
         .replaced
-        .range(key(0)..key(ring.partition_point(|it| it.revision < range.end)));
+        .range(key(0)..key(ring.partition_point(|replaced| replaced.revision < range.end)));
     let replaced = replaced.filter_map(|(_, number)| Some(ring.get(*number)?.revision));
     let unrecorded = range.start..range.end.min(values_known_from(store).saturating_add(1));
     let edits = claim_edit_events(store, generation, unrecorded)
-        .map(|it| it.revision)
+        .map(|event| event.revision)
         .chain(replaced);
     let others = [
         store.allocation_start_revision(generation),
-        record.lifecycle().and_then(|it| it.in_use_revision),
+        record
+            .lifecycle()
+            .and_then(|lifecycle| lifecycle.in_use_revision),
         record.end().map(|(revision, _)| revision),
         match record {
             AllocationRecord::Live(_) => None,
-            AllocationRecord::Ended(it) => Some(it.gone),
+            AllocationRecord::Ended(ended) => Some(ended.gone),
         },
     ];
     let all = edits
         .rev()
         .take(limit.saturating_add(1))
         .chain(others.into_iter().flatten());
-    revisions.extend(all.filter(|it| range.contains(it)));
+    revisions.extend(all.filter(|revision| range.contains(revision)));
 }
 
 /// The revisions in a range at which a change of the plan affected the pool of an active claim, newest first.
@@ -266,11 +279,14 @@ fn plan_revisions_of_claim<'s>(
             .replanned_revision;
         (oldest..*end).contains(&revision).then_some(revision)
     };
-    let end = record.end().map_or(range.end, |(it, _)| it.min(range.end));
+    let end = record
+        .end()
+        .map_or(range.end, |(ended_at, _)| ended_at.min(range.end));
     iter::successors(last_before(&end), last_before)
 }
 
-/// The entry for a change of the plan that gave a claim another pool. The claim has no event of it.
+/// Builds the entry for a change of the plan that transferred a claim to another pool. The claim has no event for such
+/// a transfer. Returns `None` if the name of the claim's pool did not change at `revision`.
 fn change_of_pool(
     store: &Store,
     record: AllocationRecord<'_>,
@@ -278,7 +294,7 @@ fn change_of_pool(
 ) -> Option<ObjectChange> {
     let view = |revision| past_claim_view(store, &allocation_at(store, record, revision)?);
     let before = view(revision.checked_sub(1)?)?;
-    let after = view(revision).filter(|it| it.pool != before.pool)?;
+    let after = view(revision).filter(|claim| claim.pool != before.pool)?;
     let plan = audit_change_view(store, events_of_revision(store, revision).next()?);
     let is_own = plan.tenant.as_ref() == Some(&after.spec.tenant);
     Some(ObjectChange {
@@ -296,27 +312,27 @@ fn change_of_pool(
     })
 }
 
-/// The entry for an event; `None` if another event of its revision stands for it.
+/// Builds the entry for a claim's event; `None` if the entry of another event in the same revision covers this event.
 fn claim_change(store: &Store, event: &Event) -> Option<ObjectChange> {
     let mut change = audit_change_view(store, event);
-    // The tenant of a shared pool may have reclaimed the block.
+    // Hide the requester, who may belong to the tenant of the shared pool and not to the claim's tenant.
     if event.kind == EventKind::Reclaimed
-        && matches!(event_record(store, event)?, AllocationRecord::Ended(it) if it.tenant != it.pool_tenant)
+        && matches!(event_record(store, event)?, AllocationRecord::Ended(ended) if ended.tenant != ended.pool_tenant)
     {
         change.by = Asker::default();
     }
-    let is_end = |it: &&Event| {
+    let is_end = |event: &&Event| {
         matches!(
-            it.kind,
+            event.kind,
             EventKind::Released | EventKind::Expired | EventKind::ClaimSuperseded
         )
     };
     let parts = || {
         events_of_revision(store, event.revision)
-            .filter(|it| succession_of_event(store, it).is_some())
+            .filter(|part| succession_of_event(store, part).is_some())
     };
     let (old, new) = match (change.part_of, is_end(&event), event.kind) {
-        (Some(Succession::Rename), true, _) => (Some(event), parts().find(|it| !is_end(it))),
+        (Some(Succession::Rename), true, _) => (Some(event), parts().find(|part| !is_end(part))),
         (Some(_), true, _) | (Some(_), _, EventKind::Confirmed) => return None,
         (Some(_), false, _) => (parts().find(is_end), Some(event)),
         (None, true, _) => (Some(event), None),
@@ -325,15 +341,22 @@ fn claim_change(store: &Store, event: &Event) -> Option<ObjectChange> {
     };
     let earlier = event.revision.saturating_sub(1);
     let object = |event: Option<&Event>, revision| {
-        let view = event.and_then(|it| claim_of_event_at(store, it, revision));
-        view.map_or(WatchedObject::Gone, |it| WatchedObject::Claim(Box::new(it)))
+        let view = event.and_then(|event| claim_of_event_at(store, event, revision));
+        view.map_or(WatchedObject::Gone, |claim| {
+            WatchedObject::Claim(Box::new(claim))
+        })
     };
     Some(ObjectChange {
         change,
         before: object(old, earlier),
         after: object(new, event.revision),
-        values_unknown: last_unrecorded_edit_ms(store, new.map(|it| it.generation), &[], earlier)
-            .is_some(),
+        values_unknown: last_unrecorded_edit_ms(
+            store,
+            new.map(|event| event.generation),
+            &[],
+            earlier,
+        )
+        .is_some(),
     })
 }
 
@@ -344,7 +367,8 @@ pub(super) fn claim_of_event_at(store: &Store, event: &Event, revision: u64) -> 
     )
 }
 
-/// The pool that had a name at a revision or at the next one, as it was at both.
+/// Finds the pool that had `name` at `revision` or at the next revision, and returns its records at both. A record is
+/// `None` if the pool did not exist at that revision.
 fn pool_before_and_after<'s>(
     store: &'s Store,
     tenant: &Name,
@@ -352,9 +376,10 @@ fn pool_before_and_after<'s>(
     revision: u64,
 ) -> [Option<PoolAt<'s>>; 2] {
     let next = revision.saturating_add(1);
-    let [before, after] = [revision, next].map(|it| pool_named_at(store, tenant, name, it));
+    let [before, after] = [revision, next].map(|point| pool_named_at(store, tenant, name, point));
     let same_at = |(id, pool): PoolAt<'_>, revision| {
-        pool_at(store, id, revision).filter(|(_, it)| it.created_revision == pool.created_revision)
+        pool_at(store, id, revision)
+            .filter(|(_, candidate)| candidate.created_revision == pool.created_revision)
     };
     [
         before.or_else(|| same_at(after?, revision)),
@@ -362,16 +387,17 @@ fn pool_before_and_after<'s>(
     ]
 }
 
-/// Whether a change creates a claim with another block than the one that its name had before.
+/// Whether a change creates a claim that counts as a new host, because the previous allocation of its name, if any, is
+/// not an ended allocation of the same block. The import of a released claim never counts.
 fn begins_another_host(change: &ObjectChange, namesakes: &[AllocationRecord<'_>]) -> bool {
     let (WatchedObject::Gone, WatchedObject::Claim(claim)) = (&change.before, &change.after) else {
         return false;
     };
     let earlier = namesakes
         .iter()
-        .filter(|it| it.generation() < claim.generation);
+        .filter(|record| record.generation() < claim.generation);
     let is_imported_release = claim.released_at_ms.is_some();
     !is_imported_release
         && change.change.kind == EventKind::Allocated
-        && !matches!(earlier.max_by_key(|it| it.generation()), Some(AllocationRecord::Ended(it)) if it.block == claim.block)
+        && !matches!(earlier.max_by_key(|record| record.generation()), Some(AllocationRecord::Ended(ended)) if ended.block == claim.block)
 }

@@ -13,6 +13,7 @@ use super::edits::events_of_revision;
 use super::events::{EventAllocation, event_allocation_record};
 use super::past_allocations::{event_record, succession_of_record};
 
+/// Lists the audit entries that match a filter, oldest first.
 /// Implements [`State::changes`](crate::State::changes).
 pub(crate) fn changes_list(
     store: &Store,
@@ -49,6 +50,7 @@ pub(crate) fn changes_list(
     builder.into_page(more)
 }
 
+/// Returns the newest `count` audit entries, oldest first.
 /// Implements [`State::last_changes`](crate::State::last_changes).
 pub(crate) fn last_changes(store: &Store, count: u64) -> Vec<ChangeView> {
     let ring = &store.tables().events;
@@ -79,7 +81,8 @@ pub(super) fn audit_change_view(store: &Store, event: &Event) -> ChangeView {
     }
 }
 
-/// The growth, handover, rename or move that an event is a part of. The last two begin their revision with a release.
+/// Returns the growth, handover, rename or move that an event is a part of, if any. The first event in the revision of
+/// a rename or move is a release.
 pub(super) fn succession_of_event(store: &Store, event: &Event) -> Option<Succession> {
     match (event.kind, event.ordinal) {
         (EventKind::ClaimGrown, _) => Some(Succession::Growth),
@@ -90,7 +93,10 @@ pub(super) fn succession_of_event(store: &Store, event: &Event) -> Option<Succes
         (EventKind::Allocated | EventKind::Returned | EventKind::Confirmed, 1..) => {
             event_record(store, event)?.lifecycle()?.returned?;
             let first = events_of_revision(store, event.revision).next();
-            succession_of_event(store, first.filter(|it| it.kind == EventKind::Released)?)
+            succession_of_event(
+                store,
+                first.filter(|start| start.kind == EventKind::Released)?,
+            )
         }
         _ => None,
     }

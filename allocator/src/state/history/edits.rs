@@ -23,7 +23,7 @@ fn event_numbers(store: &Store, revisions: Range<u64>) -> Range<u64> {
         store
             .tables()
             .events
-            .partition_point(|it| it.revision < revision)
+            .partition_point(|event| event.revision < revision)
     };
     first(revisions.start)..first(revisions.end.max(revisions.start))
 }
@@ -36,11 +36,12 @@ pub(super) fn events_of_revision(
     numbers.filter_map(|number| store.tables().events.get(number))
 }
 
-/// The time of the last event up to a revision.
+/// Returns the time of the last event at or before `revision`. If no such event is retained, returns the time of the
+/// newest dropped event.
 pub(super) fn instant_of_revision(store: &Store, revision: u64) -> Instant {
     let (ring, clock) = (&store.tables().events, store.clock());
     let last = ring
-        .partition_point(|it| it.revision <= revision)
+        .partition_point(|event| event.revision <= revision)
         .checked_sub(1);
     let wall_ms = store.meta().dropped_at_ms;
     let now_ms = clock
@@ -72,7 +73,7 @@ pub(super) fn pool_events<'s>(
 ) -> impl DoubleEndedIterator<Item = &'s Event> + use<'s> {
     let Range { start, end } = event_numbers(store, revisions);
     let [tenant, pool] =
-        [tenant, pool].map(|it| store.interner().find(store.tables(), it.as_str()));
+        [tenant, pool].map(|name| store.interner().find(store.tables(), name.as_str()));
     let found = store
         .index()
         .edits
@@ -81,7 +82,8 @@ pub(super) fn pool_events<'s>(
     found.filter_map(|(.., number)| store.tables().events.get(*number))
 }
 
-/// The time of the last edit after a revision, of this claim or these pools, that did not keep the values it replaced.
+/// Returns the wall time of the last edit after `revision` whose replaced values were not kept; `None` if there is no
+/// such edit. Considers the claim with `generation`, and `pools`, which are given by tenant and name.
 pub(super) fn last_unrecorded_edit_ms(
     store: &Store,
     generation: Option<u64>,
@@ -92,22 +94,22 @@ pub(super) fn last_unrecorded_edit_ms(
     if revisions.is_empty() {
         return None;
     }
-    let of_claim =
-        generation.and_then(|it| claim_edit_events(store, it, revisions.clone()).next_back());
+    let of_claim = generation
+        .and_then(|generation| claim_edit_events(store, generation, revisions.clone()).next_back());
     let of_pools = pools.iter().filter_map(|(tenant, name)| {
         pool_events(store, tenant, name, revisions.clone())
-            .rfind(|it| it.kind != EventKind::PoolDeleted)
+            .rfind(|event| event.kind != EventKind::PoolDeleted)
     });
-    of_pools.chain(of_claim).map(|it| it.at_ms).max()
+    of_pools.chain(of_claim).map(|event| event.at_ms).max()
 }
 
-/// Adds to an item of the history the values that were replaced after a revision.
+/// Adds to a history item the labels and descriptions that edits replaced after the revision `after`.
 pub(super) fn with_earlier_values(store: &Store, mut view: HoldingView, after: u64) -> HoldingView {
     let after = after.max(view.from_revision.unwrap_or(0));
     let last = view
         .end
         .as_ref()
-        .map_or(u64::MAX, |it| it.revision.saturating_sub(1));
+        .map_or(u64::MAX, |end| end.revision.saturating_sub(1));
     let child = (view.purpose == Purpose::Child).then(|| view.holder.clone());
     view.values_unknown_before_ms =
         last_unrecorded_edit_ms(store, Some(view.generation), child.as_slice(), after);
@@ -119,11 +121,15 @@ pub(super) fn with_earlier_values(store: &Store, mut view: HoldingView, after: u
         }
         None => ReplacedKey::Generation(view.generation),
     };
-    let replaced = replaced_after(store, key, after).take_while(|it| it.revision <= last);
-    for (examined, next) in replaced.map(|it| earlier_values(store, it)).enumerate() {
-        // The edit before changed another field.
-        view.earlier
-            .pop_if(|it| (&it.labels, &it.description) == (&next.labels, &next.description));
+    let replaced = replaced_after(store, key, after).take_while(|record| record.revision <= last);
+    for (examined, next) in replaced
+        .map(|record| earlier_values(store, record))
+        .enumerate()
+    {
+        // Drop the previous entry if it has the same values: its edit changed neither labels nor description.
+        view.earlier.pop_if(|values| {
+            (&values.labels, &values.description) == (&next.labels, &next.description)
+        });
         view.earlier_omitted =
             view.earlier.len() == EARLIER_VALUES_MAX || view.view_bytes() > PAGE_VIEW_BYTES;
         view.earlier.extend((!view.earlier_omitted).then_some(next));
@@ -132,8 +138,9 @@ pub(super) fn with_earlier_values(store: &Store, mut view: HoldingView, after: u
             return view;
         }
     }
-    view.earlier
-        .pop_if(|it| (&it.labels, &it.description) == (&view.labels, &view.description));
+    view.earlier.pop_if(|values| {
+        (&values.labels, &values.description) == (&view.labels, &view.description)
+    });
     view
 }
 
@@ -143,7 +150,7 @@ fn earlier_values(store: &Store, replaced: &Replaced) -> EarlierValues {
         None => claim_values(
             replaced
                 .allocation()
-                .and_then(|it| it.claim()?.extras.as_deref()),
+                .and_then(|allocation| allocation.claim()?.extras.as_deref()),
         ),
     };
     EarlierValues {
@@ -154,10 +161,10 @@ fn earlier_values(store: &Store, replaced: &Replaced) -> EarlierValues {
     }
 }
 
-/// The labels and the description.
+/// Returns a claim's labels and description, which are empty if it has no optional fields.
 pub(super) fn claim_values(extras: Option<&Extras>) -> (Labels, Box<str>) {
-    extras.map_or_else(Default::default, |it| {
-        (it.labels.to_labels(), it.description.clone())
+    extras.map_or_else(Default::default, |extras| {
+        (extras.labels.to_labels(), extras.description.clone())
     })
 }
 

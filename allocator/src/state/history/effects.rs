@@ -32,16 +32,18 @@ pub struct EventRef<'s> {
     event: &'s Event,
 }
 
-/// The changed blocks of a claim name, as they were before and after a revision. They have their latest labels and pools.
+/// The changed blocks of a claim name, as they were before and after a revision. On both sides, a block has its latest
+/// labels and pool.
 #[derive(Debug, Default)]
 pub struct ClaimBlockChange {
-    /// Those that existed before.
+    /// The changed blocks that existed before the revision.
     pub before: Vec<ClaimBlock>,
-    /// Those that exist afterwards.
+    /// The changed blocks that exist after the revision.
     pub after: Vec<ClaimBlock>,
 }
 
-/// The revisions at which an allocation began, was released and ended; `u64::MAX` for those to come.
+/// The revisions at which an allocation began, entered its grace period and ended. A revision is `u64::MAX` if that
+/// step has not happened.
 struct AllocationSpan<'s> {
     record: EventAllocation<'s>,
     generation: u64,
@@ -51,6 +53,7 @@ struct AllocationSpan<'s> {
     end: u64,
 }
 
+/// Returns the events after a position, oldest first.
 /// Implements [`State::events_after`](crate::State::events_after).
 pub(crate) fn events_after(
     store: &Store,
@@ -63,6 +66,7 @@ pub(crate) fn events_after(
     Ok(events.map(|event| EventRef { store, event }))
 }
 
+/// Whether a pool or its allocations last changed at `revision`.
 /// Implements [`State::pool_last_changed_at`](crate::State::pool_last_changed_at).
 pub(crate) fn pool_last_changed_at(
     store: &Store,
@@ -74,6 +78,7 @@ pub(crate) fn pool_last_changed_at(
     id.is_ok_and(|id| last_pool_change(store, id) == revision)
 }
 
+/// Lists a tenant's pools that `is_wanted` accepts, by name.
 /// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
 pub(crate) fn pools_by_last_change(
     store: &Store,
@@ -95,7 +100,7 @@ pub(crate) fn pools_by_last_change(
 }
 
 impl<'s> EventRef<'s> {
-    /// Its position.
+    /// The event's position in the history.
     pub fn id(self) -> EventId {
         self.event.id()
     }
@@ -105,22 +110,23 @@ impl<'s> EventRef<'s> {
         self.event.kind
     }
 
-    /// Whether its object belongs to that tenant.
+    /// Whether the event's object belongs to `tenant`.
     pub fn is_of(self, tenant: &Name) -> bool {
         self.store.tables().text(self.event.tenant) == tenant.as_str()
     }
 
-    /// The name of its pool or class, or of its claim's pool.
+    /// The name of the event's pool or class, or of its claim's pool; `None` if the event has no such name.
     pub fn name(self) -> Option<Name> {
         Name::new(self.store.tables().text(self.event.pool)).ok()
     }
 
-    /// Its object, as a watch shows it.
+    /// The event's object, as a watch shows it.
     pub fn object(self) -> WatchedObject {
         to_watched_event(self.store, self.event).object
     }
 
-    /// Whether it is part of a change of the plan after which a tenant's claims may be in a pool of another name.
+    /// Whether the event is part of a change of the plan that may have put claims of `tenant` in a pool of another
+    /// name.
     pub fn may_transfer_claims_of(self, tenant: &Name) -> bool {
         let is_transfer = match self.kind() {
             EventKind::PoolRenamed | EventKind::PoolSplit | EventKind::PoolMerged => true,
@@ -142,12 +148,13 @@ impl<'s> EventRef<'s> {
             && (self.is_of(tenant) || tenant_find_or_reject(self.store, tenant).is_ok_and(is_guest))
     }
 
-    /// Whether it deletes a child pool. The history then no longer shows whether that pool had taken in claims.
+    /// Whether the event deletes a child pool. The history then no longer shows whether that pool had taken in claims.
     pub fn deletes_child_pool(self) -> bool {
         self.kind() == EventKind::PoolDeleted && self.event.ends
     }
 
-    /// Whether a recovery has rewritten a released block. Its record then no longer says when it was released.
+    /// Whether the event reports that a recovery rewrote a released block. The block's record then no longer has the
+    /// revision of the release.
     pub fn rewrites_released_block(self) -> bool {
         self.kind() == EventKind::ClaimChanged
             && self
@@ -155,7 +162,8 @@ impl<'s> EventRef<'s> {
                 .is_some_and(|record| self.span(record).release == self.event.revision)
     }
 
-    /// The claim names whose blocks it changes. A block can return to its owner under another name.
+    /// Returns the claim names whose blocks the event changes. There can be several, because a block can return to its
+    /// owner under another name.
     pub fn claim_names(self) -> Vec<&'s Name> {
         let (name, block) = match self.record() {
             Some(EventAllocation::Live(allocation, claim)) => (&claim.name, allocation.block),
@@ -166,20 +174,23 @@ impl<'s> EventRef<'s> {
             return Vec::from([name]);
         }
         let (ring, revision) = (&self.store.tables().ended, self.event.revision);
-        let numbers = ring.partition_point(|it| it.gone < revision)
-            ..ring.partition_point(|it| it.gone <= revision);
+        let numbers = ring.partition_point(|ended| ended.gone < revision)
+            ..ring.partition_point(|ended| ended.gone <= revision);
         let ended = numbers.filter_map(|number| ring.get(number));
-        let former = ended.filter(|it| it.freed == Some(FreedBy::Return) && it.block == block);
+        let former =
+            ended.filter(|ended| ended.freed == Some(FreedBy::Return) && ended.block == block);
         former
             .map(EndedAllocation::holder_name)
             .chain([name])
             .collect()
     }
 
-    /// What its revision has done to the blocks of a claim name; `None` if that name has had too many since then.
+    /// Returns how the event's revision changed the blocks of a claim name. Returns `None` if the event's allocation is
+    /// unknown, or if the name has had too many allocations since that revision.
     pub fn block_change(self, name: &'s Name) -> Option<ClaimBlockChange> {
         let (spans, revision) = (self.namesakes(name)?, self.event.revision);
-        // For each block that exists at a revision: whether it is released, and whether it is superseded.
+        // For each span, yields whether its block is released and whether it is superseded at a revision, or `None` if
+        // the block does not exist then.
         let statuses_at = |revision: u64| {
             let exists =
                 move |span: &AllocationSpan<'_>| (span.start..span.end).contains(&revision);
@@ -205,7 +216,8 @@ impl<'s> EventRef<'s> {
         Some(change)
     }
 
-    /// The allocations of a claim name that had not ended before this revision.
+    /// Returns the allocations of the tenant's claims named `name` that had not ended before this event's revision.
+    /// Returns `None` if the event's own allocation is unknown, or if there are more than [`NAMESAKES_MAX`].
     fn namesakes(self, name: &'s Name) -> Option<Vec<AllocationSpan<'s>>> {
         let (store, tables) = (self.store, self.store.tables());
         let serial = match self.record()? {
@@ -219,9 +231,10 @@ impl<'s> EventRef<'s> {
             released.chain(claim_find(store, tenant, name))
         });
         let live = live.map(|id| tables.allocation(id));
-        let live = live.filter_map(|it| Some(EventAllocation::Live(it, it.claim()?)));
+        let live = live
+            .filter_map(|allocation| Some(EventAllocation::Live(allocation, allocation.claim()?)));
         let ended = store.index().ended.all_by_claim_name(tables, serial, name);
-        let ended = ended.take_while(|it| it.gone >= self.event.revision);
+        let ended = ended.take_while(|ended| ended.gone >= self.event.revision);
         let mut spans = live
             .chain(ended.map(EventAllocation::Ended))
             .map(|record| self.span(record));
@@ -231,10 +244,20 @@ impl<'s> EventRef<'s> {
 
     fn span(self, record: EventAllocation<'s>) -> AllocationSpan<'s> {
         let (generation, lifecycle, revision, end) = match record {
-            EventAllocation::Live(it, _) => (it.generation, it.lifecycle(), it.revision, u64::MAX),
-            EventAllocation::Ended(it) => (it.generation, it.lifecycle(), it.revision, it.gone),
+            EventAllocation::Live(allocation, _) => (
+                allocation.generation,
+                allocation.lifecycle(),
+                allocation.revision,
+                u64::MAX,
+            ),
+            EventAllocation::Ended(ended) => (
+                ended.generation,
+                ended.lifecycle(),
+                ended.revision,
+                ended.gone,
+            ),
         };
-        let kept = lifecycle.and_then(|it| it.kept);
+        let kept = lifecycle.and_then(|lifecycle| lifecycle.kept);
         AllocationSpan {
             record,
             generation,
@@ -243,7 +266,7 @@ impl<'s> EventRef<'s> {
                 .allocation_start_revision(generation)
                 .unwrap_or(0),
             release: kept.map_or(u64::MAX, |_| revision),
-            release_serial: kept.map_or(0, |it| it.serial),
+            release_serial: kept.map_or(0, |grace| grace.serial),
             end,
         }
     }

@@ -1,4 +1,4 @@
-//! Lists the retained events, each with the allocation that it refers to. Retention is limited by age, count and size.
+//! Lists the retained events, each with the allocation that it refers to.
 
 use alloc::boxed::Box;
 
@@ -17,7 +17,7 @@ pub(crate) enum EventAllocation<'a> {
 }
 
 impl EventAllocation<'_> {
-    /// Whether its use was confirmed at or before a revision.
+    /// Whether the allocation's use was confirmed at or before `revision`.
     pub(crate) fn was_confirmed_by_revision(&self, revision: u64) -> bool {
         let lifecycle = match self {
             Self::Live(allocation, _) => allocation.lifecycle(),
@@ -35,6 +35,7 @@ impl EventAllocation<'_> {
     }
 }
 
+/// Lists the events after a position, or from the oldest retained event.
 /// Implements [`State::events`](crate::State::events).
 pub(crate) fn events_list(
     store: &Store,
@@ -89,15 +90,17 @@ fn event_claim_view(store: &Store, event: &Event) -> Option<ClaimView> {
     }
 }
 
-/// The allocation that an event affects, in its current or final state; `None` for the allocation of an existing
-/// child pool.
+/// Returns the allocation that an event affects, in its current or final state. Returns `None` if the event has no
+/// known allocation, or if an existing child pool holds the allocation.
 pub(super) fn event_allocation_record<'s>(
     store: &'s Store,
     event: &Event,
 ) -> Option<EventAllocation<'s>> {
     Some(match event_record(store, event)? {
-        AllocationRecord::Live(it) => EventAllocation::Live(it, it.claim()?),
-        AllocationRecord::Ended(it) => EventAllocation::Ended(it),
+        AllocationRecord::Live(allocation) => {
+            EventAllocation::Live(allocation, allocation.claim()?)
+        }
+        AllocationRecord::Ended(ended) => EventAllocation::Ended(ended),
     })
 }
 
@@ -150,7 +153,7 @@ mod tests {
 
     const NO_EVENT_LIMIT: u64 = u64::MAX;
 
-    /// A state with a tenant and a pool, which are two events, and bounds on age, number and bytes.
+    /// Builds a state with limits on the age, number and bytes of events. Its tenant and pool account for two events.
     fn state_with_event_limits(age_ms: u64, count: u64, bytes: u64) -> State {
         let mut state = State::new();
         let mut txn = state.begin_txn();
@@ -215,7 +218,7 @@ mod tests {
         })
     }
 
-    /// A claim that is released at once.
+    /// Returns the commands that create a claim and release it at once.
     fn claim_and_release_commands(text: &str) -> Vec<Command> {
         vec![claim_command(text), release_command(text)]
     }
@@ -326,7 +329,7 @@ mod tests {
             panic!("{known:?}")
         };
         assert_eq!(Some(ended.generation), last.generation);
-        // One is claimed and released in a dry run: the one before it is found again.
+        // A dry run claims and releases the name again. Afterwards, the name's last real allocation is still found.
         let both = Command::Batch {
             tenant: name("t"),
             atomic: true,

@@ -18,6 +18,7 @@ use super::changes::audit_change_view;
 use super::past_allocations::{allocation_at, event_record};
 use super::past_pools::{pool_named_at, values_known_from};
 
+/// Lists the retained events of all tenants after a position.
 /// Implements [`State::feed`](crate::State::feed).
 pub(crate) fn feed_page(store: &Store, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
     let ring = &store.tables().events;
@@ -25,20 +26,20 @@ pub(crate) fn feed_page(store: &Store, after: EventId, limit: usize) -> Page<Fee
         ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
     let mut builder = ListPageBuilder::new(limit);
     while !builder.is_full()
-        && let Some(event) = numbers.next().and_then(|it| ring.get(it))
+        && let Some(event) = numbers.next().and_then(|number| ring.get(number))
     {
         builder.add_examined_row(event.id(), Some(to_feed_event(store, event)));
     }
     builder.into_page(!numbers.is_empty())
 }
 
-/// The revision before an event's, if its values are known.
+/// Returns the revision before the event's revision; `None` if the history does not know the values of that time.
 pub(super) fn known_revision_before(store: &Store, event: &Event) -> Option<u64> {
-    let oldest = store.meta().dropped.map_or(0, |it| it.revision);
+    let oldest = store.meta().dropped.map_or(0, |dropped| dropped.revision);
     event
         .revision
         .checked_sub(1)
-        .filter(|it| *it >= oldest.max(values_known_from(store)))
+        .filter(|previous| *previous >= oldest.max(values_known_from(store)))
 }
 
 fn pool_around_event(store: &Store, event: &Event) -> Option<[Option<Box<PoolView>>; 2]> {
@@ -101,7 +102,7 @@ fn to_feed_event(store: &Store, event: &Event) -> FeedEvent {
 
 fn allocation_view_at_event(store: &Store, event: &Event) -> Option<HoldingView> {
     let record = event_record(store, event)?;
-    // The events of its carved pool report the block of a range claim.
+    // The block of a range claim is reported by the events of the claim's carved pool instead.
     if record.optional_fields().is_some_and(Extras::is_range_claim) {
         return None;
     }
@@ -130,7 +131,7 @@ fn allocation_view_at_event(store: &Store, event: &Event) -> Option<HoldingView>
     view.end = view.end.filter(|_| has_begun_to_end);
     let is_in_use = record
         .lifecycle()
-        .is_some_and(|it| it.was_confirmed_by_revision(event.revision));
+        .is_some_and(|lifecycle| lifecycle.was_confirmed_by_revision(event.revision));
     view.phase = match (has_begun_to_end, is_in_use) {
         (true, _) => Phase::Released,
         (false, true) => Phase::InUse,

@@ -29,7 +29,7 @@ use super::past_allocations::{
 use super::past_pools::{PoolAt, blocks_around, replaced_after, root_at, values_known_from};
 use super::watch::tenant_is_known;
 
-/// A lookup at a revision.
+/// The arguments of a lookup at a past revision.
 #[derive(Clone, Copy)]
 struct PastQuery<'q> {
     tenant: &'q Name,
@@ -47,6 +47,7 @@ struct PastChain<'s> {
     ends_in_child: bool,
 }
 
+/// Finds the pools, the allocation and the claim that contained a block at a past time or revision.
 /// Implements [`State::lookup_at`](crate::State::lookup_at).
 pub(crate) fn lookup_at(
     store: &Store,
@@ -75,7 +76,7 @@ pub(crate) fn lookup_at(
     let innermost = chain
         .allocations
         .last()
-        .filter(|it| !chain.ends_in_child || it.then.block == query);
+        .filter(|past| !chain.ends_in_child || past.then.block == query);
     if let Moment::Time(_) = moment
         && let Some(restore) = restore_making_holder_unknown(store, asked, innermost)
     {
@@ -84,8 +85,8 @@ pub(crate) fn lookup_at(
     let held_in_part = innermost.is_none()
         && !query.is_single()
         && had_allocation_inside(store, asked, chain.pools.last())?;
-    let generation = innermost.map(|it| it.then.generation);
-    let active = innermost.filter(|it| it.then.grace_period().is_none());
+    let generation = innermost.map(|past| past.then.generation);
+    let active = innermost.filter(|past| past.then.grace_period().is_none());
     Ok(PastView {
         revision,
         values_unknown_before_ms: last_unrecorded_edit_ms(
@@ -96,17 +97,18 @@ pub(crate) fn lookup_at(
         ),
         lookup: LookupView {
             query,
-            by: generation.and_then(|it| allocation_start_requester(store, it)),
-            allocation: innermost.map(|it| past_allocation_view(store, it)),
+            by: generation.and_then(|generation| allocation_start_requester(store, generation)),
+            allocation: innermost.map(|past| past_allocation_view(store, past)),
             held_in_part,
             claim: active
-                .and_then(|it| past_claim_view(store, it))
+                .and_then(|past| past_claim_view(store, past))
                 .map(Box::new),
             pools: chain.pools,
         },
     })
 }
 
+/// Returns the spaces in which an allocation around a block has ended, or from which the block has moved.
 /// Implements [`State::former_spaces`](crate::State::former_spaces).
 pub(crate) fn former_spaces(
     store: &Store,
@@ -115,8 +117,8 @@ pub(crate) fn former_spaces(
     limit: usize,
 ) -> Vec<Name> {
     let moves = space_moves_in_revisions(store, 0..u64::MAX).rev();
-    let left = moves.filter(|it| it.covers(tenant, query));
-    let left = left.map(|it| it.from.clone());
+    let left = moves.filter(|moved| moved.covers(tenant, query));
+    let left = left.map(|moved| moved.from.clone());
     let (index, tenant) = (
         &store.index().ended,
         store.interner().find(store.tables(), tenant.as_str()),
@@ -137,8 +139,9 @@ pub(crate) fn former_spaces(
     spaces.chain(left).take(limit).collect()
 }
 
-/// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
-/// state then showed the backup's holder, who may have lost the block before.
+/// Returns the last restore if it makes the block's holder unknown: the pool was still closed at the asked revision,
+/// and nobody has confirmed the holder since. The state then showed the holder from the backup, who may have lost the
+/// block after the backup was taken.
 fn restore_making_holder_unknown<'s>(
     store: &'s Store,
     asked: PastQuery<'_>,
@@ -156,7 +159,7 @@ fn restore_making_holder_unknown<'s>(
         };
     let is_confirmed = holder.is_some_and(|past| {
         past.then.generation > restore.backup_generation
-            || matches!(past.record, AllocationRecord::Live(it) if is_confirmed_since_restore(store, it))
+            || matches!(past.record, AllocationRecord::Live(allocation) if is_confirmed_since_restore(store, allocation))
     });
     (was_closed && !is_confirmed).then_some(restore)
 }
@@ -165,32 +168,34 @@ fn later_spaces<'q>(store: &'q Store, asked: PastQuery<'q>) -> impl Iterator<Ite
     spaces_block_moved_through(store, asked.space, asked.block, asked.revision).into_iter()
 }
 
-/// The allocations that contained the block, outermost first: at least the tenant's own and those in its pools.
+/// Returns the allocations that contained the block at the asked revision, outermost first. The result includes at
+/// least the tenant's own allocations and all allocations in its pools.
 fn allocations_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<PastAllocation<'s>> {
     let records = records_around(store, asked);
-    let then = |it| allocation_at(store, it, asked.revision);
+    let then = |record| allocation_at(store, record, asked.revision);
     let guests = guests_among(store, &records, asked.tenant);
     let of_guests = guests
         .iter()
         .flat_map(|tenant| records_around(store, PastQuery { tenant, ..asked }));
     let moved = of_guests
         .filter_map(then)
-        .filter(|it| it.pool_name.0 == *asked.tenant);
+        .filter(|past| past.pool_name.0 == *asked.tenant);
     let existing = records.into_iter().filter_map(then).chain(moved);
-    let mut found: Vec<_> = existing.filter(|it| it.space == *asked.space).collect();
-    // If both have the same block, the child pool encloses the claim.
-    found.sort_by_key(|it| {
+    let mut found: Vec<_> = existing.filter(|past| past.space == *asked.space).collect();
+    // If a child pool and a claim have the same block, the child pool sorts first, because it encloses the claim.
+    found.sort_by_key(|past| {
         (
-            it.then.block.length(),
-            !it.is_of_child(),
-            it.then.generation,
+            past.then.block.length(),
+            !past.is_of_child(),
+            past.then.generation,
         )
     });
-    found.dedup_by_key(|it| it.then.generation);
+    found.dedup_by_key(|past| past.then.generation);
     found
 }
 
-/// The records around the block that the tenant sees now, or whose end after the revision it has seen.
+/// Returns the records of the allocations that contain the block and that the tenant may see: current allocations, and
+/// allocations that were removed after the asked revision.
 fn records_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<AllocationRecord<'s>> {
     let (tenant, revision) = (asked.tenant, asked.revision);
     let mut records = Vec::new();
@@ -215,25 +220,26 @@ fn records_around<'s>(store: &'s Store, asked: PastQuery<'_>) -> Vec<AllocationR
     records
 }
 
-/// The other tenants whose child pools hold these records. A guest may have moved a child pool below another of its own, where
-/// only the guest finds the allocation.
+/// Returns the guests: the tenants other than `owner` whose child pools hold these records. A guest may have moved such
+/// a child pool below another of its own pools, where only a lookup as the guest finds the allocation.
 fn guests_among(store: &Store, records: &[AllocationRecord<'_>], owner: &Name) -> BTreeSet<Name> {
     let holders = records
         .iter()
-        .filter_map(|it| tenant_of_child_pool(store, *it));
-    holders.filter(|it| it != owner).collect()
+        .filter_map(|record| tenant_of_child_pool(store, *record));
+    holders.filter(|tenant| tenant != owner).collect()
 }
 
 fn tenant_of_child_pool(store: &Store, record: AllocationRecord<'_>) -> Option<Name> {
     match record {
-        AllocationRecord::Live(it) => Some(tenant_and_pool_name(store, child_block(it)?.1).0),
-        AllocationRecord::Ended(it) => {
-            matches!(it.holder, EndedHolder::Child { .. }).then(|| interned_name(store, it.tenant))
+        AllocationRecord::Live(allocation) => {
+            Some(tenant_and_pool_name(store, child_block(allocation)?.1).0)
         }
+        AllocationRecord::Ended(ended) => matches!(ended.holder, EndedHolder::Child { .. })
+            .then(|| interned_name(store, ended.tenant)),
     }
 }
 
-/// Like [`State::containment_chain`], with the pools of that time and their sharing.
+/// Builds the chain like [`containment_chain`], but from the pools and their sharing at the asked revision.
 fn chain_from_pools<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
     let own = allocations_around(store, asked);
     let root = root_at(
@@ -244,8 +250,13 @@ fn chain_from_pools<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s>
         asked.revision,
     );
     let mut deepest = descend(store, asked, &own, PastChain::default(), root);
-    let depth = |chain: &PastChain<'_>| chain.allocations.last().map(|it| it.then.block.length());
-    for first in own.iter().filter(|it| it.is_of_guest(asked.tenant)) {
+    let depth = |chain: &PastChain<'_>| {
+        chain
+            .allocations
+            .last()
+            .map(|past| past.then.block.length())
+    };
+    for first in own.iter().filter(|past| past.is_of_guest(asked.tenant)) {
         let begun = PastChain {
             pools: Vec::from([first.pool_name.clone()]),
             allocations: Vec::from([first.clone()]),
@@ -277,10 +288,10 @@ fn descend<'s>(
             .as_deref()
             .unwrap_or(own)
             .iter()
-            .find(|it| it.pool_name == name);
+            .find(|past| past.pool_name == name);
         // The contents of another tenant's child pool are private.
-        next = held.and_then(|it| it.child).filter(|(_, it)| {
-            it.spec.tenant == *asked.tenant || it.spec.shared_with.allows(asked.tenant)
+        next = held.and_then(|past| past.child).filter(|(_, child)| {
+            child.spec.tenant == *asked.tenant || child.spec.shared_with.allows(asked.tenant)
         });
         chain.ends_in_child = held.is_none();
         chain.allocations.extend(held.cloned());
@@ -289,8 +300,8 @@ fn descend<'s>(
     chain
 }
 
-/// The chain at a time whose pools are not known. It has those that the allocations name, or else the root that has existed
-/// since then.
+/// Builds the chain for a revision whose pool records were not kept. The chain has the pools that the allocations name.
+/// Without allocations, it has the root pool around the block, if that pool already existed at the revision.
 fn chain_from_allocations<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
     let allocations = allocations_around(store, asked);
     let mut pools = Vec::new();
@@ -300,38 +311,39 @@ fn chain_from_allocations<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastCha
         pools.extend(
             past.holder
                 .clone()
-                .filter(|it| past.is_of_child() && it.0 == *asked.tenant),
+                .filter(|holder| past.is_of_child() && holder.0 == *asked.tenant),
         );
     }
     pools.dedup();
     if pools.is_empty() {
         let known = values_known_from(store);
         let mut roots = later_spaces(store, asked)
-            .filter_map(|it| root_at(store, asked.tenant, it, asked.block, known));
-        let root = roots.find(|(_, it)| {
+            .filter_map(|space| root_at(store, asked.tenant, space, asked.block, known));
+        let root = roots.find(|(_, pool)| {
             let moves = asked.revision.saturating_add(1)..known.saturating_add(1);
-            it.created_revision <= asked.revision
-                && space_before_moves(store, moves, asked.tenant, asked.block, it.space.clone())
+            pool.created_revision <= asked.revision
+                && space_before_moves(store, moves, asked.tenant, asked.block, pool.space.clone())
                     == *asked.space
         });
-        pools.extend(root.map(|(_, it)| (it.spec.tenant.clone(), it.spec.name.clone())));
+        pools.extend(root.map(|(_, pool)| (pool.spec.tenant.clone(), pool.spec.name.clone())));
     }
-    let last = allocations.last().filter(|it| it.is_of_child());
+    let last = allocations.last().filter(|past| past.is_of_child());
     PastChain {
-        ends_in_child: last.is_some_and(|it| it.holder.as_ref() == pools.last()),
+        ends_in_child: last.is_some_and(|past| past.holder.as_ref() == pools.last()),
         pools,
         allocations,
     }
 }
 
-/// Whether anything inside the block was allocated: in its innermost pool, or to the tenant in another tenant's pool.
+/// Whether anything inside the block was allocated at the asked revision: in the block's innermost pool, or to the
+/// tenant in another tenant's pool. Fails if it finds nothing and there are too many records to examine them all.
 fn had_allocation_inside(
     store: &Store,
     asked: PastQuery<'_>,
     innermost: Option<&(Name, Name)>,
 ) -> Result<bool, PastError> {
     let (block, revision) = (asked.block, asked.revision);
-    let owner = innermost.map_or(asked.tenant, |it| &it.0);
+    let owner = innermost.map_or(asked.tenant, |pool_name| &pool_name.0);
     let innermost = innermost.filter(|_| revision >= values_known_from(store));
     let (mut live, mut of_guests, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     let around = records_around(
@@ -356,7 +368,7 @@ fn had_allocation_inside(
                 &mut of_guests,
             );
         }
-        let key = |it| ReplacedKey::Reservation(owner.clone(), space.clone(), it);
+        let key = |cidr| ReplacedKey::Reservation(owner.clone(), space.clone(), cidr);
         let found = store
             .index()
             .edits
@@ -365,11 +377,11 @@ fn had_allocation_inside(
         removed.extend(
             found
                 .take(LIST_ROWS_EXAMINED_MAX)
-                .filter_map(|(_, it)| store.tables().replaced.get(*it)),
+                .filter_map(|(_, number)| store.tables().replaced.get(*number)),
         );
     }
     let ring = &store.tables().ended;
-    let numbers = ring.partition_point(|it| it.gone <= revision)..ring.next_sequence_number();
+    let numbers = ring.partition_point(|ended| ended.gone <= revision)..ring.next_sequence_number();
     let count = numbers.end.saturating_sub(numbers.start).max(len_to_u64(
         live.len().max(of_guests.len()).max(removed.len()),
     ));
@@ -377,11 +389,11 @@ fn had_allocation_inside(
         .take(LIST_ROWS_EXAMINED_MAX)
         .filter_map(|number| ring.get(number));
     let ended = ended
-        .filter(|it| block.contains(it.block) && !it.is_range_claim())
+        .filter(|ended| block.contains(ended.block) && !ended.is_range_claim())
         .map(AllocationRecord::Ended);
     let removed = removed
         .into_iter()
-        .filter(|it| it.revision > revision)
+        .filter(|replaced| replaced.revision > revision)
         .filter_map(Replaced::allocation);
     let records = live
         .into_iter()
@@ -390,11 +402,11 @@ fn had_allocation_inside(
         .map(AllocationRecord::Live)
         .chain(ended);
     let was_held = records
-        .filter_map(|it| allocation_at(store, it, revision))
-        .any(|it| {
+        .filter_map(|record| allocation_at(store, record, revision))
+        .any(|past| {
             let is_in_pool =
-                innermost.map_or(it.pool_name.0 == *owner, |pool| it.pool_name == *pool);
-            it.space == *asked.space && (is_in_pool || it.is_of_guest(asked.tenant))
+                innermost.map_or(past.pool_name.0 == *owner, |pool| past.pool_name == *pool);
+            past.space == *asked.space && (is_in_pool || past.is_of_guest(asked.tenant))
         });
     let limit = len_to_u64(LIST_ROWS_EXAMINED_MAX);
     if was_held || count < limit {
@@ -408,7 +420,8 @@ fn had_allocation_inside(
     })))
 }
 
-/// Adds a limited number of the current allocations inside the block: the tenant's own, and those in the pools of `owner`.
+/// Adds to `found` a limited number of the current allocations inside the block: the tenant's allocations in other
+/// tenants' pools, the allocations in the pools of `owner`, and the contents of child pools among them.
 fn collect_allocations_inside<'s>(
     store: &'s Store,
     PastQuery {
@@ -425,12 +438,16 @@ fn collect_allocations_inside<'s>(
         found.extend(
             cross_tenant_allocations_in(store, tenant, space, block).map(|id| store.allocation(id)),
         );
-        pending.extend(found.iter().filter_map(|it| child_block(it)));
+        pending.extend(
+            found
+                .iter()
+                .filter_map(|allocation| child_block(allocation)),
+        );
     }
     if let Ok(owner) = tenant_find_or_reject(store, owner) {
         pending.extend(
             containment_chains(store, owner, space, block)
-                .filter_map(|mut it| Some((block, it.0.pop()?))),
+                .filter_map(|mut chain| Some((block, chain.0.pop()?))),
         );
         pending.extend(
             store
@@ -449,7 +466,7 @@ fn collect_allocations_inside<'s>(
                 if !cidr.contains(allocation.block) || found.len() >= LIST_ROWS_EXAMINED_MAX {
                     return ControlFlow::Break(());
                 }
-                // A pool may have been inserted around older allocations.
+                // Search child pools too, because a pool may have been inserted around older allocations.
                 pending.extend(child_block(allocation));
                 found.push(allocation);
                 ControlFlow::Continue(())

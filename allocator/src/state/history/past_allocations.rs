@@ -1,6 +1,6 @@
-//! Rebuilds an allocation as it was at a past revision. Every view of the past is made from that.
+//! Rebuilds an allocation as it was at a past revision, and builds the views of that past allocation and its claim.
 //!
-//! Before [`State::values_known_from`], it has the oldest values that are known.
+//! For a revision before [`values_known_from`], the allocation has the oldest values that are known.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -29,7 +29,7 @@ use super::past_pools::{
 /// The latest record of an allocation.
 #[derive(Clone, Copy)]
 pub(super) enum AllocationRecord<'s> {
-    /// One that exists, or a reservation that its pool has given up.
+    /// An allocation that still exists, or a reservation that its pool has given up.
     Live(&'s Allocation),
     Ended(&'s EndedAllocation),
 }
@@ -39,14 +39,15 @@ pub(super) enum AllocationRecord<'s> {
 pub(super) struct PastAllocation<'s> {
     pub(super) record: AllocationRecord<'s>,
     revision: u64,
-    /// The ids in it are not valid.
+    /// The allocation as it was at `revision`. Its pool and tenant IDs may not refer to current records.
     pub(super) then: Allocation,
     pub(super) space: Name,
-    /// The tenant and name of its pool.
+    /// The tenant and name of the allocation's pool.
     pub(super) pool_name: (Name, Name),
-    /// The tenant and name of its claim or child pool.
+    /// The tenant and name of the claim or child pool that held the allocation; `None` for a pool's reservation.
     pub(super) holder: Option<(Name, Name)>,
-    /// Its pool and its child pool, unless it ended before their values were kept.
+    /// The allocation's pool at `revision`. This and `child`, the child pool that held the allocation, are `None` if
+    /// the allocation ended before the records of pools were kept.
     pub(super) pool: Option<PoolAt<'s>>,
     pub(super) child: Option<PoolAt<'s>>,
 }
@@ -54,30 +55,33 @@ pub(super) struct PastAllocation<'s> {
 impl<'s> AllocationRecord<'s> {
     pub(super) fn generation(self) -> u64 {
         match self {
-            Self::Live(it) => it.generation,
-            Self::Ended(it) => it.generation,
+            Self::Live(allocation) => allocation.generation,
+            Self::Ended(ended) => ended.generation,
         }
     }
 
     pub(super) fn lifecycle(self) -> Option<&'s Lifecycle> {
         match self {
-            Self::Live(it) => it.lifecycle(),
-            Self::Ended(it) => it.lifecycle(),
+            Self::Live(allocation) => allocation.lifecycle(),
+            Self::Ended(ended) => ended.lifecycle(),
         }
     }
 
     pub(super) fn optional_fields(self) -> Option<&'s Extras> {
         match self {
-            Self::Live(it) => it.claim()?.extras.as_deref(),
-            Self::Ended(it) => it.optional_fields(),
+            Self::Live(allocation) => allocation.claim()?.extras.as_deref(),
+            Self::Ended(ended) => ended.optional_fields(),
         }
     }
 
-    /// The revision and the wall time at which it stopped being active.
+    /// Returns the revision and the wall time at which the allocation stopped being active; `None` if it is active.
     pub(super) fn end(self) -> Option<(u64, u64)> {
         match self {
-            Self::Live(it) => Some((it.revision, it.grace_period()?.released_at_ms)),
-            Self::Ended(it) => Some((it.revision, it.until_ms)),
+            Self::Live(allocation) => Some((
+                allocation.revision,
+                allocation.grace_period()?.released_at_ms,
+            )),
+            Self::Ended(ended) => Some((ended.revision, ended.until_ms)),
         }
     }
 }
@@ -94,16 +98,20 @@ impl PastAllocation<'_> {
         }
     }
 
-    /// Whether the tenant held it in the pool of another tenant.
+    /// Whether `tenant` held the allocation in a pool of another tenant.
     pub(super) fn is_of_guest(&self, tenant: &Name) -> bool {
-        self.pool_name.0 != *tenant && self.holder.as_ref().is_some_and(|it| it.0 == *tenant)
+        self.pool_name.0 != *tenant
+            && self
+                .holder
+                .as_ref()
+                .is_some_and(|holder| holder.0 == *tenant)
     }
 }
 
-/// The allocation that an event affects.
+/// Returns the latest record of the allocation that an event affects; `None` if there is no such record.
 pub(super) fn event_record<'s>(store: &'s Store, event: &Event) -> Option<AllocationRecord<'s>> {
     let live = store.tables().allocations.get(event.allocation);
-    let live = live.filter(|it| it.generation == event.generation);
+    let live = live.filter(|allocation| allocation.generation == event.generation);
     let ended = || {
         store
             .index()
@@ -114,18 +122,20 @@ pub(super) fn event_record<'s>(store: &'s Store, event: &Event) -> Option<Alloca
         .or_else(|| ended().map(AllocationRecord::Ended))
 }
 
-/// The change that has replaced a claim's allocation, if it was not released.
+/// Returns the growth, handover, rename or move that replaced a claim's allocation; `None` if the allocation is active
+/// or ended in another way.
 pub(super) fn succession_of_record(
     store: &Store,
     record: AllocationRecord<'_>,
 ) -> Option<Succession> {
     let ended = match record {
-        AllocationRecord::Live(it) => {
-            return is_old_block_of_moved_claim(store, it).then_some(Succession::Move);
+        AllocationRecord::Live(allocation) => {
+            return is_old_block_of_moved_claim(store, allocation).then_some(Succession::Move);
         }
-        AllocationRecord::Ended(it) => it,
+        AllocationRecord::Ended(ended) => ended,
     };
-    let is_annotated = |it: &Extras| it.annotations.get(legacy::MOVED_ANNOTATION.0).is_some();
+    let is_annotated =
+        |extras: &Extras| extras.annotations.get(legacy::MOVED_ANNOTATION.0).is_some();
     let is_untyped_move =
         ended.gone <= values_known_from(store) && ended.optional_fields().is_some_and(is_annotated);
     match ended.freed? {
@@ -138,14 +148,17 @@ pub(super) fn succession_of_record(
     }
 }
 
-/// An allocation at a revision; `None` if it began later. After its end it has its last values.
+/// Rebuilds an allocation as it was at `revision`; `None` if it began later, or if it is live and its pool of that time
+/// is unknown. For a revision after its end, the allocation has its last values.
 pub(super) fn allocation_at<'s>(
     store: &'s Store,
     record: AllocationRecord<'s>,
     revision: u64,
 ) -> Option<PastAllocation<'s>> {
     let start = match record {
-        AllocationRecord::Live(it) if it.is_pool_reservation() => Some(it.revision),
+        AllocationRecord::Live(allocation) if allocation.is_pool_reservation() => {
+            Some(allocation.revision)
+        }
         _ => store.allocation_start_revision(record.generation()),
     };
     if start > Some(revision) {
@@ -155,30 +168,33 @@ pub(super) fn allocation_at<'s>(
     let then = rewind_allocation(store, record, start, revision);
     let (pool, child) = pools_of_allocation_at(store, record, &then, known).unzip();
     let child = child.flatten();
-    let names = |(_, it): PoolAt<'_>| (it.spec.tenant.clone(), it.spec.name.clone());
+    let names = |(_, pool): PoolAt<'_>| (pool.spec.tenant.clone(), pool.spec.name.clone());
     let (pool_name, holder, space) = match record {
-        AllocationRecord::Live(it) => {
-            let claim = it
+        AllocationRecord::Live(allocation) => {
+            let claim = allocation
                 .claim()
-                .map(|it| (tenant_name(store, it.tenant).clone(), it.name.clone()));
+                .map(|claim| (tenant_name(store, claim.tenant).clone(), claim.name.clone()));
             (
                 names(pool?),
                 claim,
                 (pool?.1.space.clone(), known.saturating_add(1)),
             )
         }
-        AllocationRecord::Ended(it) => {
+        AllocationRecord::Ended(ended) => {
             let last = || {
                 (
-                    interned_name(store, it.pool_tenant),
-                    interned_name(store, it.pool),
+                    interned_name(store, ended.pool_tenant),
+                    interned_name(store, ended.pool),
                 )
             };
             let space = match pool {
                 Some((_, pool)) => (pool.space.clone(), known.saturating_add(1)),
-                None => (interned_name(store, it.space), it.gone),
+                None => (interned_name(store, ended.space), ended.gone),
             };
-            let holder = (interned_name(store, it.tenant), it.holder_name().clone());
+            let holder = (
+                interned_name(store, ended.tenant),
+                ended.holder_name().clone(),
+            );
             (pool.map_or_else(last, names), Some(holder), space)
         }
     };
@@ -195,15 +211,16 @@ pub(super) fn allocation_at<'s>(
     })
 }
 
-/// The pool of an allocation, and the child pool that held it.
+/// Returns an allocation's pool at `revision`, and the child pool that held the allocation, if any. Returns `None` if
+/// the history does not have the records of these pools.
 fn pools_of_allocation_at<'s>(
     store: &'s Store,
     record: AllocationRecord<'_>,
     then: &Allocation,
     revision: u64,
 ) -> Option<(PoolAt<'s>, Option<PoolAt<'s>>)> {
-    let last_named = |it: &EndedAllocation, tenant, name: &Name| {
-        let last = it.gone.checked_sub(1).filter(|last| *last >= revision)?;
+    let last_named = |ended: &EndedAllocation, tenant, name: &Name| {
+        let last = ended.gone.checked_sub(1).filter(|last| *last >= revision)?;
         pool_named_at(store, &interned_name(store, tenant), name, last)
     };
     let of_claim = |last| Some((pool_of_claim_at(store, last, then.block, revision)?, None));
@@ -214,19 +231,22 @@ fn pools_of_allocation_at<'s>(
     match (record, &then.holder) {
         (_, Holder::Reservation { .. }) => Some((pool_at(store, then.pool, revision)?, None)),
         (AllocationRecord::Live(_), Holder::Child { pool }) => of_child(*pool),
-        (AllocationRecord::Live(it), Holder::Claim(_)) => of_claim((it.pool, store.pool(it.pool))),
-        (AllocationRecord::Ended(it), Holder::Child { .. }) => {
-            of_child(last_named(it, it.tenant, it.holder_name())?.0)
+        (AllocationRecord::Live(allocation), Holder::Claim(_)) => {
+            of_claim((allocation.pool, store.pool(allocation.pool)))
         }
-        (AllocationRecord::Ended(it), Holder::Claim(_)) => of_claim(last_named(
-            it,
-            it.pool_tenant,
-            &interned_name(store, it.pool),
+        (AllocationRecord::Ended(ended), Holder::Child { .. }) => {
+            of_child(last_named(ended, ended.tenant, ended.holder_name())?.0)
+        }
+        (AllocationRecord::Ended(ended), Holder::Claim(_)) => of_claim(last_named(
+            ended,
+            ended.pool_tenant,
+            &interned_name(store, ended.pool),
         )?),
     }
 }
 
-/// The first record after a revision, without the confirmation, renewal or release that came in between.
+/// Returns an allocation's record as it was at `revision`. Starts from the first record that was replaced afterwards,
+/// or else from the latest record, and undoes a confirmation, release or expiry warning that came in between.
 fn rewind_allocation(
     store: &Store,
     record: AllocationRecord<'_>,
@@ -239,16 +259,16 @@ fn rewind_allocation(
         revision,
     );
     let mut then = match (replaced.find_map(Replaced::allocation), record) {
-        (Some(it), _) | (None, AllocationRecord::Live(it)) => it.clone(),
-        (None, AllocationRecord::Ended(it)) => it.to_allocation(),
+        (Some(allocation), _) | (None, AllocationRecord::Live(allocation)) => allocation.clone(),
+        (None, AllocationRecord::Ended(ended)) => ended.to_allocation(),
     };
     if then.revision <= revision {
         return then;
     }
-    // A later event of a revision may only repeat the claim for watches.
+    // Only the first event of a revision counts as an edit. A later event may merely repeat the claim for watches.
     let edit = claim_edit_events(store, then.generation, 0..revision.saturating_add(1))
-        .rfind(|it| it.ordinal == 0);
-    let mut changed = start.max(edit.map(|it| it.revision));
+        .rfind(|event| event.ordinal == 0);
+    let mut changed = start.max(edit.map(|event| event.revision));
     then.phase = Phase::Allocated;
     if let Holder::Claim(claim) = &mut then.holder
         && let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut)
@@ -261,7 +281,9 @@ fn rewind_allocation(
         let at = instant_of_revision(store, revision);
         lifecycle.kept = None;
         if let Some(lease) = &mut lifecycle.lease {
-            lease.told_at_ms.take_if(|it| *it > at.wall_ms);
+            lease
+                .told_at_ms
+                .take_if(|told_at_ms| *told_at_ms > at.wall_ms);
         }
     }
     then.revision = changed.unwrap_or(revision);
@@ -287,12 +309,12 @@ pub(super) fn past_claim_view(store: &Store, past: &PastAllocation<'_>) -> Optio
         let lineage = || pool_and_ancestors_at(store, pool, past.revision);
         view.network_config = inherited_network_config(lineage());
         view.vlan = vlan_for_view(store, lineage());
-        // A later change of the plan may have rewritten the mark.
+        // Report `taken_in` only if no later change of the plan can have rewritten that mark.
         let has_stayed = match past.record {
-            AllocationRecord::Live(it) => it.pool == id,
-            AllocationRecord::Ended(it) => it.pool == pool.text,
+            AllocationRecord::Live(allocation) => allocation.pool == id,
+            AllocationRecord::Ended(ended) => ended.pool == pool.text,
         };
-        let is_same = |it: &Pool| it.replanned_revision == pool.replanned_revision;
+        let is_same = |current: &Pool| current.replanned_revision == pool.replanned_revision;
         let is_known = has_stayed
             && !pool.spec.taken_from.is_empty()
             && store.tables().pools.get(id).is_some_and(is_same);
@@ -311,7 +333,7 @@ pub(super) fn past_allocation_view(store: &Store, past: &PastAllocation<'_>) -> 
                 .find(|(block, _)| block.overlaps(then.block));
             (
                 &**reason,
-                Some(why.map_or(ReservedAs::Exclusion, |(_, it)| it.kind)),
+                Some(why.map_or(ReservedAs::Exclusion, |(_, reservation)| reservation.kind)),
             )
         }
         _ => ("", None),
@@ -338,14 +360,14 @@ pub(super) fn past_allocation_view(store: &Store, past: &PastAllocation<'_>) -> 
     }
 }
 
-/// The wall times at which its lease and its grace period were to end.
+/// Returns the wall times at which the allocation's lease and its grace period were due to end. Each is `None` if there
+/// was no such deadline, or if the deadline is not known.
 fn past_deadlines(store: &Store, past: &PastAllocation<'_>) -> (Option<u64>, Option<u64>) {
     let at = instant_of_revision(store, past.revision);
-    // The deadline before a renewal is not known.
-    let is_renewed = past
-        .then
-        .lease()
-        .is_some_and(|it| it.expires_ms > at.now_ms.saturating_add(seconds_to_ms(it.ttl_seconds)));
+    // A deadline more than one TTL ahead comes from a later renewal, and the deadline before that is not known.
+    let is_renewed = past.then.lease().is_some_and(|lease| {
+        lease.expires_ms > at.now_ms.saturating_add(seconds_to_ms(lease.ttl_seconds))
+    });
     let end = past.then.lease_or_grace_end_ms().filter(|_| !is_renewed);
     let end = end.map(|end| at.wall_ms.saturating_add(end.saturating_sub(at.now_ms)));
     match past.then.grace_period() {

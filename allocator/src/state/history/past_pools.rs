@@ -13,7 +13,7 @@ use crate::types::{Name, Prefix};
 /// A pool's id and record at some revision.
 pub(super) type PoolAt<'s> = (PoolId, &'s Pool);
 
-/// The first revision whose values no change has discarded.
+/// Returns the revision from which past values are known: every later change has kept the records that it replaced.
 pub(super) fn values_known_from(store: &Store) -> u64 {
     store
         .meta()
@@ -35,7 +35,7 @@ pub(super) fn replaced_after(
 pub(super) fn pool_at(store: &Store, id: PoolId, revision: u64) -> Option<PoolAt<'_>> {
     let replaced = replaced_after(store, ReplacedKey::Pool(id), revision).find_map(Replaced::pool);
     let found = replaced.or_else(|| Some((id, store.tables().pools.get(id)?)));
-    // Ids are reused.
+    // IDs are reused, so the record may belong to a pool that was created later.
     found.filter(|(_, pool)| pool.created_revision <= revision)
 }
 
@@ -51,10 +51,10 @@ pub(super) fn pool_named_at<'s>(
         None => pool_find(store, tenant_find_or_reject(store, tenant).ok()?, name)?,
     };
     pool_at(store, id, revision)
-        .filter(|(_, it)| (&it.spec.tenant, &it.spec.name) == (tenant, name))
+        .filter(|(_, pool)| (&pool.spec.tenant, &pool.spec.name) == (tenant, name))
 }
 
-/// The tenant's root pool that contained a block.
+/// Returns the tenant's root pool that contained `block` at `revision`, if any.
 pub(super) fn root_at<'s>(
     store: &'s Store,
     tenant: &Name,
@@ -73,14 +73,14 @@ pub(super) fn root_at<'s>(
         .into_iter()
         .chain(replaced.map(|(id, _)| id));
     ids.filter_map(|id| pool_at(store, id, revision))
-        .find(|(_, it)| {
-            (&it.spec.tenant, &it.space, it.parent) == (tenant, space, None)
-                && it.block_containing(block).is_some()
+        .find(|(_, pool)| {
+            (&pool.spec.tenant, &pool.space, pool.parent) == (tenant, space, None)
+                && pool.block_containing(block).is_some()
         })
 }
 
-/// The pool in which a claim was at a revision, from the one in which it was later. Only a change of the plan transfers a
-/// claim: from a pool that it replaces, or from the parent of an inserted pool.
+/// Returns the pool that a claim's block was in at `revision`, given a pool that the block was in later. Only a change
+/// of the plan transfers a claim: from a pool that the change replaces, or from the parent of an inserted pool.
 pub(super) fn pool_of_claim_at<'s>(
     store: &'s Store,
     (mut id, mut pool): PoolAt<'s>,
@@ -93,15 +93,20 @@ pub(super) fn pool_of_claim_at<'s>(
             pool.replanned_revision,
             pool.replanned_revision.saturating_sub(1),
         );
-        let has_block = |(_, it): &PoolAt<'_>| it.block_containing(block).is_some();
+        let has_block = |(_, candidate): &PoolAt<'_>| candidate.block_containing(block).is_some();
         let own = pool_at(store, id, earlier).filter(has_block);
-        let numbers = ring.partition_point(|it| it.revision < change)
-            ..ring.partition_point(|it| it.revision <= change);
+        let numbers = ring.partition_point(|record| record.revision < change)
+            ..ring.partition_point(|record| record.revision <= change);
         let replaced = numbers.filter_map(|number| ring.get(number)?.pool());
-        let parent = pool.parent_id().and_then(|it| pool_at(store, it, earlier));
+        let parent = pool
+            .parent_id()
+            .and_then(|parent_id| pool_at(store, parent_id, earlier));
         let others = replaced.chain(parent).filter(has_block);
-        let others = others.filter(|(_, it)| own.is_none() || it.parent_id() == Some(id));
-        (id, pool) = others.chain(own).max_by_key(|(_, it)| it.depth)?;
+        let others =
+            others.filter(|(_, candidate)| own.is_none() || candidate.parent_id() == Some(id));
+        (id, pool) = others
+            .chain(own)
+            .max_by_key(|(_, candidate)| candidate.depth)?;
         if pool.replanned_revision >= change {
             // The earlier records were dropped, so this is the oldest pool that is known.
             break;
@@ -110,19 +115,20 @@ pub(super) fn pool_of_claim_at<'s>(
     pool_at(store, id, revision)
 }
 
-/// A pool and its ancestors of that time, or else the oldest that are known.
+/// Returns a pool and its ancestors at `revision`. For a revision before [`values_known_from`], the ancestors have
+/// their oldest known records.
 pub(super) fn pool_and_ancestors_at<'s>(
     store: &'s Store,
     pool: &'s Pool,
     revision: u64,
 ) -> impl Iterator<Item = &'s Pool> {
     let known = revision.max(values_known_from(store));
-    iter::successors(Some(pool), move |it| {
-        Some(pool_at(store, it.parent_id()?, known)?.1)
+    iter::successors(Some(pool), move |child| {
+        Some(pool_at(store, child.parent_id()?, known)?.1)
     })
 }
 
-/// A block and all that contain it, the widest first.
+/// Returns a block and all prefixes that contain it, the widest first.
 pub(super) fn blocks_around(block: Prefix) -> impl Iterator<Item = Prefix> {
     (0..=block.length()).filter_map(move |length| Prefix::around(block.first(), length))
 }

@@ -17,7 +17,8 @@ use super::changes::audit_change_view;
 use super::edits::{events_of_revision, pool_events};
 use super::past_allocations::{AllocationRecord, allocation_at, past_claim_view};
 
-/// The tables of a [`SearchCursor`] that follow those of the current objects.
+/// The values of [`SearchCursor::table`] for the history follow the values for current objects. They stand for blocks
+/// in a grace period, ended allocations and replaced records.
 const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
 const STAGE_ENDED: u8 = STAGE_KEPT + 1;
 const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
@@ -33,7 +34,8 @@ pub struct SearchedHistory {
 }
 
 impl SearchedHistory {
-    /// One item for each record, with the later states of an object first. It is `None` if the record is not part of the search.
+    /// Yields one item for each record, with the later states of an object first. An item is `None` if its record is
+    /// not part of the search.
     pub fn records<'s>(
         &'s self,
         current: &'s Searched,
@@ -53,16 +55,18 @@ impl SearchedHistory {
                 .ended
                 .0
                 .get(number)
-                .filter(|it| matches!(it.holder, EndedHolder::Claim { .. }))?;
+                .filter(|record| matches!(record.holder, EndedHolder::Claim { .. }))?;
             let seen = Seen::of_claim(ended.holder_name(), ended.optional_fields(), ended.block);
             Some((STAGE_ENDED, !low_32_bits(number), ended.tenant_serial, seen))
         };
         let replaced = |number| {
             let replaced = self.replaced.0.get(number)?;
             let seen = match replaced.allocation() {
-                Some(it) => {
-                    Seen::of_claim(&it.claim()?.name, it.claim()?.extras.as_deref(), it.block)
-                }
+                Some(allocation) => Seen::of_claim(
+                    &allocation.claim()?.name,
+                    allocation.claim()?.extras.as_deref(),
+                    allocation.block,
+                ),
                 None => Seen::of_pool(replaced.pool()?.1),
             };
             Some((
@@ -73,11 +77,11 @@ impl SearchedHistory {
             ))
         };
         let [mut ends, mut edits] =
-            [&self.ended.1, &self.replaced.1].map(|it| it.clone().rev().peekable());
+            [&self.ended.1, &self.replaced.1].map(|numbers| numbers.clone().rev().peekable());
         let newest_first = core::iter::from_fn(move || {
-            let end = ends.peek().and_then(|it| self.ended.0.get(*it));
-            let edit = edits.peek().and_then(|it| self.replaced.0.get(*it));
-            if end.map(|it| it.gone) >= edit.map(|it| it.revision) {
+            let end = ends.peek().and_then(|number| self.ended.0.get(*number));
+            let edit = edits.peek().and_then(|number| self.replaced.0.get(*number));
+            if end.map(|record| record.gone) >= edit.map(|record| record.revision) {
                 ends.next().map(ended)
             } else {
                 edits.next().map(replaced)
@@ -86,7 +90,7 @@ impl SearchedHistory {
         let wanted = current.tenant.and_then(|id| current.tenant_serial(id));
         kept.chain(newest_first).map(move |found| {
             let (table, index, tenant_serial, seen) =
-                found.filter(|it| wanted.is_none_or(|serial| serial == it.2))?;
+                found.filter(|row| wanted.is_none_or(|serial| serial == row.2))?;
             Some((
                 SearchCursor { table, index },
                 Seen {
@@ -98,6 +102,7 @@ impl SearchedHistory {
     }
 }
 
+/// Takes a snapshot of the history records for a search.
 /// Implements [`State::searched_history`](crate::State::searched_history).
 pub(crate) fn searched_history(store: &Store) -> SearchedHistory {
     let (ended, replaced) = (&store.tables().ended, &store.tables().replaced);
@@ -113,6 +118,7 @@ pub(crate) fn searched_history(store: &Store) -> SearchedHistory {
     }
 }
 
+/// Returns the past claim or pool at a cursor, with the change that ended its values.
 /// Implements [`State::found_in_history`](crate::State::found_in_history).
 pub(crate) fn found_in_history(
     store: &Store,
@@ -124,7 +130,7 @@ pub(crate) fn found_in_history(
     let number_before =
         |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
     let event_of = |generation, revision| {
-        events_of_revision(store, revision).rfind(|it| it.generation == generation)
+        events_of_revision(store, revision).rfind(|event| event.generation == generation)
     };
     let released = |record: AllocationRecord<'_>| {
         let (revision, _) = record.end()?;
@@ -138,9 +144,9 @@ pub(crate) fn found_in_history(
         STAGE_KEPT => {
             // The id may have been reused since the snapshot.
             let kept = tables.allocations.get(place.index)?;
-            let claim = kept
-                .claim()
-                .filter(|it| tenant.is_none_or(|name| name == tenant_name(store, it.tenant)))?;
+            let claim = kept.claim().filter(|claim| {
+                tenant.is_none_or(|name| name == tenant_name(store, claim.tenant))
+            })?;
             let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
             released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
         }
@@ -173,5 +179,5 @@ pub(crate) fn found_in_history(
             }
         }
     };
-    Some((found, event.map(|it| audit_change_view(store, it))))
+    Some((found, event.map(|event| audit_change_view(store, event))))
 }

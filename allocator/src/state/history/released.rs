@@ -1,6 +1,7 @@
 //! Builds the request that brings a released claim back, from its record in the history.
 //!
-//! The request is an ordinary claim of an exact block, so it passes every check that a new claim does, and gets no other block.
+//! The request is an ordinary claim of an exact block, so it must pass the same checks as a new claim, and never gets
+//! another block.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -24,6 +25,7 @@ use super::change_log::records_of_claim;
 use super::past_allocations::{AllocationRecord, succession_of_record};
 use super::past_pools::{pool_at, pool_named_at, pool_of_claim_at, values_known_from};
 
+/// Returns the last state of a released claim, whose `spec` is the request that restores the claim.
 /// Implements [`State::claim_to_restore`](crate::State::claim_to_restore).
 pub(crate) fn claim_to_restore(
     store: &Store,
@@ -40,13 +42,13 @@ pub(crate) fn claim_to_restore(
     let blocked = |problem: &str| plan_blocked_rejection(format!("The claim {name} {problem}."));
     let active = claim_find(store, own, name).map(|id| claim_view_by_id(store, id));
     let records = records_of_claim(store, own, name)
-        .filter(|it| generation.is_none_or(|wanted| wanted == it.generation()));
-    // A real release goes before a later rename or move, which may have made way for this restore.
-    let rank = |it: &AllocationRecord<'_>| {
+        .filter(|record| generation.is_none_or(|wanted| wanted == record.generation()));
+    // Prefer a real release to a later rename or move, which may have freed the name for this restore.
+    let rank = |record: &AllocationRecord<'_>| {
         (
-            it.end().is_some() && succession_of_record(store, *it).is_none(),
-            it.end(),
-            it.generation(),
+            record.end().is_some() && succession_of_record(store, *record).is_none(),
+            record.end(),
+            record.generation(),
         )
     };
     let record = records.max_by_key(rank).ok_or_else(not_found)?;
@@ -63,15 +65,15 @@ pub(crate) fn claim_to_restore(
     let mut view = ended_claim_view(store, own, name, record.generation()).ok_or_else(not_found)?;
     if let Some(other) = active
         .as_ref()
-        .filter(|it| (it.block, &it.spec.owner) != (view.block, &view.spec.owner))
+        .filter(|claim| (claim.block, &claim.spec.owner) != (view.block, &view.spec.owner))
     {
         return Err(blocked(&format!(
             "cannot be restored: another claim has that name now, and holds {}. Rename that one first",
             other.block
         )));
     }
-    if active.is_some_and(|it| {
-        (&it.spec.labels, &it.spec.description) != (&view.spec.labels, &view.spec.description)
+    if active.is_some_and(|claim| {
+        (&claim.spec.labels, &claim.spec.description) != (&view.spec.labels, &view.spec.description)
     }) {
         return Err(blocked(
             "has its block again, but other labels or another description. Its change log has the released ones",
@@ -83,8 +85,8 @@ pub(crate) fn claim_to_restore(
         ));
     }
     let id = match record {
-        AllocationRecord::Live(it) => it.pool,
-        AllocationRecord::Ended(it) => pool_for_restore(store, own, it, &view)?,
+        AllocationRecord::Live(allocation) => allocation.pool,
+        AllocationRecord::Ended(ended) => pool_for_restore(store, own, ended, &view)?,
     };
     let pool = store.pool(id);
     let reference = PoolRef {
@@ -94,13 +96,15 @@ pub(crate) fn claim_to_restore(
     // A guest that may no longer use the pool must not learn its name or its holders.
     resolve_pools_for_block(store, (own, tenant), &reference, Some(view.block))
         .map_err(|_| blocked("was in a pool that is no longer shared with its tenant"))?;
-    let holder = allocation_covering(store, id, view.block).map(|it| allocation_view(store, it));
-    let holder = holder.filter(|it| it.claim.is_some());
+    let holder =
+        allocation_covering(store, id, view.block).map(|covering| allocation_view(store, covering));
+    let holder = holder.filter(|allocation| allocation.claim.is_some());
     let is_kept = holder.is_some();
-    // An exact claim would also get a block that is kept for another claim of its owner, or a wider one.
-    if let Some(held) = holder
-        .filter(|it| it.cidr != view.block || it.claim != Some((tenant.clone(), name.clone())))
-    {
+    // Refuse here if the block's holder is another claim or has a wider block. Without this check, the request would
+    // also get such a block if it is kept for the same owner.
+    if let Some(held) = holder.filter(|allocation| {
+        allocation.cidr != view.block || allocation.claim != Some((tenant.clone(), name.clone()))
+    }) {
         return Err(Rejection::AddressTaken {
             cidr: view.block,
             held: Box::new(held),
@@ -137,8 +141,8 @@ pub(crate) fn claim_to_restore(
     Ok(view)
 }
 
-/// The pool that has taken the place of a freed block's pool: itself, the one with its name or alias, or the one to which
-/// changes of the plan would have transferred the claim.
+/// Finds the pool in which to restore a freed block: its original pool, or else a pool with that name or alias, or else
+/// the pool to which changes of the plan would have transferred the claim if it had stayed active.
 fn pool_for_restore(
     store: &Store,
     tenant: TenantId,
@@ -147,12 +151,12 @@ fn pool_for_restore(
 ) -> Result<PoolId, Rejection> {
     let last = ended.gone.saturating_sub(1);
     let then = pool_named_at(store, &view.pool_tenant, &view.pool, last);
-    let same = then.filter(|(id, it)| {
+    let same = then.filter(|(id, pool)| {
         store
             .tables()
             .pools
             .get(*id)
-            .is_some_and(|now| now.created_revision == it.created_revision)
+            .is_some_and(|now| now.created_revision == pool.created_revision)
     });
     let space = interned_name(store, ended.space);
     let spaces = spaces_block_moved_through(store, &space, ended.block, last);
@@ -160,15 +164,15 @@ fn pool_for_restore(
     let owner = tenant_find_or_reject(store, &view.pool_tenant).ok();
     let chains = spaces
         .iter()
-        .filter_map(|it| Some(containment_chains(store, owner?, it, ended.block)));
+        .filter_map(|space| Some(containment_chains(store, owner?, space, ended.block)));
     let known = ended.gone.max(values_known_from(store));
     let successors = chains
         .flatten()
         .flat_map(|(pools, _)| pools.into_iter().rev())
         .filter(|id| {
             let then = pool_of_claim_at(store, (*id, store.pool(*id)), ended.block, known);
-            then.is_some_and(|(_, it)| {
-                (&it.spec.tenant, &it.spec.name) == (&view.pool_tenant, &view.pool)
+            then.is_some_and(|(_, pool)| {
+                (&pool.spec.tenant, &pool.spec.name) == (&view.pool_tenant, &view.pool)
             })
         });
     let found = same
@@ -186,7 +190,8 @@ fn pool_for_restore(
             "The pool {pool} is gone, or no longer has {block} in the space {space}. Create or resize it first."
         ))
     })?;
-    // A pool that was carved from the free block, and not inserted, is its new holder.
+    // Descend into the tenant's child pools that were inserted around the block. Any other child pool was carved from
+    // the free block, and is the block's new holder.
     while let Some(held) = allocation_covering(store, id, ended.block)
         && let Holder::Child { pool } = store.allocation(held).holder
         && let child = store.pool(pool)

@@ -4,6 +4,7 @@ use crate::state::recovery::{lost_history_error, restore_that_lost};
 use crate::state::store::Store;
 use crate::types::{Compacted, EventId, Reach};
 
+/// Returns how far back the retained history reaches.
 /// Implements [`State::history_reach`](crate::State::history_reach).
 pub(crate) fn history_reach(store: &Store) -> Reach {
     let (meta, ring) = (store.meta(), &store.tables().events);
@@ -20,7 +21,8 @@ pub(crate) fn history_reach(store: &Store) -> Reach {
     let by_wall = wall_ms.saturating_sub(meta.dropped_at_ms);
     let by_log = oldest.map_or(0, |event| meta.clock.now_ms().saturating_sub(event.now_ms));
     let shortfall_ms = meta.bounds.age_ms.saturating_sub(by_wall.max(by_log));
-    // After a limit was raised, the history grows again and nothing cuts it.
+    // Report a shortfall only within an eighth of a limit. After a limit is raised, the history is still short, but it
+    // grows again.
     let is_near = |used: u64, limit: u64| used >= limit.saturating_sub(limit >> 3_u32);
     let is_full = is_near(ring.len(), meta.bounds.count)
         || is_near(store.history_bytes_used(), store.events_bytes_max());
@@ -31,11 +33,13 @@ pub(crate) fn history_reach(store: &Store) -> Reach {
     }
 }
 
+/// Returns the position after the newest event.
 /// Implements [`State::events_end`](crate::State::events_end).
 pub(crate) fn events_end(store: &Store) -> EventId {
     EventId::end_of(store.meta().revision)
 }
 
+/// Checks that all events after a position are still retained.
 /// Implements [`State::events_reach`](crate::State::events_reach).
 pub(crate) fn events_reach(store: &Store, after: EventId) -> Result<(), Compacted> {
     if let Some(restore) = restore_that_lost(store, after.revision) {

@@ -27,6 +27,7 @@ struct InternedEventFilter {
     pool: Option<InternedStringId>,
 }
 
+/// Returns one page of the events after a position that match a filter.
 /// Implements [`State::watch`](crate::State::watch).
 pub(crate) fn watch_page(
     store: &Store,
@@ -74,15 +75,17 @@ pub(crate) fn watch_page(
     Ok(page)
 }
 
+/// Whether a tenant of this name exists or appears in the retained history.
 /// Implements [`State::tenant_is_known`](crate::State::tenant_is_known).
 pub(crate) fn tenant_is_known(store: &Store, tenant: &Name) -> bool {
-    // Pool, space and actor names are interned too, and must not look different from unused names.
+    // Count only uses as a tenant's name. Pool, space and actor names are interned too, and must get the same answer as
+    // unused names.
     let text = store.interner().find(store.tables(), tenant.as_str());
     tenant_find_or_reject(store, tenant).is_ok()
         || store.interner().history_tenant_use_count(text) > 0
 }
 
-/// Resolves the filter's names to interned strings; `None` if one is unknown, so that no event can match.
+/// Resolves the filter's names to interned strings; `None` if a name is not interned, so that no event can match.
 fn resolve_interned_filter(store: &Store, filter: &EventFilter) -> Option<InternedEventFilter> {
     let text = |name: &Option<Name>| match name {
         None => Some(None),
@@ -93,7 +96,7 @@ fn resolve_interned_filter(store: &Store, filter: &EventFilter) -> Option<Intern
     };
     Some(InternedEventFilter {
         tenant: text(&filter.tenant)?,
-        // An alias stands for events under other names, which only their views reveal.
+        // If the filter's pool is an alias, events with other pool names match too. Only an event's view reveals that.
         pool: if store.index().aliases.is_empty() {
             text(&filter.pool)?
         } else {
@@ -102,7 +105,8 @@ fn resolve_interned_filter(store: &Store, filter: &EventFilter) -> Option<Intern
     })
 }
 
-/// Filters by the kind of object and by a claim's owner and labels, before a view is built.
+/// Whether an event may match the filter, judged by its kind of object and by its claim's owner and labels. This test
+/// runs before the event's view is built.
 fn event_holder_matches(store: &Store, event: &Event, filter: &EventFilter) -> bool {
     let Some(concerned) = event.kind.concerns() else {
         return false;
@@ -147,7 +151,7 @@ pub(super) fn to_watched_event(store: &Store, event: &Event) -> WatchedEvent {
     }
 }
 
-/// The other names under which a watch finds the object.
+/// Returns the pool aliases under which a watch also finds the object.
 fn watched_object_aliases(store: &Store, object: &WatchedObject) -> Vec<Name> {
     match object {
         WatchedObject::Claim(claim) if !store.index().aliases.is_empty() => {
@@ -170,7 +174,8 @@ fn watched_object_aliases(store: &Store, object: &WatchedObject) -> Vec<Name> {
     }
 }
 
-/// The pool, class or tenant of an event, if it still exists. A later object with the same name does not count.
+/// Returns the current view of an event's pool, class or tenant, or `Gone` if the object no longer exists. A later
+/// object with the same name does not count.
 fn find_watched_object(
     store: &Store,
     tenant: &Name,
